@@ -169,6 +169,11 @@ class Cluster:
         for api in (*self._former, self._api):
             await api.close()
 
+    async def version(self) -> str:
+        """The API server's version, such as `v1.37.2`."""
+        answer = await self._request("GET", Kind("", "", "version", "version"), None, path="/version")
+        return str(answer.get("gitVersion", ""))
+
     async def get(self, kind: Kind, namespace: str | None, name: str) -> Object | None:
         """The object, or None when the server says that this very object does not exist.
 
@@ -382,6 +387,7 @@ class Cluster:
         query: Mapping[str, str] | None = None,
         content_type: str | None = None,
         accept: str = _WHOLE,
+        path: str = "",
     ) -> Object:
         made = ((body or {}).get("metadata") or {}).get("name") if method == "POST" else None
         target = "/".join(part for part in (namespace, name or made, sub) if part)
@@ -391,7 +397,7 @@ class Cluster:
             self._refuse_while_silent(doing)
             limit = aiohttp.ClientTimeout(total=REQUEST_SECONDS, sock_connect=5)
             try:
-                path = kind.path(namespace, name, sub)
+                path = path or kind.path(namespace, name, sub)
                 while True:
                     answer = await self._send(method, path, query or {}, body, content_type, limit, accept)
                     async with answer.response as response:

@@ -13,7 +13,7 @@ from activities.cluster import ORDER_KINDS
 from activities.clusters import BadKubeconfig
 from activities.errors import ClusterError
 from worker.cli import orders, show
-from worker.cli.doctor import leftovers, management, planes, rights, targets, temporal
+from worker.cli.doctor import leftovers, management, planes, rights, targets, temporal, versions
 from worker.cli.doctor.check import Check, Diagnosis, State, asked, fail, ok
 from worker.cli.orders import Listed
 from worker.cli.reach import MANAGEMENT, Reach
@@ -32,13 +32,14 @@ async def examined(reach: Reach, account: str, stuck_after: float) -> Diagnosis:
         except RPCError as error:
             served.append(fail("temporal", f"Temporal does not list the runs: {error.message}"))
     every = [*served, *checks]
+    every += versions.unknown(every)
     return Diagnosis(healthy=all(each.state is not State.FAIL for each in every), checks=tuple(every))
 
 
 async def _temporal(reach: Reach) -> tuple[Client | None, list[Check]]:
     try:
         client = await reach.temporal()
-        return client, await temporal.checks(client, reach.settings)
+        return client, [*await temporal.checks(client, reach.settings), *await versions.of_temporal(client)]
     except TemporalUnusable as error:
         return None, [fail("temporal", str(error), "see --temporal-address, and that the server runs")]
     except RPCError as error:
@@ -57,6 +58,8 @@ async def _clusters(reach: Reach, account: str, stuck_after: float) -> tuple[Lis
         asked("targets", targets.checks(clusters)),
         asked("planes", planes.checks(clusters)),
         asked("orders", leftovers.children(clusters)),
+        versions.of_kubernetes(clusters.management),
+        versions.of_workloads(clusters.management),
     )
     found = await orders.listed(clusters, list(ORDER_KINDS.values()), None, "all")
     every = [*areas]

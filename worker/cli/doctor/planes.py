@@ -27,6 +27,7 @@ from activities.cluster import (
 from activities.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.databasejob import bao_of
 from activities.errors import ClusterError
+from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, asked, fail, ok, warn
 from worker.cli.orders import conditions_of
 from workflows.api.controlplane import ControlPlane
@@ -136,15 +137,16 @@ async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
 async def _openbao(management: Cluster, planes: list[ControlPlane]) -> list[Check]:
     """Every OpenBao that a plane's store names, once."""
     baos = await asyncio.gather(*(bao_of(management, plane.store_ref, plane.namespace) for plane in planes))
-    return list(await asyncio.gather(*(health(server) for server in sorted({bao.server for bao in baos}))))
+    found = await asyncio.gather(*(health(server) for server in sorted({bao.server for bao in baos})))
+    return [check for one in found for check in one]
 
 
 _DECLINES = "OpenBao at {} listens, and tells nothing without a client certificate"
 _SAYS = {501: "is not initialized", 503: "is sealed"}
 
 
-async def health(server: str) -> Check:
-    """OpenBao's health. Nothing is sent, so whom we ask need not prove who it is."""
+async def health(server: str) -> list[Check]:
+    """OpenBao's health and version. Nothing is sent, so whom we ask need not prove who it is."""
     try:
         async with (
             aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=_SECONDS)) as session,
@@ -152,23 +154,23 @@ async def health(server: str) -> Check:
         ):
             status, body = answer.status, await answer.text()
     except aiohttp.ClientSSLError:
-        return ok(AREA, _DECLINES.format(server))
+        return [ok(AREA, _DECLINES.format(server))]
     except (aiohttp.ClientConnectorError, TimeoutError) as error:
         where = urlsplit(server).netloc
         text = f"OpenBao at {where} cannot be asked from here ({type(error).__name__}): what its stores say counts"
-        return warn(AREA, text, "run this in the worker's pod, where that name is known")
+        return [warn(AREA, text, "run this in the worker's pod, where that name is known")]
     except (aiohttp.ClientError, OSError):
-        return ok(AREA, _DECLINES.format(server))
+        return [ok(AREA, _DECLINES.format(server))]
     if status in _SAYS:
-        return fail(AREA, f"OpenBao at {server} {_SAYS[status]}", "bao operator unseal (docs of your installation)")
+        return [fail(AREA, f"OpenBao at {server} {_SAYS[status]}", "bao operator unseal (docs of your installation)")]
     if status >= 400:
-        return warn(AREA, f"OpenBao at {server} answers its health with {status}", "see its log")
-    return ok(AREA, f"OpenBao at {server} is unsealed{_version(body)}")
+        return [warn(AREA, f"OpenBao at {server} answers its health with {status}", "see its log")]
+    return [ok(AREA, f"OpenBao at {server} is unsealed"), *versions.OPENBAO.checks(_version(body), server)]
 
 
 def _version(body: str) -> str:
     try:
-        return f" (version {json.loads(body)['version']})"
+        return str(json.loads(body)["version"])
     except (ValueError, KeyError, TypeError):
         return ""
 

@@ -18,7 +18,7 @@ from activities.cluster import (
 from activities.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.errors import ClusterError
 from worker.cli import orders
-from worker.cli.doctor import management, rights
+from worker.cli.doctor import management, rights, versions
 from worker.cli.doctor.check import Check, fail, ok
 from worker.cli.doctor.planes import planes_of
 from worker.cli.orders import Listed, Order
@@ -76,7 +76,7 @@ async def _one(clusters: Clusters, name: str, planes: list[ControlPlane]) -> lis
             ]
         remedy = f"see that its API server is reachable from here; or deregister it: delete the Secret {name}"
         return [fail(AREA, f"{name} does not answer: {error}", remedy)]
-    found = [ok(AREA, f"{name} answers, to {who}")]
+    found = [ok(AREA, f"{name} answers, to {who}"), *await versions.of_kubernetes(cluster)]
     found += await management.served(AREA, cluster, KINDS, served[0] or "default")
     keystones = {plane.keystone_namespace: plane.key for plane in planes if plane.keystone_cluster == name}
     found += [
