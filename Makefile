@@ -2,6 +2,8 @@
 PYTHON ?= python3
 INSTANCE ?= demo
 RUN = .venv/bin/python
+# Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
+unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: demo test check docs prove bench up down status logs clean
 

@@ -25,6 +25,8 @@ from deploy.local.part import PartError, Process, Stack
 FOLDER_MARK, PART_MARK, START_MARK = "C5C3_STACK_FOLDER", "C5C3_STACK_PART", "C5C3_STACK_START"
 # What a process of ours may see of the launcher's environment: nothing that changes what it does.
 INHERITED = ("PATH", "HOME", "USER", "LANG", "LC_ALL", "TZ", "TMPDIR", "SSL_CERT_FILE", "SSL_CERT_DIR")
+# The Go programs collect garbage less often: on two cores, processor time is scarcer than memory.
+GO_MEMORY = {"GOGC": "300"}
 
 
 # A longer log is put aside at the next start; one of before is kept.
@@ -105,7 +107,7 @@ def start(stack: Stack, part: str, process: Process) -> Note:
     log.parent.mkdir(parents=True, exist_ok=True)
     if log.exists() and log.stat().st_size > LOG_LIMIT:
         log.replace(log.with_suffix(".log.old"))
-    env = {k: os.environ[k] for k in INHERITED if k in os.environ}
+    env = GO_MEMORY | {k: os.environ[k] for k in INHERITED if k in os.environ}
     mark = uuid.uuid4().hex
     env |= {**process.env, FOLDER_MARK: str(stack.folder), PART_MARK: part, START_MARK: mark}
     with log.open("ab") as out:

@@ -28,12 +28,21 @@ SOURCES = (
 OURS = (Path(__file__).parents[2] / "crds" / "upstream", Path(__file__).parents[1] / "crds")
 NAMES_ONLY = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 LABEL = "stack.c5c3.io/crds"
+# Of these groups the stack has only the kinds that its controllers serve. Every kind costs the API server time.
+ONLY = {
+    "openstack.k-orc.cloud": "ApplicationCredential Domain Endpoint Group Project Role RoleAssignment Service User",
+    "generators.external-secrets.io": "GeneratorState VaultDynamicSecret",
+}
 
 
 def load(*files: Path) -> list[dict[str, Any]]:
     """All objects in these YAML files, in order."""
     loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     return [found for file in files for found in yaml.load_all(file.read_text(), loader) if found]
+
+
+def _served(spec: dict[str, Any]) -> bool:
+    return spec["group"] not in ONLY or spec["names"]["kind"] in ONLY[spec["group"]].split()
 
 
 class Crds(Part):
@@ -50,7 +59,7 @@ class Crds(Part):
         say("reading")
         files = [f for folder in (*folders, *OURS) for f in sorted(folder.glob("*.yaml"))]
         found = await asyncio.to_thread(load, *files)
-        crds = [one for one in found if one.get("kind") == "CustomResourceDefinition"]
+        crds = [one for one in found if one.get("kind") == "CustomResourceDefinition" and _served(one["spec"])]
         for crd in crds:
             crd["metadata"].setdefault("labels", {})[LABEL] = self._digest()
         write_secret(file, json.dumps(crds).encode())
@@ -67,7 +76,7 @@ class Crds(Part):
 
     def _digest(self) -> str:
         pinned = programs.MODULES / "operators" / "go.mod"
-        told = hashlib.sha256(repr((SOURCES, LABEL)).encode())
+        told = hashlib.sha256(repr((SOURCES, LABEL, ONLY)).encode())
         for file in (pinned, *(f for folder in OURS for f in sorted(folder.glob("*.yaml")))):
             told.update(file.read_bytes())
         return told.hexdigest()[:12]
