@@ -22,12 +22,14 @@ import aiohttp
 from kubernetes.aio.client import ApiClient
 from opentelemetry import trace
 
+from activities import slots
 from activities.errors import ClusterError, Conflict, NotServed
 from activities.watches import Watches
+from workflows.scaffold import naming
 
 Object = dict[str, Any]
 
-FIELD_MANAGER = "cobaltcore-operator"
+FIELD_MANAGER = naming.FIELD_MANAGER
 """Field manager of every apply: the reference operator's, so that orders move between the two (contracts 3)."""
 
 REQUEST_SECONDS = 10.0
@@ -396,12 +398,14 @@ class Cluster:
         with _tracer.start_as_current_span(f"{method} {kind.plural}", attributes=attributes) as span:
             self._refuse_while_silent(doing)
             limit = aiohttp.ClientTimeout(total=REQUEST_SECONDS, sock_connect=5)
+            busy = ClusterError(doing, 0, "NoAnswer", "the cluster is slow, and other orders already wait for it")
             try:
                 path = path or kind.path(namespace, name, sub)
                 while True:
-                    answer = await self._send(method, path, query or {}, body, content_type, limit, accept)
-                    async with answer.response as response:
-                        data = await response.read()
+                    async with slots.using(self.name, busy):
+                        answer = await self._send(method, path, query or {}, body, content_type, limit, accept)
+                        async with answer.response as response:
+                            data = await response.read()
                     if response.status != 401 or not await self._log_in_anew():
                         break
             except (TimeoutError, aiohttp.ClientError, OSError) as error:

@@ -86,7 +86,7 @@ class Dialled:
             ignore_exceptions=True,
         )
         self._jwt = jwt
-        self._seconds = seconds
+        self._seconds = self._default_seconds = seconds
         self._until = until
 
     def login(self, mount: str) -> None:
@@ -101,8 +101,11 @@ class Dialled:
             raise OpenBaoError(f"OpenBao answered POST auth/{mount}/login without a token", passing=False)
         self._adapter.token = token
 
-    def ask(self, method: str, path: str, body: Body | None = None, *, absent: bool = False) -> Body | None:
+    def ask(
+        self, method: str, path: str, body: Body | None = None, *, absent: bool = False, seconds: float | None = None
+    ) -> Body | None:
         """One request, and what it was answered. None for a 404 where that may be: not for a path nobody serves."""
+        self._seconds = seconds or self._default_seconds
         name = f"{method} {path.split('/')[0]}"
         with (
             _tracer.start_as_current_span(name, attributes={"openbao.path": path}) as span,

@@ -13,6 +13,7 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import TypeVar
 
+from activities import slots
 from activities.dialled import Body, Dialled, tls
 from activities.errors import OpenBaoError, UsersStay
 from workflows.api.mariadbdatabase import Bao
@@ -39,16 +40,18 @@ class OpenBao:
     @asynccontextmanager
     async def session(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> AsyncIterator[Session]:
         """Logged in as ourselves. `pair` has the keys of a TLS Secret; no request lasts beyond `until` (monotonic)."""
-        opening = _in_thread(self._pool, lambda: self._open(bao, dict(pair), until))
-        try:
-            dialled = await asyncio.shield(opening)
-        except asyncio.CancelledError:
-            opening.add_done_callback(self._abandon)
-            raise
-        try:
-            yield Session(dialled, self._pool)
-        finally:
-            await asyncio.shield(_in_thread(self._pool, dialled.close))
+        busy = OpenBaoError(f"OpenBao gave no answer in time, and other orders already wait for it ({bao.server})")
+        async with slots.using(bao.server, busy):
+            opening = _in_thread(self._pool, lambda: self._open(bao, dict(pair), until))
+            try:
+                dialled = await asyncio.shield(opening)
+            except asyncio.CancelledError:
+                opening.add_done_callback(self._abandon)
+                raise
+            try:
+                yield Session(dialled, self._pool)
+            finally:
+                await asyncio.shield(_in_thread(self._pool, dialled.close))
 
     def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> Dialled:
         try:
@@ -106,11 +109,11 @@ class Session:
         """Absent is fine."""
         await self._run(lambda: self._dialled.ask("DELETE", _role(name), absent=True))
 
-    async def run(self, name: str, role: Body) -> bool:
+    async def run(self, name: str, role: Body, seconds: float | None = None) -> bool:
         """Runs the statements of this role, which make no user, once. False if they report `TAKEN`."""
         await self.write_role(name, role)
         try:
-            await self._run(lambda: self._dialled.ask("GET", creds_path(name)))
+            await self._run(lambda: self._dialled.ask("GET", creds_path(name), seconds=seconds))
         except OpenBaoError as error:
             with suppress(OpenBaoError):  # the first error is the one to report
                 await self.delete_role(name)

@@ -17,12 +17,12 @@ from typing import Any, Protocol, Self, TypeVar
 
 from temporalio.exceptions import ApplicationError
 
-from activities import claims
+from activities import claims, slots
 from activities.cluster import INITIAL_EVENTS_END, KINDS, Cluster, Kind, Object
 from activities.errors import ChangedBack, ClusterError, Conflict, NotServed
 from activities.pen import Pen
 from activities.watches import Event
-from workflows.api.korc import KorcObject
+from workflows.api.korc import GROUP, KorcObject
 from workflows.scaffold.child import Body, Seen, fingerprint, key, the, undeclared
 from workflows.scaffold.concurrency import side_by_side
 from workflows.scaffold.korc import unlatched
@@ -162,6 +162,8 @@ class Projection:
 
     def follow_secret(self, namespace: str, name: str) -> None:
         """Goes on hearing of a Secret that need not carry the labels, and reads it anew when it changed."""
+        if ("Secret", f"{namespace}/{name}") in self._streams:
+            return
         self._streams["Secret", f"{namespace}/{name}"] = asyncio.create_task(
             self._stream("Secret", namespace, name=name, contents=True)
         )
@@ -176,7 +178,7 @@ class Projection:
 
     async def drive(self, decide: Callable[[Seen], D]) -> D:
         """Writes what the judge wants until it wants nothing, and stays a while for the answer to each write."""
-        until, rounds, alike = 0.0, 0, 0
+        until, rounds, alike, waited = 0.0, 0, 0, False
         done: tuple[Write, ...] = ()
         decision = decide(self.seen)
         while rounds < _MOST_WRITES:
@@ -189,9 +191,11 @@ class Projection:
                 done = decision.do
                 until = self._lingering()
             elif not decision.stays or not await self._change(until):
+                if waited and not decision.stays:
+                    slots.completed(self._controller)
                 return decision
             else:
-                until = self._lingering()
+                until, waited = self._lingering(), True
             decision = decide(self.seen)
         _log.warning("much was written at once, a later pass goes on", extra={"order": self._ref.workflow_id})
         return decision
@@ -428,12 +432,13 @@ class Projection:
                 self._hear(*where)
             else:
                 self._streams[where] = asyncio.create_task(self._stream(*where))
-        try:
-            async with asyncio.timeout(until - time.monotonic()):
-                await self._moved.wait()
-        except TimeoutError:
-            return False
-        return True
+        return await slots.wait_for(self._controller, self._moved, until - time.monotonic())
+
+    @property
+    def _controller(self) -> str:
+        """The backend that the step waits for. K-ORC counts once per plane, because each has its own Keystone."""
+        planes = [namespace for kind, namespace in self._places if KINDS[kind].group == GROUP]
+        return f"K-ORC in {min(planes)}" if planes else f"controllers of {self._ref.kind}"
 
     def _hear(self, kind: str, namespace: str) -> None:
         """Hears of the order's objects of one kind, from the first answer on that told of any."""

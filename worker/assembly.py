@@ -19,6 +19,7 @@ from activities.keystoneservice import KeystoneServices
 from activities.mariadbdatabase import MariaDBDatabases
 from activities.openbao import OpenBao
 from activities.orders import Orders
+from activities.slots import BackendLimits
 from worker.release import version
 from worker.settings import WorkerSettings
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
@@ -82,6 +83,7 @@ def build(
         max_cached_workflows=settings.max_cached_workflows,
         max_concurrent_workflow_tasks=settings.max_concurrent_workflow_tasks,
         max_concurrent_activities=settings.max_concurrent_activities,
+        interceptors=[BackendLimits(settings.max_concurrent_activities)],
         graceful_shutdown_timeout=timedelta(seconds=settings.graceful_shutdown_seconds),
         deployment_config=_version(settings),
     )

@@ -59,6 +59,8 @@ def keystone_name_key(name: str) -> str:
 _ALIKE = str.maketrans("ıſß", "iss")
 
 
+FIELD_MANAGER = "cobaltcore-operator"
+
 CLAIMS = "c5c3.io/claims"
 """Label of a claim: the kind of the identity that it stands for, `User` for example."""
 

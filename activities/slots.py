@@ -1,0 +1,123 @@
+"""Limits the worker slots that one backend can occupy, so that its outage does not delay other orders.
+
+Each OpenBao and each target cluster is used by a quarter of the slots at most. Further activities queue while the
+backend responds. Once it is slow they fail at once and Temporal retries them, because a queued activity occupies a slot
+too. One quick response ends that state.
+
+Waiting for a controller, such as K-ORC, only saves a reconciliation. It is unlimited until several waits in a row have
+timed out. After that, activities beyond the limit return without waiting.
+
+The limits apply inside activities only. The watcher and the command line share the clients and have no slots.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from contextvars import ContextVar
+from typing import Any
+
+from temporalio.worker import ActivityInboundInterceptor, ExecuteActivityInput, Interceptor
+
+SLOW_SECONDS = 2.0
+
+
+class _Backend:
+    """The activities that use one backend. Concurrent requests of one activity count as one slot."""
+
+    def __init__(self, limit: int) -> None:
+        self.limit = limit
+        self.users = Counter[object]()
+        self.slow_in_a_row = 0
+        self.released = asyncio.Event()
+
+    @property
+    def slow(self) -> bool:
+        return self.slow_in_a_row >= self.limit
+
+    def has_room(self, user: object) -> bool:
+        return user in self.users or len(self.users) < self.limit
+
+    @contextmanager
+    def used_by(self, user: object) -> Iterator[None]:
+        self.users[user] += 1
+        try:
+            yield
+        finally:
+            self.users -= Counter([user])
+            self.released.set()
+            self.released = asyncio.Event()
+
+    def record(self, *, slow: bool) -> None:
+        self.slow_in_a_row = self.slow_in_a_row + 1 if slow else 0
+
+
+_activity: ContextVar[tuple[defaultdict[str, _Backend], object]] = ContextVar("activity")
+
+
+class BackendLimits(Interceptor):
+    """Applies the limits to the activities of a worker with this many slots."""
+
+    def __init__(self, slots: int) -> None:
+        self._backends = defaultdict[str, _Backend](lambda: _Backend(max(1, slots // 4)))
+
+    def intercept_activity(self, next: ActivityInboundInterceptor) -> ActivityInboundInterceptor:
+        return _Limited(next, self._backends)
+
+
+class _Limited(ActivityInboundInterceptor):
+    def __init__(self, inner: ActivityInboundInterceptor, backends: defaultdict[str, _Backend]) -> None:
+        super().__init__(inner)
+        self._backends = backends
+
+    async def execute_activity(self, input: ExecuteActivityInput) -> Any:
+        _activity.set((self._backends, object()))  # each activity runs in its own task
+        return await super().execute_activity(input)
+
+
+def _lookup(name: str) -> tuple[_Backend, object]:
+    current = _activity.get(None)
+    return (current[0][name], current[1]) if current and name else (_Backend(1), None)
+
+
+@asynccontextmanager
+async def using(name: str, busy: Exception) -> AsyncIterator[None]:
+    """Occupies a slot of the backend. Raises `busy` if it is slow and has none left. An empty name has no limit."""
+    backend, user = _lookup(name)
+    while not backend.has_room(user):
+        if backend.slow:
+            raise busy
+        try:
+            async with asyncio.timeout(SLOW_SECONDS):
+                await backend.released.wait()
+        except TimeoutError:
+            backend.slow_in_a_row = backend.limit
+    begun = time.monotonic()
+    with backend.used_by(user):
+        try:
+            yield
+        finally:
+            backend.record(slow=time.monotonic() - begun > SLOW_SECONDS)
+
+
+async def wait_for(controller: str, event: asyncio.Event, seconds: float) -> bool:
+    """Waits for an event that the controller causes. False on a timeout, or if it is slow and has no slot left."""
+    backend, user = _lookup(controller)
+    if backend.slow and not backend.has_room(user):
+        return False
+    try:
+        with backend.used_by(user):
+            async with asyncio.timeout(seconds):
+                await event.wait()
+    except TimeoutError:
+        backend.record(slow=True)
+        return False
+    return True
+
+
+def completed(controller: str) -> None:
+    """Records that the controller finished the work that an activity waited for."""
+    _lookup(controller)[0].record(slow=False)

@@ -1,0 +1,103 @@
+"""A backend that does not respond occupies a limited share of a worker's slots."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+import uuid
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+from temporalio import activity, workflow
+from temporalio.testing import WorkflowEnvironment
+
+from activities import slots
+from activities.cluster import KEYSTONE_PROJECT
+from activities.errors import ClusterError, OpenBaoError
+from activities.openbao import OpenBao
+from tests.activities.test_silence import mute
+from tests.bao_by_hand import LOGIN, serving
+from tests.watcher.server import client
+from worker import assembly
+from worker.settings import WorkerSettings
+
+SLOTS, SHARE, ORDERS = 8, 2, 12
+
+
+@workflow.defn
+class Crowd:
+    """Runs one activity per order."""
+
+    @workflow.run
+    async def run(self) -> None:
+        limit = timedelta(minutes=2)
+        await asyncio.gather(*(workflow.execute_activity("use", start_to_close_timeout=limit) for _ in range(ORDERS)))
+
+
+@asynccontextmanager
+async def crowd(
+    env: WorkflowEnvironment, use: Callable[[], Awaitable[object]], count: int
+) -> AsyncIterator[list[object]]:
+    """Runs `use` for every order on one worker, and yields the first `count` results."""
+    results, running = asyncio.Queue[object](), list[asyncio.Future[object]]()
+
+    @activity.defn(name="use")
+    async def step() -> None:
+        running.append(asyncio.ensure_future(use()))
+        (result,) = await asyncio.gather(running[-1], return_exceptions=True)
+        results.put_nowait(result)
+
+    queue = uuid.uuid4().hex
+    settings = WorkerSettings(task_queue=queue, max_concurrent_activities=SLOTS)
+    async with assembly.build(env.client, settings, [Crowd], [step]):
+        await env.client.start_workflow(Crowd.run, id=queue, task_queue=queue)
+        try:
+            yield [await asyncio.wait_for(results.get(), 60) for _ in range(count)]
+        finally:
+            for each in running:
+                each.cancel()
+
+
+async def test_a_silent_cluster_occupies_only_its_share(temporal_env: WorkflowEnvironment) -> None:
+    async with mute() as (server, url):
+        cluster = client(url, "edge-1")
+
+        async def two_requests() -> object:
+            return await asyncio.gather(*(cluster.get(KEYSTONE_PROJECT, "team-a", name) for name in "ab"))
+
+        async with crowd(temporal_env, two_requests, ORDERS - SHARE) as results:
+            assert server.asked == 2 * SHARE
+            assert all(isinstance(each, ClusterError) and each.passing for each in results)
+        await cluster.close()
+
+
+@pytest.mark.parametrize("delay", [0, 10], ids=["healthy", "slow"])
+async def test_openbao_turns_orders_away_only_while_it_is_slow(
+    temporal_env: WorkflowEnvironment, tmp_path: Path, delay: int
+) -> None:
+    (tmp_path / "token").write_text("jwt")
+    openbao = OpenBao(tmp_path / "token")
+    with serving(tmp_path) as server:
+        server.delay = delay
+
+        async def log_in() -> None:
+            async with openbao.session(server.bao, server.pair, time.monotonic() + 60):
+                pass
+
+        async with crowd(temporal_env, log_in, ORDERS - SHARE if delay else ORDERS) as results:
+            assert server.calls.count(f"POST {LOGIN}") == (SHARE if delay else ORDERS)
+            assert {isinstance(each, OpenBaoError) and each.passing for each in results} == {bool(delay)}
+            server.delay = 0
+
+
+async def test_few_activities_wait_for_a_controller_that_keeps_timing_out(temporal_env: WorkflowEnvironment) -> None:
+    async def wait() -> bool:
+        for _ in range(SHARE):
+            await slots.wait_for("K-ORC", asyncio.Event(), 0)
+        return await slots.wait_for("K-ORC", asyncio.Event(), 3600)
+
+    async with crowd(temporal_env, wait, ORDERS - SHARE) as results:
+        assert set(results) == {False}
