@@ -12,6 +12,7 @@ from typing import Any
 
 from activities.cluster import Object
 from workflows.keystoneservice.children import GENERATION
+from workflows.scaffold import korc
 from workflows.scaffold.times import seconds
 
 PLANE_GATES = ("AdminCredentialReady", "DBCredentialsReady")
@@ -19,6 +20,8 @@ PLANE_GATES = ("AdminCredentialReady", "DBCredentialsReady")
 
 JOINS = ("roleID", "userID", "projectID", "serviceID")
 """What K-ORC says of an assignment or an endpoint that judges compare with the ids of the children it was made of."""
+
+_STOPPED = (korc.INVALID_CONFIGURATION, korc.UNRECOVERABLE)
 
 
 def digest(facts: object) -> bytes:
@@ -147,9 +150,18 @@ def well(found: Object) -> bool:
     if unmanaged and str(meta.get("name")).endswith("-probe"):
         return True
     generation = meta.get("generation")
-    return standing(found) and any(
-        c.get("type") == "Available" and c.get("status") == "True" and c.get("observedGeneration") == generation
+    # Available stays True after Keystone has refused an update.
+    unfinished = any(
+        c.get("type") == "Progressing" and (c.get("status") != "False" or c.get("reason") in _STOPPED)
         for c in conditions_of(found)
+    )
+    return (
+        standing(found)
+        and not unfinished
+        and any(
+            c.get("type") == "Available" and c.get("status") == "True" and c.get("observedGeneration") == generation
+            for c in conditions_of(found)
+        )
     )
 
 

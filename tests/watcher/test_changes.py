@@ -191,3 +191,12 @@ def test_what_other_people_write_is_never_too_strange(broken: Object) -> None:
     for facts in FACTS.values():
         assert changes.digest(facts(broken))
     assert not changes.converged(broken)
+
+
+@pytest.mark.parametrize(
+    ("status", "reason"), [("False", "Success"), ("True", "TransientError"), ("False", "InvalidConfiguration")]
+)
+def test_an_available_child_whose_update_failed_is_not_well(status: str, reason: str) -> None:
+    found = says(part("endpoint"), "Available", "True")
+    found["status"]["conditions"].append({"type": "Progressing", "status": status, "reason": reason})
+    assert changes.well(found) is (reason == "Success")
