@@ -15,7 +15,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import GROUP, KorcObject
 from workflows.api.meta import Model, find
 from workflows.scaffold import korc, resource
-from workflows.scaffold.child import Found, Seen, Standing, credited, let_go, the, write
+from workflows.scaffold.child import Found, Seen, Standing, credited, judge_declared, let_go, the, write
 from workflows.scaffold.gated import Gated, ask
 from workflows.scaffold.ownership import Marks
 from workflows.scaffold.verdict import Act, Write
@@ -25,6 +25,9 @@ CREATE_GRACE = timedelta(seconds=30)
 
 STORE_GRACE = timedelta(seconds=30)
 """How long External Secrets may take before its store is asked for. The owner of one that is gone may make it anew."""
+
+RESPONSE_TRUST = timedelta(seconds=30)
+"""How long a response to a probe counts as proof that Keystone is up."""
 
 PUSHED = "PushSecret"
 _NOT_KORCS = {
@@ -81,6 +84,14 @@ def judge_removal(
         if child.metadata.name in asked:
             continue  # the probe that the managed child's removal is decided by
         found = _may_go(kind, child, body, marks, plane, seen, since)
+        # Keystone removes the assignments of a deleted user by itself.
+        if (
+            found.ready
+            and plane
+            and kind == "RoleAssignment"
+            and keep(child.spec.get("resource", {}).get("userRef", ""))
+        ):
+            found = _keystone_responds(child, body, marks, plane, seen)
         if found.ready:
             do.append(write(Act.DELETE, body))
             left.append(_to_be_gone(body, child))
@@ -193,6 +204,31 @@ def _may_go(
             return Found(standing=Standing.WAITING, message=message, child=child)
     found = ask(_gate(kind, child, body, marks, plane), child, seen, Found(standing=Standing.READY), since)
     return _let_go(body, let_go(body)) if found.standing is Standing.COLLISION else found
+
+
+def _keystone_responds(child: KorcObject, body: dict[str, Any], marks: Marks, plane: ControlPlane, seen: Seen) -> Found:
+    """READY once a fresh import of the assignment's role has reached Keystone.
+
+    K-ORC lists an assignment before deleting it and takes a failed list for an empty one. A RoleAssignment that is
+    deleted during an outage disappears, and the user keeps the role.
+    """
+    role = child.status.resource.get("roleID")
+    if not role:
+        return Found(standing=Standing.READY)
+    wanted = {
+        "kind": "Role",
+        "metadata": {**body["metadata"], "name": probe_name(child), "labels": marks.labels},
+        "spec": {"cloudCredentialsRef": plane.cred_ref, "managementPolicy": "unmanaged", "import": {"id": role}},
+    }
+    message = "the role stays granted until Keystone responds"
+    found = judge_declared(wanted, marks, seen)
+    if not found.ready or found.child is None:
+        return found.model_copy(update={"message": f"{message}: {found.message}"})
+    if korc.read_probe(found.child) is korc.Probe.PENDING:
+        return Found(standing=Standing.WAITING, message=f"{message} (K-ORC: {korc.words(found.child)})")
+    if seen.now - (korc.latched_since(found.child) or seen.now) > RESPONSE_TRUST:
+        return Found(standing=Standing.WAITING, message=message, do=(write(Act.DELETE, wanted),))
+    return found
 
 
 def _freed(kind: str, child: KorcObject, body: dict[str, Any]) -> list[Write]:
