@@ -68,7 +68,7 @@ class DatabaseJob(Job):
         order, new = self.task.order, not self.task.order.status.get("roleName")
         return Ordered(
             order=self.task.ref, uid=order.uid, namespace_uid=order.namespace_uid,
-            spec=self.spec, plane=self.plane, bao=self.bao, new=new,
+            spec=self.spec, plane=self.plane, bao=self.bao, new=new, inherited=order.inherited, refresh=order.refresh,
         )  # fmt: skip
 
     def projection(self, pen: Pen | None, elsewhere: Mapping[str, Cluster]) -> Projection:

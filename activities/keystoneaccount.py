@@ -249,7 +249,7 @@ class Accounts:
             source = await self._source(job)
 
             def fill(body: Object) -> Object:
-                return source if source is not None and body["kind"] == "Secret" else body
+                return {**body, "data": source["data"]} if source is not None and body["kind"] == "Secret" else body
 
             async with job.projection(pen, fill) as projection:
                 judge = await self._delivered(job, projection, source)
@@ -288,6 +288,6 @@ class Accounts:
         values = {name: b64decode(value) for name, value in source["data"].items()}
         fingerprints = {name: fingerprint(value) for name, value in values.items()}
         digest = delivery.digest(values["clouds.yaml"], values.get(delivery.CACERT, b""))
-        content = Content(digest=digest, source=fingerprints)
+        content = Content(digest=digest, source=fingerprints, expires=job.status.password_expires_at)
         await projection.get(*job.delivery_objects(), source, delivery.consumer(reg.order))
         return lambda seen: judge_publish(reg, generation, content, seen)

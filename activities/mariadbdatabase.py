@@ -22,16 +22,16 @@ from activities.errors import ClusterError, OpenBaoError, at_boundary, knowing
 from activities.instrument import instrument
 from activities.mariadbdelivery import Delivery
 from activities.mariadbremoval import Withdrawal
-from activities.openbao import OpenBao
+from activities.openbao import OpenBao, Session
 from activities.orders import Looked
 from activities.pen import Pen
 from activities.projection import Projection
 from workflows.api.controlplane import ControlPlane
 from workflows.mariadbdatabase import children, delivery, gates, provision, reasons
 from workflows.mariadbdatabase.children import CLIENT_KEYS
-from workflows.mariadbdatabase.schema import claiming, same_role
+from workflows.mariadbdatabase.schema import checking, claiming, same_role
 from workflows.scaffold import gates as shared
-from workflows.scaffold.child import Seen
+from workflows.scaffold.child import Seen, fingerprint
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import OrderSeen, Removal, Task
 from workflows.scaffold.verdict import Decision, Outcome, Verdict
@@ -39,6 +39,9 @@ from workflows.scaffold.verdict import Decision, Outcome, Verdict
 _log = logging.getLogger(__name__)
 
 _PROVISION, _DELIVERY = "MariaDBDatabaseProvision", "MariaDBDatabaseDelivery"
+
+_CHECK_SECONDS = 1.5
+"""Time limit for looking up a user. A MariaDB that hangs must not make OpenBao count as slow."""
 
 
 class MariaDBDatabases:
@@ -155,54 +158,67 @@ class MariaDBDatabases:
             if (refusal := provision.judge_name(job.want, projection.seen)) is not None:
                 self._say_taken(job, refusal, projection.seen, pen)
                 return refusal, projection.seen
-            job, client = await self._read(job, projection)
+            job, client, user = await self._read(job, projection)
             want = job.want
             ask = projection.drive if pen is not None else projection.look
             ground = await ask(lambda seen: provision.judge_ground(want, seen))
             if not ground.verdict.status:
                 self._say_taken(job, ground, projection.seen, pen)
                 return ground, projection.seen
-            lacking = await self._without_role(job, projection.seen, pen, client, ask_openbao=ask_openbao)
+            lacking, revoked = await self._without_role(
+                job, projection.seen, pen, client, user, ask_openbao=ask_openbao
+            )
             if lacking is not None:
                 self._say_taken(job, lacking, projection.seen, pen)
                 return lacking, projection.seen
+            if revoked and pen is not None:
+                projection.follow_secret(job.plane.namespace, children.credentials_name(want.order))
             with knowing(roleName=want.role_name):
-                decision = await ask(lambda seen: provision.judge_credential(want, seen))
+                decision = await ask(lambda seen: provision.judge_credential(want, seen, revoked))
             return decision, projection.seen
 
-    async def _read(self, job: DatabaseJob, projection: Projection) -> tuple[DatabaseJob, dict[str, bytes]]:
-        """Reads what is beside the plane, and where OpenBao is; answers that, and the client certificate."""
+    async def _read(self, job: DatabaseJob, projection: Projection) -> tuple[DatabaseJob, dict[str, bytes], bytes]:
+        """Reads what is beside the plane, and where OpenBao is; returns that, the client certificate and the user."""
         namespace, want = job.plane.namespace, job.want
         client = children.client_secret(namespace)["metadata"]
-        raw, bao, _ = await asyncio.gather(
+        raw, credential, bao, _ = await asyncio.gather(
             job.management.get(SECRET, namespace, client["name"]),
+            job.management.get(SECRET, namespace, children.credentials_name(want.order)),
             bao_of(job.management, job.plane.store_ref, namespace),
             projection.get(
                 children.certificate(namespace),
                 children.generator(want),
                 children.external_secret(want),
-                children.credentials(want),
             ),
         )
         projection.take("Secret", raw)
+        projection.take("Secret", credential)
+        user = values(credential).get("username", b"")
         if not provision.fetched(want, projection.seen):
             await projection.get(children.service_account(namespace))
         if job.task.order.paused:
-            return replace(job, bao=bao), values(raw)
+            return replace(job, bao=bao), values(raw), user
         if not complete(raw):
             projection.follow_secret(namespace, client["name"])
         if not provision.issued(want, projection.seen):
             projection.follow_secret(namespace, children.credentials_name(want.order))
-        return replace(job, bao=bao), values(raw)
+        return replace(job, bao=bao), values(raw), user
 
     async def _without_role(
-        self, job: DatabaseJob, seen: Seen, pen: Pen | None, client: Mapping[str, bytes], *, ask_openbao: bool
-    ) -> Decision | None:
+        self,
+        job: DatabaseJob,
+        seen: Seen,
+        pen: Pen | None,
+        client: Mapping[str, bytes],
+        user: bytes,
+        *,
+        ask_openbao: bool,
+    ) -> tuple[Decision | None, str]:
         """Sees to the order's role in OpenBao, and before that asks the server whether the schema can be the order's.
-        None once the role is there, else why it is not."""
+        Returns why the role is missing, or None, and the result of `_revoked`."""
         want = job.want
         if not ask_openbao or (pen is None and not job.task.order.was_ready):
-            return None if job.task.order.status.get("roleName") == want.role_name else provision.role_due(want)
+            return None if job.task.order.status.get("roleName") == want.role_name else provision.role_due(want), ""
         if not all(client.get(key) for key in CLIENT_KEYS):  # it was issued while this step waited
             client = values(await job.management.get(SECRET, want.plane.namespace, children.CLIENT))
         # Whenever a Database is about to be made: mariadb-operator would take over, or make, a schema without our key.
@@ -219,13 +235,14 @@ class MariaDBDatabases:
                 except OpenBaoError as error:
                     if not error.closed:
                         raise
-                    return provision.closed(str(error))
+                    return provision.closed(str(error)), ""
                 if not claimed and want.new:
-                    return provision.there_already(want, key)
+                    return provision.there_already(want, key), ""
+            revoked = await self._revoked(job, seen, bao, user)
             if stored is not None and same_role(stored, want.role):
-                return None
+                return None, revoked
             if pen is None:
-                return provision.role_due(want)
+                return provision.role_due(want), revoked
             await pen.lift()
             with knowing(roleName=want.role_name):  # an answer that is lost may have been a yes
                 await bao.write_role(want.role_name, want.role)
@@ -233,7 +250,27 @@ class MariaDBDatabases:
                     text = f"OpenBao stores database role {want.role_name} otherwise than it was written"
                     raise OpenBaoError(f"{text}: remove what changes it there", passing=False)
         _log.info("role written", extra={**job.log, "role": want.role_name, "repaired": stored is not None})
-        return None
+        return None, revoked
+
+    async def _revoked(self, job: DatabaseJob, seen: Seen, bao: Session, user: bytes) -> str:
+        """The fingerprint of the delivered user if the server reports that it has no access, otherwise empty.
+
+        A new credential is not checked before its delivery is reported, so a wrong result cannot cause a fetch loop.
+        """
+        order = job.task.order
+        if (
+            order.paused
+            or not user
+            or order.status.get("credentialsRefreshedAt") != provision.refresh_time(job.want, seen)
+        ):
+            return ""
+        name = children.checking_role_name(job.task.ref, job.plane.namespace)
+        try:
+            granted = await bao.run(name, checking(user, job.plane.keystone_namespace), _CHECK_SECONDS)
+        except OpenBaoError as error:
+            _log.info("the delivered user could not be checked: %s", error, extra=job.log)
+            return ""
+        return "" if granted else fingerprint(user)
 
     def _say_taken(self, job: DatabaseJob, decision: Decision, seen: Seen, pen: Pen | None) -> None:
         """Who has the schema is for the plane's operator: in the log, and nowhere that an order's owner reads."""

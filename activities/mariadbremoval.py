@@ -79,7 +79,7 @@ class Withdrawal:
             schema = await self._schema(job, bao if withdrawn else None, pen, claimed)
             removing = await projection.drive(lambda seen: self._judged(job, seen, schema=schema))
         if removing.left:
-            return Removal(left=removing.left)
+            return Removal(left=await self._explained(job, removing.left))
         if fetched:
             await self._withdraw(job, bao, pen)
         await self._drop_claims(job, pen, claimed.name, schema)
@@ -94,7 +94,15 @@ class Withdrawal:
                 projection.get(children.delivered(job.want)),
             )
             removing = await projection.look(lambda seen: self._judged(job, seen, schema=None))
-        return Removal(left=("a write is due",) if removing.do else removing.left)
+        return Removal(left=("a write is due",) if removing.do else await self._explained(job, removing.left))
+
+    async def _explained(self, job: DatabaseJob, left: tuple[str, ...]) -> tuple[str, ...]:
+        """Adds the MariaDB's state while a Database is left."""
+        if not any(each.startswith(removal.DATABASE) for each in left):
+            return left
+        keystone = (await self._around(job))[removal.DATABASE]
+        server = await _if_served(job, keystone.get(MARIADB, job.plane.keystone_namespace, job.want.mariadb))
+        return (*left, *removal.unready_server(child(server)))
 
     def _judged(
         self,
@@ -132,6 +140,9 @@ class Withdrawal:
                 await session.revoke(role)
                 await pen.lift()
                 await session.delete_role(role)
+                checking = children.checking_role_name(job.task.ref, namespace)
+                if await session.read_role(checking) is not None:  # left by an interrupted check
+                    await session.delete_role(checking)
         except UsersStay:
             raise
         except OpenBaoError as error:

@@ -24,7 +24,9 @@ from activities.namespaces import Namespaces
 from activities.pen import Pen
 from activities.registered import AnotherName, Registered
 from workflows.api.controlplane import PAUSED, ControlPlane
+from workflows.api.mariadbdatabase import REFRESH
 from workflows.scaffold import conditions, gates
+from workflows.scaffold.inherited import Inherited
 from workflows.scaffold.order import OrderRef, plane_of
 from workflows.scaffold.steps import Admitted, OrderSeen, Removal, Report, State, Task, Wait
 from workflows.scaffold.verdict import Outcome, Verdict
@@ -339,6 +341,8 @@ def _seen(raw: Object, finalizer: str) -> OrderSeen:
         finalized=finalizer in (meta.get("finalizers") or []),
         paused=f"The annotation {PAUSED} on this order stops every write for it." if paused else "",
         deleted=meta.get("deletionTimestamp"),
+        inherited=Inherited.of(meta),
+        refresh=(meta.get("annotations") or {}).get(REFRESH, ""),
         spec=spec,
         status=raw.get("status") or {},
     )

@@ -65,7 +65,8 @@ class RegistrationJob(Job):
     def reg(self) -> Registration:
         order = self.task.order
         return Registration(
-            order=self.task.ref, uid=order.uid, namespace_uid=order.namespace_uid, plane=self.plane
+            order=self.task.ref, uid=order.uid, namespace_uid=order.namespace_uid, plane=self.plane,
+            inherited=order.inherited,
         )  # fmt: skip
 
     @cached_property

@@ -56,6 +56,7 @@ class Vault(OpenBao):
         self.refuse: dict[str, OpenBaoError] = {}
         self.servers: list[Bao] = []
         self.schemas: dict[str, str] = {}
+        self.dropped: set[str] = set()
 
     @asynccontextmanager
     async def session(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> AsyncIterator[Any]:
@@ -82,9 +83,12 @@ class Vault(OpenBao):
         self._call("delete")
         self.roles.pop(name, None)
 
-    async def run(self, name: str, role: Object) -> bool:
+    async def run(self, name: str, role: Object, seconds: float | None = None) -> bool:
         """As MariaDB takes the statements. A call that is refused here was carried out, and its answer was lost."""
         statements = " ".join(role["creation_statements"])
+        if user := re.search(r"mysql.db WHERE User=X'(\w+)'", statements):
+            self._call("check")
+            return bytes.fromhex(user[1]).decode() not in self.dropped
         if "DEFAULT_COLLATION_NAME" in statements:
             self._call("run")
             return False

@@ -87,6 +87,8 @@ spec:
             status:
               description: What the operator reports. Written by the operator alone.
               type: object
+              # Flux and other users of kstatus take an object without a status for healthy.
+              default: {observedGeneration: -1}
               properties:
                 conditions:
                   description: >-

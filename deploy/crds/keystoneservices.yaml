@@ -206,6 +206,8 @@ spec:
             status:
               description: What the operator reports. Written by the operator alone.
               type: object
+              # Flux and other users of kstatus take an object without a status for healthy.
+              default: {observedGeneration: -1}
               properties:
                 conditions:
                   description: >-
@@ -300,6 +302,10 @@ spec:
                         the one that is delivered.
                       type: integer
                       format: int64
+                    passwordExpiresAt:
+                      description: When Keystone stops accepting the password. Absent if it does not expire.
+                      type: string
+                      format: date-time
                     lastPasswordRotation:
                       description: When a new password was last asked for.
                       type: string

@@ -174,7 +174,7 @@ async def test_a_whole_pass_writes_each_thing_once_and_in_order(ordering: Orderi
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert writes(asked) == []
     assert sorted(one.resource for one in asked) == sorted(READS)
-    assert ordering.vault.calls[calls:] == ["login", "read", "close"]
+    assert ordering.vault.calls[calls:] == ["login", "read", "check", "close"]
 
 
 @pytest.mark.row("M29")
@@ -744,7 +744,7 @@ async def test_what_was_fetched_during_the_teardown_is_revoked_before_the_end(or
     calls = len(ordering.vault.calls)
     while await ordering.find(ref) is not None:
         await ordering.torn_down(ref)
-    session = ["login", "revoke", "delete", "close"]
+    session = ["login", "revoke", "delete", "read", "close"]
     assert ordering.vault.calls[calls:] == [*session, *session]
 
 
@@ -870,3 +870,46 @@ async def test_a_name_too_long_for_a_label_is_released_at_once(ordering: Orderin
     task = (await ordering.task(short)).model_copy(update={"ref": ref})
     assert not (await run(ordering.databases.remove_database, task)).left
     assert ordering.vault.calls == []
+
+
+async def test_a_dropped_user_is_not_ready_until_it_is_replaced(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.ready()
+    ordering.vault.dropped.add((await ordering.delivered(ref))["username"])
+    ordering.vault.refuse["check"] = OpenBaoError("permission denied", 403)
+    await ordering.one_pass(ref)
+    assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered"), "a failed check proves nothing"
+    ordering.vault.refuse.clear()
+    audit = Audit(ordering.world.stack)
+    for _ in range(2):
+        await ordering.one_pass(ref)
+        assert await both(ordering, ref) == ("WaitingForCredentials", "WaitingForCredentials")
+    assert [one.split(" ")[1] for one in writes(await audit.asked(ordering.world.plane_ns))] == ["externalsecrets"]
+    user = await ordering.issue(children.credentials_name(ref))
+    await ordering.passes_until(ref, reasons.DELIVERED)
+    assert (await ordering.delivered(ref))["username"] == user
+
+
+async def test_a_deletion_names_the_mariadb_that_holds_it(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref, namespace = await ordering.ready(), ordering.world.plane_ns
+    hold = {"metadata": {"finalizers": ["database.k8s.mariadb.com/finalizer"]}}
+    await ordering.admin.patch(DATABASE, namespace, f"{children.prefix(ref)}database", hold)
+    await ready_on(ordering.admin, MARIADB, namespace, "mariadb", "False", "PodNotReady")
+    await ordering.delete(ref)
+    removal = await ordering.torn_down(ref)
+    assert removal.left[-1].startswith(f"MariaDB {namespace}/mariadb to be Ready (PodNotReady")
+    assert await ordering.databases.look_removal(await ordering.task(ref)) == removal
+
+
+async def test_a_deletion_removes_the_role_of_an_interrupted_check(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.ready()
+    ordering.vault.roles[children.checking_role_name(ref, ordering.world.plane_ns)] = {}
+    await ordering.delete(ref)
+    await ordering.taken_down(ref)
+    assert ordering.vault.roles == {}
+
+
+async def test_a_new_order_reads_as_not_yet_observed(ordering: Ordering) -> None:
+    assert await ordering.status(await ordering.order()) == {"observedGeneration": -1}

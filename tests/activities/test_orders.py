@@ -233,7 +233,7 @@ async def test_a_status_is_written_only_onto_the_version_it_was_judged_on(world:
     assert await world.report(ref, old, said(False, "ProjectFailed")) is False
     await world.order()
     assert await world.report(ref, old, said(False, "ProjectFailed")) is False
-    assert "status" not in await world.live(ref)
+    assert (await world.live(ref))["status"] == {"observedGeneration": -1}
 
 
 # -- release ---------------------------------------------------------------------------------------------------------

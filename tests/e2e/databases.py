@@ -117,6 +117,12 @@ class Database(Placed):
         return f"order.{self.estate.namespace}.{self.prefix}"
 
     @property
+    def check(self) -> list[str]:
+        """The requests to OpenBao that look up the delivered user."""
+        steps = (("create", "roles"), ("read", "creds"), ("delete", "roles"))
+        return [f"{operation} database/mariadb/{what}/{self.role}-check" for operation, what in steps]
+
+    @property
     def labels(self) -> dict[str, str]:
         stem = "c5c3.io/mariadbdatabase"
         return {f"{stem}-name": self.name, f"{stem}-namespace": self.namespace, f"{stem}-cluster": self.where}

@@ -70,7 +70,7 @@ async def test_orders_written_while_the_watcher_is_dead_are_served(real_stack: S
         await created.place()
         await deleted.delete()
         await asyncio.sleep(2)
-        assert await created.status() == {}
+        assert await created.status() == {"observedGeneration": -1}
     finally:
         await real_stack.start("watcher")
     await asyncio.gather(created.is_ready(), deleted.gone())
@@ -88,7 +88,7 @@ async def test_orders_written_while_temporal_is_dead_are_served(real_stack: Stag
         await created.place()
         await deleted.delete()
         await asyncio.sleep(2)
-        assert await created.status() == {}
+        assert await created.status() == {"observedGeneration": -1}
     finally:
         await real_stack.start("temporal")
     await asyncio.gather(created.is_ready(90), deleted.gone(90))

@@ -118,7 +118,7 @@ async def test_an_order_gets_its_schema_and_a_credential_for_it_alone(real_stack
         await order.settles()
         witness = Witness(real_stack)
         await order.resync()
-        assert await witness.asked() == [LOGIN, f"read {path}", LOGOUT]
+        assert await witness.asked() == [LOGIN, f"read {path}", *order.check, LOGOUT]
 
 
 @pytest.mark.row("M11")
@@ -136,7 +136,8 @@ async def test_a_role_that_differs_is_repaired_once(real_stack: Stage, ground: E
     assert await ground.role(order.role) == right
     witness = Witness(real_stack)
     await order.resync()
-    assert not [one for one in await witness.asked() if one.startswith(("update database", "create database"))]
+    written = {one for one in await witness.asked() if one.startswith(("update database", "create database"))}
+    assert written == {order.check[0]}
 
 
 @pytest.mark.row("M12")
@@ -179,7 +180,7 @@ async def test_ten_passes_and_a_restart_make_no_new_user_and_write_nothing(real_
     assert [one for one in writes(asked) if order.name in one] == []
     told = await witness.asked()
     read = f"read database/mariadb/roles/{order.role}"
-    assert set(told) == {LOGIN, read, LOGOUT}, "nothing is written, and no credential is fetched"
+    assert set(told) == {LOGIN, read, *order.check, LOGOUT}, "its role is not written, and no credential is fetched"
     passes, cut = told.count(read), told.count(LOGIN) - told.count(read)
     assert passes in (10, 11, 12), "the restarted worker may find a pass of its own to make"
     assert cut in (0, 1), "a ring may cut a look short while it logs in"

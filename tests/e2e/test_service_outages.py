@@ -255,7 +255,7 @@ async def test_registrations_written_while_watcher_and_temporal_are_dead_are_ser
     try:
         await asyncio.gather(created.place(), deleted.delete(), rotated.nudge(), edited.edit(catalog=None))
         await asyncio.sleep(1)
-        assert (await created.live() or {}).get("status") is None
+        assert (await created.live() or {}).get("status") == {"observedGeneration": -1}
     finally:
         await real_stack.start("temporal")
         await real_stack.start("watcher")

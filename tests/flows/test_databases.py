@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime, timedelta
+
 import pytest
 
 from activities.errors import ClusterError, OpenBaoError
@@ -140,3 +142,16 @@ async def test_a_deletion_that_openbao_holds_says_so_in_ready(serve: Serve) -> N
         await flow.pass_time(seconds=11)
         await flow.ended()
         assert world.live is None
+
+
+async def test_an_order_at_rest_is_reconciled_when_a_condition_expires(serve: Serve) -> None:
+    world = DatabaseWorld("expires")
+    async with serve(world) as flow:
+        world.database = there().model_copy(update={"until": datetime.now(UTC) + timedelta(hours=3)})
+        await flow.ring()
+        await flow.settled()
+        await flow.pass_time(minutes=170)
+        assert world.count("admit") == 1
+        world.database = waits(reasons.REFRESH_OVERDUE)
+        await flow.pass_time(minutes=11)
+        await until(lambda: world.reasons[0] == reasons.REFRESH_OVERDUE)

@@ -73,6 +73,7 @@ tests:
       - {eval_time: 50m, alertname: C5C3TargetClusterUnusable, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3ClusterRegisteredTwice, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3OrderStuck, exp_alerts: []}
+      - {eval_time: 50m, alertname: C5C3CredentialRefreshOverdue, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3TeardownStuck, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3ChildrenWithoutOrder, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3OpenBaoUnreachable, exp_alerts: []}
@@ -98,6 +99,7 @@ tests:
       - {series: 'c5c3_oldest_unready_order_age_seconds{kind="MariaDBDatabase",reason="DatabaseCollision"}', values: 0+60x60}
       - {series: 'c5c3_oldest_deletion_age_seconds{kind="MariaDBDatabase",reason="Deleting"}', values: 0+60x60}
       - {series: 'c5c3_children_without_order{kind="User"}', values: 2x60}
+      - {series: 'c5c3_orders{kind="MariaDBDatabase",reason="CredentialRefreshOverdue"}', values: 3x60}
       - {series: 'c5c3_children_without_order{kind="Project"}', values: 0x60}
       - {series: 'c5c3_openbao_request_duration_seconds_count{method="POST",code="none"}', values: 0+2x60}
       - {series: 'c5c3_openbao_request_duration_seconds_count{method="POST",code="200"}', values: 7x60}
@@ -158,6 +160,14 @@ tests:
               summary: A deleted MariaDBDatabase has been there for 37m 0s.
               description: Its finalizer waits until nothing of it is left. One that other orders hold by naming it is not meant here.
               runbook_url: docs/runbook.md#c5c3teardownstuck
+      - eval_time: 6m
+        alertname: C5C3CredentialRefreshOverdue
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: 3 database credentials were not refreshed for 26 hours.
+              description: A credential expires 48 hours after it was fetched. Its application then loses the database.
+              runbook_url: docs/runbook.md#c5c3credentialrefreshoverdue
       - {eval_time: 34m, alertname: C5C3TeardownStuck, exp_alerts: []}
       - eval_time: 16m
         alertname: C5C3ChildrenWithoutOrder

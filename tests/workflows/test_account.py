@@ -938,4 +938,5 @@ def test_a_password_that_keystone_has_let_expire_is_no_login() -> None:
         sent = {"appliedPasswordRef": delivery.password_name(live.reg.order, 1), "passwordExpiresAt": expiry}
         live.put(children.user(live.reg, CREATED, 1, "1"), *DONE, resource=sent, id_="user-0")
         message = says(judged(live), reason)
+        assert judged(live).fields["account"].get("passwordExpiresAt", "") == expiry
         assert ("--ignore-password-expiry" in message) is (reason == "ServiceAccountsFailed")

@@ -439,7 +439,10 @@ def test_a_credential_whose_refresh_is_overdue_is_not_ready(hours: int, there: b
     scene.put(children.external_secret(scene.want), {**READY, "refreshTime": refreshed})
     decision = credential(scene)
     assert decision.verdict.status == there
-    assert decision.verdict.again == (93600 if there else 10), "nobody reports that nothing happens"
+    assert decision.verdict.until == (NOW + timedelta(hours=26 - hours) if there else None)
+    assert (decision.verdict.reason, decision.verdict.again) == (
+        ("DatabaseProvisioned", None) if there else ("CredentialRefreshOverdue", 10)
+    )
     assert (refreshed in decision.verdict.message) != there
 
 
@@ -714,3 +717,12 @@ def test_what_is_not_ours_stays() -> None:
 def test_fingerprints_tell_values_apart_and_empty_ones() -> None:
     assert fingerprint(b"") == ""
     assert fingerprint(b"a") != fingerprint(b"b")
+
+
+def test_only_a_new_database_gets_a_retry_interval() -> None:
+    scene = Scene(ordered())
+    scene.credential()
+    body = children.database(scene.want)
+    assert body["spec"].pop("retryInterval") == "30s"
+    scene.put(body, READY)
+    assert credential(scene).do == ()

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Any
 
 import pytest
 
 from tests.workflows.registrations import Live, does
 from tests.workflows.test_registration import P, account
-from tests.workflows.things import condition
+from tests.workflows.things import NOW, condition
 from workflows.api.korc import KorcObject
 from workflows.keystoneservice import children, delivery
 from workflows.keystoneservice.publish import Content, judge_publish
 from workflows.scaffold.child import fingerprint
+from workflows.scaffold.inherited import Inherited
 from workflows.scaffold.verdict import Act, Decision
 
 READY = condition("Ready", "True", "Synced", "", generation=None)
@@ -62,9 +64,10 @@ def put_fetch(live: Live, mark: str = f"{ONE}/1-a", *conditions: dict[str, Any],
     live.put(delivery.external_secret(live.reg, digest, synced), *(conditions or (READY,)), **more)
 
 
-def put_consumer(live: Live, password: str = "one") -> None:
+def put_consumer(live: Live, password: str = "one", **more: Any) -> None:
     meta = {"name": "images-credentials", "namespace": "team-a", "labels": {}}
-    live.put({"kind": "Secret", "metadata": meta}, data={"password": fingerprint(password.encode())})
+    data = content(password, ONE if password == "one" else TWO).source
+    live.put({"kind": "Secret", "metadata": meta}, data=data, **more)
 
 
 def whole(live: Live) -> None:
@@ -183,7 +186,7 @@ def test_the_authority_of_keystone_is_delivered_and_renewed() -> None:
     assert decision.do[0].body["spec"]["data"][-1]["secretKey"] == "cacert"
     live.put(delivery.external_secret(live.reg, TWO, "1-b", authority=True), READY)
     waits(judged(live, private))
-    data = {key: private.source[key] for key in ("password", "cacert")}
+    data = {key: private.source[key] for key in ("password", "clouds.yaml", "cacert")}
     live.put({"kind": "Secret", "metadata": {"name": "images-credentials", "namespace": "team-a"}}, data=data)
     says(judged(live, private), "AccountProvisioned")
     assert delivery.digest(b"clouds") != delivery.digest(b"clouds", b"CA-1")
@@ -309,3 +312,55 @@ def test_a_strangers_secret_of_the_name_is_not_handed_to_external_secrets() -> N
     owner = {"kind": "ExternalSecret", "name": "images-credentials"}
     live.put({"kind": "Secret", "metadata": {**meta, "ownerReferences": [owner]}})
     waits(judged(live), (Act.APPLY, FETCH))
+
+
+@pytest.mark.parametrize(("age", "fetched", "repeats"), [(11, "1-a", True), (1, "1-a", False), (11, "0-a", False)])
+def test_a_stale_fetch_is_repeated_once_after_a_pause(age: int, fetched: str, repeats: bool) -> None:
+    live, at = Live(), (NOW - timedelta(seconds=age)).isoformat()
+    whole(live)
+    put_consumer(live, "stale", annotations={delivery.FORCE_SYNC: f"{ONE}/{fetched}"})
+    external = live.children[name := "ExternalSecret/team-a/images-credentials"]
+    live.children[name] = external.model_copy(
+        update={"status": external.status.model_copy(update={"refresh_time": at})}
+    )
+    waits(judged(live), *([(Act.PATCH, PUSH)] if repeats else []))
+    put_push(live, annotations={delivery.PUSH_AGAIN: at})
+    waits(judged(live))
+    put_push(live, synced="1-b")
+    waits(judged(live), (Act.APPLY, FETCH))
+
+
+def test_an_upgrade_causes_no_fetch_for_inherited_labels_and_a_later_change_does() -> None:
+    live = Live()
+    whole(live)
+    source = live.children[name := f"Secret/team-a/{P}source"]
+    old = source.metadata.model_copy(update={"owner_references": ({**OWNER, "blockOwnerDeletion": True},)})
+    live.children[name] = source.model_copy(update={"metadata": old})
+
+    def labelled(value: str) -> Decision:
+        live.reg = live.reg.model_copy(update={"inherited": Inherited(labels={"cost-center": value})})
+        (write,) = judged(live).do
+        assert (write.kind, write.body["metadata"]["labels"]["cost-center"]) == ("Secret", value)
+        live.put(write.body, data=content().source)
+        return judged(live)
+
+    says(labelled("7"), "AccountProvisioned")
+    waits(labelled("8"), (Act.APPLY, FETCH))
+
+
+def test_keys_of_deployment_tools_are_not_inherited() -> None:
+    kept = dict.fromkeys(("team", "example.com/owner", "app.kubernetes.io/name", "nothelm.sh/x"), "x")
+    tracking = (
+        "app.kubernetes.io/instance", "app.kubernetes.io/managed-by", "argocd.argoproj.io/tracking-id",
+        "helm.toolkit.fluxcd.io/name", "meta.helm.sh/release-name", "applyset.kubernetes.io/part-of",
+        "kubectl.kubernetes.io/last-applied-configuration", "kapp.k14s.io/app", "c5c3.io/keystoneservice-name",
+    )  # fmt: skip
+    keys = kept | dict.fromkeys(tracking, "x")
+    assert Inherited.of({"labels": keys, "annotations": keys}) == Inherited(labels=kept, annotations=kept)
+
+
+def test_a_delivered_account_is_ready_until_its_password_expires() -> None:
+    live = Live()
+    whole(live)
+    assert judged(live).verdict.until is None
+    assert judged(live, content().model_copy(update={"expires": NOW.isoformat()})).verdict.until == NOW

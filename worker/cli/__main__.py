@@ -190,6 +190,15 @@ async def rotate(reach: Reach, *, place: OrderRef, timeout: float, output: str) 
     return 0
 
 
+@command("refresh", click.argument("place", type=_Place(), metavar=_Place.name), _PATIENCE)
+async def refresh(reach: Reach, *, place: OrderRef, timeout: float, output: str) -> int:
+    """Fetch a new credential for a MariaDBDatabase, and wait until it is delivered."""
+    found = await act.refreshed(reach, place.model_copy(update={"kind": "MariaDBDatabase"}), timeout)
+    text = f"{found.order}: the credential of {found.credentials_refreshed_at} is delivered"
+    show.json(found) if output == "json" else show.console().print(text, soft_wrap=True)
+    return 0
+
+
 @command(
     "doctor",
     click.option("--operator-namespace", metavar="NAME", help="The product's own namespace, else c5c3-system."),

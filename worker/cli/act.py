@@ -1,12 +1,13 @@
-"""What a person asks a run for: a pass now, or a new password. The run answers; no cluster is needed.
+"""What a person asks a run for: a pass now, a new password, or a new database credential.
 
-The only words that these two send are Temporal's own signal and updates, which the run may refuse.
+`resync` and `rotate` need Temporal only. `refresh` annotates the order and needs the cluster only.
 """
 
 from __future__ import annotations
 
 import asyncio
-from datetime import UTC
+from contextlib import suppress
+from datetime import UTC, datetime
 from typing import Any, TypeVar
 
 from rich.console import Console
@@ -17,12 +18,13 @@ from temporalio.client import (
 )
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.cluster import ORDER_KINDS
+from activities.cluster import MARIADB_DATABASE, ORDER_KINDS, Object
 from activities.clusters import BadKubeconfig, Unregistered
-from activities.errors import ClusterError
+from activities.errors import ClusterError, Conflict
 from worker.cli import runs, show
 from worker.cli.orders import age
 from worker.cli.reach import MANAGEMENT, Reach
+from workflows.api.mariadbdatabase import REFRESH
 from workflows.api.meta import Model
 from workflows.keystoneservice.workflow import Rotated
 from workflows.scaffold.carry import Described
@@ -47,6 +49,38 @@ class Rotation(Model):
 
     order: str
     rotated: Rotated
+
+
+class Refreshed(Model):
+    """The result of `refresh`."""
+
+    order: str
+    credentials_refreshed_at: str
+
+
+async def refreshed(reach: Reach, ref: OrderRef, seconds: float) -> Refreshed:
+    """Requests a new database credential and waits for its delivery. Raises NotDone."""
+    try:
+        cluster = await (await reach.clusters()).get(ref.cluster)
+    except Unregistered as error:
+        raise NotDone(str(error)) from None
+
+    def fetched_at(order: Object) -> str:
+        return str(order.get("status", {}).get("credentialsRefreshedAt", ""))
+
+    before = None
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            while order := await cluster.get(MARIADB_DATABASE, ref.namespace, ref.name):
+                if before is None:
+                    order["metadata"].setdefault("annotations", {})[REFRESH] = datetime.now(UTC).isoformat()
+                    with suppress(Conflict):  # a target cluster's registration may update orders, but not patch them
+                        before = fetched_at(await cluster.update(MARIADB_DATABASE, order))
+                elif fetched_at(order) != before:
+                    return Refreshed(order=ref.workflow_id, credentials_refreshed_at=fetched_at(order))
+                await asyncio.sleep(0.5)
+            raise NotDone(f"there is no {ref.kind} {ref.key} on {ref.cluster or f'the {MANAGEMENT} cluster'}")
+    raise NotDone(f"{ref.workflow_id} got no new credential within {seconds:g} s; `c5c3-orders explain` shows why")
 
 
 async def resynced(reach: Reach, ref: OrderRef, seconds: float | None) -> Resynced:

@@ -96,4 +96,5 @@ class AccountStatus(Model):
     user_id: str = Field("", alias="userID")
     project_id: str = Field("", alias="projectID")
     password_generation: int | None = None
+    password_expires_at: str | None = None
     last_password_rotation: str | None = None

@@ -8,6 +8,9 @@ from workflows.api.meta import Model
 RETAIN = "Retain"
 DELETE = "Delete"
 
+REFRESH = "c5c3.io/refresh-credential"
+"""Annotation of the order. Each new value requests a new credential."""
+
 
 class MariaDBDatabaseSpec(Model):
     """`spec`."""

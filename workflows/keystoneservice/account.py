@@ -6,7 +6,7 @@ order in which things depend on each other.
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Any
 
 from workflows.api.keystoneservice import Account, AccountStatus
@@ -422,12 +422,14 @@ def _status(reg: Registration, account: Account, wanted: Password, live: Account
         made = seen.of(delivery.password_secret(reg, wanted.generation))
         when = (made.metadata.creation_timestamp if made else None) or seen.now
         rotated = when.strftime("%Y-%m-%dT%H:%M:%SZ")
+    expiry = korc.password_expiry(user) if user else None
     status = AccountStatus(
         secret_name=delivery.consumer_name(reg.order),
         user_id=resource.reported_id("User", user, seen.ids),
         project_id=resource.reported_id("Project", project, seen.ids),
         password_generation=wanted.generation if user else None,
         last_password_rotation=rotated,
+        password_expires_at=f"{expiry.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" if expiry else None,
     )
     return _shown(status)
 

@@ -14,6 +14,7 @@ from typing import Any
 from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneservice import Account, Catalog, Endpoint
 from workflows.api.meta import Model
+from workflows.scaffold.inherited import Inherited
 from workflows.scaffold.naming import claim_name, keystone_name_key
 from workflows.scaffold.order import OrderRef, finalizer
 from workflows.scaffold.ownership import Marks, owners
@@ -36,6 +37,7 @@ class Registration(Model):
     namespace_uid: str = ""
     plane: ControlPlane
     bound: str = ""
+    inherited: Inherited = Inherited()
 
 
 def prefix(order: OrderRef) -> str:

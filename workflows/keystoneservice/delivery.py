@@ -22,6 +22,13 @@ PUSH_HASH = "c5c3.io/keystoneservice-push-hash"
 FORCE_SYNC = "external-secrets.io/force-sync"
 """Annotation of the ExternalSecret: the digest and the push that carried it. A change makes it fetch."""
 
+PUSH_AGAIN = "c5c3.io/push-again"
+"""Annotation of the PushSecret: the time of a fetch that returned stale content."""
+
+DEFERRED = "c5c3.io/deferred-metadata"
+"""Annotation of a source Secret that an earlier release made: the digest of the order's metadata at the upgrade. The
+ExternalSecret is not written for that metadata alone, because an upgrade must not cause a fetch."""
+
 CACERT = "cacert"
 """Key of the authority that signs Keystone's certificate, in the plane's credentials and in what is delivered."""
 

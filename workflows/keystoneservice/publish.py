@@ -5,19 +5,23 @@ Secrets are compared by what stands for their values; no value is seen here.
 
 from __future__ import annotations
 
+from datetime import datetime, timedelta
+
 from workflows.api.korc import KorcObject
 from workflows.api.meta import Model, find
 from workflows.keystoneservice import children, delivery, reasons
 from workflows.keystoneservice.children import Registration
-from workflows.scaffold.child import Body, Seen, Standing, as_declared, standing_before_spec, the, write
+from workflows.scaffold.child import Body, Seen, Standing, annotate, as_declared, standing_before_spec, the, write
+from workflows.scaffold.inherited import Inherited, outdated
 from workflows.scaffold.ownership import includes, refusal
-from workflows.scaffold.verdict import Act, Decision, Verdict, false
+from workflows.scaffold.verdict import Act, Decision, Verdict, Write, false
 
 SOURCE_DELETED = "SourceDeleted"
 """External Secrets' word, since its chart 2.3, for a PushSecret that has stopped because its source was missing."""
 
+_STALE_PAUSE = timedelta(seconds=10)
 
-_FETCHED = ("password", delivery.CACERT)
+_FETCHED = ("password", "clouds.yaml", delivery.CACERT)
 """The delivered keys that tell whether the Secret is current. An authority may be renewed alone."""
 
 
@@ -26,10 +30,12 @@ class Content(Model):
 
     digest  of the clouds.yaml document, as the annotations say it
     source  each key of the source Secret to its value's fingerprint
+    expires  when Keystone stops accepting the password
     """
 
     digest: str
     source: dict[str, str]
+    expires: str | None = None
 
 
 def judge_publish(reg: Registration, generation: int, content: Content | None, seen: Seen) -> Decision:
@@ -40,7 +46,10 @@ def judge_publish(reg: Registration, generation: int, content: Content | None, s
     if content is None:
         name = f"Secret {reg.plane.namespace}/{delivery.password_name(reg.order, generation)}"
         return _wait(f"{name} has no password to deliver; the update `rotate` makes the next one.")
-    if (decision := _unless_declared(reg, delivery.source_secret(reg), seen, content.source)) is not None:
+    source, deferred = reg.inherited.onto(delivery.source_secret(reg)), _deferred(reg, seen)
+    if deferred:
+        source = Inherited(annotations={delivery.DEFERRED: reg.inherited.digest}).onto(source)
+    if (decision := _unless_declared(reg, source, seen, content.source)) is not None:
         return decision
     push = delivery.push_secret(reg, content.digest)
     if (decision := _unless_declared(reg, push, seen)) is not None:
@@ -63,15 +72,48 @@ def judge_publish(reg: Registration, generation: int, content: Content | None, s
     fetch = delivery.external_secret(
         reg, content.digest, pushed.status.synced_resource_version, authority=authority
     )  # fmt: skip
+    current = consumer is not None and all(consumer.data.get(key) == content.source.get(key) for key in _FETCHED)
+    if not (deferred and current and external is not None and not outdated(external.metadata, fetch)):
+        fetch = reg.inherited.onto(fetch)
     if (decision := _unless_declared(reg, fetch, seen)) is not None:
         return decision
-    if consumer is None or any(consumer.data.get(key) != content.source.get(key) for key in _FETCHED):
+    if not current:
         state = "does not hold the current password yet" if consumer else "does not exist yet"
         words = _words(seen.of(fetch))
-        return _wait(f"Secret {reg.order.namespace}/{delivery.consumer_name(reg.order)} {state}: {the(fetch)}{words}")
+        waiting = _wait(f"{the(delivery.consumer(reg.order))} {state}: {the(fetch)}{words}")
+        return waiting.model_copy(update={"do": _push_again(push, external, consumer, seen)})
     message = f"The account can log in with Secret {reg.order.namespace}/{delivery.consumer_name(reg.order)}."
-    verdict = Verdict(type=reasons.ACCOUNT_READY, status=True, reason=reasons.ACCOUNT_PROVISIONED, message=message)
+    until = datetime.fromisoformat(content.expires) if content.expires else None
+    verdict = Verdict(
+        type=reasons.ACCOUNT_READY, status=True, reason=reasons.ACCOUNT_PROVISIONED, message=message, until=until
+    )
     return Decision(verdict=verdict)
+
+
+def _deferred(reg: Registration, seen: Seen) -> bool:
+    """True if the order's metadata is unchanged since an upgrade. Earlier releases set blocking owner references."""
+    source, digest = seen.of(delivery.source_secret(reg)), reg.inherited.digest
+    if source is None or not digest:
+        return False
+    upgraded = any(
+        each.get("controller") and each.get("blockOwnerDeletion") for each in source.metadata.owner_references
+    )
+    return upgraded or source.metadata.annotations.get(delivery.DEFERRED) == digest
+
+
+def _push_again(push: Body, external: KorcObject | None, consumer: KorcObject | None, seen: Seen) -> tuple[Write, ...]:
+    """Repeats the push, and with it the fetch, once per stale fetch. Either may have read from a cache.
+
+    External Secrets copies the annotations to the Secret, which shows that the requested fetch has happened.
+    """
+    pushed = seen.of(push)
+    if pushed is None or external is None or consumer is None or not (at := external.status.refresh_time):
+        return ()
+    requested, fetched = (each.metadata.annotations.get(delivery.FORCE_SYNC) for each in (external, consumer))
+    repeated = pushed.metadata.annotations.get(delivery.PUSH_AGAIN) == at
+    if fetched != requested or repeated or seen.now - datetime.fromisoformat(at) < _STALE_PAUSE:
+        return ()
+    return (annotate(push, delivery.PUSH_AGAIN, at),)
 
 
 def _unless_declared(
@@ -91,10 +133,12 @@ def _unless_declared(
         # The reference operator leaves the labels off. To add them is to have all pushed and fetched again, so they
         # come with the next change that has this effect anyway.
         controlled = children.marks(reg.order, reg.uid).controls(live.metadata)
-        bare = {**wanted, "metadata": _without(wanted["metadata"], "labels")}
-        if as_declared(live, bare if controlled else wanted) and includes(live.data, data or {}):
+        inherited = Inherited(labels=Inherited.of(wanted["metadata"]).labels)
+        bare = inherited.onto({**wanted, "metadata": _without(wanted["metadata"], "labels")})
+        declared = as_declared(live, bare if controlled else wanted) and not outdated(live.metadata, wanted)
+        if declared and includes(live.data, data or {}):
             return None
-        unlabelled = controlled and not live.metadata.labels.keys() & wanted["metadata"]["labels"].keys()
+        unlabelled = data is None and controlled and not live.metadata.labels.keys() & children.labels(reg.order).keys()
         if unlabelled and as_declared(live, {**bare, "metadata": _without(bare["metadata"], "ownerReferences")}):
             wanted = bare
     return _wait(f"{the(wanted)} has yet to be written.").model_copy(update={"do": (write(Act.APPLY, wanted),)})

@@ -14,6 +14,7 @@ from workflows.api.mariadbdatabase import DELETE, Bao, MariaDBDatabaseSpec
 from workflows.api.meta import Model
 from workflows.mariadbdatabase import schema
 from workflows.mariadbdatabase.schema import Role
+from workflows.scaffold.inherited import Inherited
 from workflows.scaffold.naming import child_prefix, claim_name, ownership_labels
 from workflows.scaffold.order import OrderRef, finalizer
 from workflows.scaffold.ownership import Marks, owners
@@ -35,6 +36,9 @@ SCHEMA_KEY = "c5c3.io/schema-key"
 """Label of a schema's claim: the key by which the schema was claimed on the server, see `schema`. It is the uid of the
 order that first had the schema. A claim that an older release made has none, and counts without it."""
 
+REVOKED = "c5c3.io/revoked-user"
+"""Annotation of the ExternalSecret: the fingerprint of a user that lost its access. Setting it causes one fetch."""
+
 SKIP = "Skip"
 """mariadb-operator's word for a schema that stays when its Database is deleted."""
 
@@ -54,6 +58,8 @@ class Ordered(Model):
     plane: ControlPlane
     bao: Bao = Bao()
     new: bool = False
+    inherited: Inherited = Inherited()
+    refresh: str = ""
 
     @property
     def schema_name(self) -> str:
@@ -101,6 +107,11 @@ def asking_role_name(order: OrderRef, plane_namespace: str) -> str:
     return f"order.{plane_namespace}.{prefix(order)}claim"
 
 
+def checking_role_name(order: OrderRef, plane_namespace: str) -> str:
+    """The role that exists only while the delivered user is looked up on the server."""
+    return f"order.{plane_namespace}.{prefix(order)}check"
+
+
 def creds_path(role: str) -> str:
     """Where the engine issues a credential, a new SQL user at every read, and what its leases are revoked by."""
     return f"{ENGINE}/creds/{role}"
@@ -134,16 +145,16 @@ def mariadb(want: Ordered) -> Body:
 def database(want: Ordered, live: KorcObject | None = None) -> Body:
     """Beside the MariaDB: mariadb-operator looks for the server in the Database's own namespace.
 
-    live  the Database that is there: its character set can never be changed
+    live  the Database that is there. Its character set is immutable, and a retry interval is not worth a write
     """
-    letters = {"characterSet": schema.CHARACTER_SET, "collate": schema.COLLATION}
+    initial = {"characterSet": schema.CHARACTER_SET, "collate": schema.COLLATION, "retryInterval": "30s"}
     if live is not None:
-        letters = {field: live.spec[field] for field in letters if field in live.spec}
+        initial = {field: live.spec[field] for field in initial if field in live.spec}
     spec = {
         "mariaDbRef": {"name": want.mariadb, "waitForIt": True},
         "name": want.schema_name,
         "cleanupPolicy": cleanup(want.spec),
-        **letters,
+        **initial,
     }
     meta = {
         "name": f"{prefix(want.order)}database",
@@ -239,7 +250,7 @@ def delivered(want: Ordered) -> Body:
         "labels": _beside_the_order(order),
         "ownerReferences": owners("MariaDBDatabase", order.namespace, order.name, want.uid, want.namespace_uid),
     }
-    return {"kind": "Secret", "metadata": meta, "type": "Opaque"}
+    return want.inherited.onto({"kind": "Secret", "metadata": meta, "type": "Opaque"})
 
 
 def _beside_the_order(order: OrderRef) -> dict[str, str]:

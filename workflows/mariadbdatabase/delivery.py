@@ -17,6 +17,7 @@ from workflows.api.meta import Model
 from workflows.mariadbdatabase import children, reasons
 from workflows.mariadbdatabase.children import Ordered
 from workflows.scaffold.child import Body, as_declared, the, write
+from workflows.scaffold.inherited import outdated
 from workflows.scaffold.ownership import includes
 from workflows.scaffold.verdict import REFRESH_SECONDS, WAIT_SECONDS, Act, Decision, Verdict, false
 
@@ -164,7 +165,7 @@ def _complete(credential: KorcObject | None) -> bool:
 
 def _as_wanted(live: KorcObject, parcel: Parcel, body: Body) -> bool:
     """Whether it says all that is wanted, and nothing of ours beyond it: an authority no longer used goes."""
-    stale = parcel.ours - parcel.wanted.keys()
+    stale = parcel.ours - parcel.wanted.keys() or outdated(live.metadata, body)
     return includes(live.data, parcel.wanted) and not stale and as_declared(live, body)
 
 

@@ -5,14 +5,15 @@ A pure function of what was seen each; asked again after every write, until it w
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from workflows.api.korc import KorcObject
+from workflows.api.mariadbdatabase import REFRESH
 from workflows.api.meta import find, is_true
 from workflows.mariadbdatabase import children, reasons, schema
 from workflows.mariadbdatabase.children import SCHEMA_KEY, Body, Ordered
 from workflows.mariadbdatabase.gates import ONBOARDING
-from workflows.scaffold.child import Found, Seen, Standing, judge_declared, the, write
+from workflows.scaffold.child import Found, Seen, Standing, annotate, judge_declared, the, write
 from workflows.scaffold.ownership import includes
 from workflows.scaffold.verdict import REFRESH_SECONDS, WAIT_SECONDS, Act, Decision, Verdict, Write, false
 
@@ -80,9 +81,12 @@ def taken_by(want: Ordered, seen: Seen) -> str | None:
     return holder if holder not in (None, want.order.workflow_id) else None
 
 
-def judge_credential(want: Ordered, seen: Seen) -> Decision:
-    """How schema and credential stand, now that the role is there. True means provisioned."""
-    fields = {"roleName": want.role_name}
+def judge_credential(want: Ordered, seen: Seen, revoked: str = "") -> Decision:
+    """How schema and credential stand, now that the role is there. True means provisioned.
+
+    revoked  fingerprint of a user that has no access on the server
+    """
+    fields, requested = {"roleName": want.role_name}, _requested(want, seen)
     for body, reason in (
         (children.database(want, seen.of(children.database(want))), reasons.WAITING_FOR_DATABASE),
         (children.generator(want), reasons.WAITING_FOR_CREDENTIALS),
@@ -90,20 +94,32 @@ def judge_credential(want: Ordered, seen: Seen) -> Decision:
     ):
         found = judge_declared(body, children.marks(want.order, want.uid), seen)
         if not found.ready or not _reported(body["kind"], found.child):
-            return _unready(want, body, reason, found).model_copy(update={"fields": fields})
-    if (missing := _not_issued(want, seen) or _overdue(want, seen)) is not None:
-        return missing.model_copy(update={"fields": fields})
+            overdue = _overdue(want, seen) if found.ready else None
+            unready = overdue or _unready(want, body, reason, found)
+            return unready.model_copy(update={"fields": fields, "do": unready.do or requested})
+    if (missing := _not_issued(want, seen) or _overdue(want, seen) or _revoked(want, seen, revoked)) is not None:
+        return missing.model_copy(update={"fields": fields, "do": missing.do or requested})
     message = f"Schema {want.schema_name!r} exists, and role {want.role_name} issues credentials for it."
     verdict = Verdict(
-        type=reasons.DATABASE_READY, status=True, reason=reasons.PROVISIONED, message=message, again=OVERDUE_SECONDS
+        type=reasons.DATABASE_READY,
+        status=True,
+        reason=reasons.PROVISIONED,
+        message=message,
+        until=_overdue_at(want, seen),
     )
-    return Decision(verdict=verdict, fields={**fields, "databaseName": want.schema_name})
+    return Decision(verdict=verdict, do=requested, fields={**fields, "databaseName": want.schema_name})
 
 
 def fetched(want: Ordered, seen: Seen) -> bool:
     """Whether External Secrets has fetched a credential: then the identity that it logs in by is there."""
     external = seen.of(children.external_secret(want))
     return external is not None and is_true(external.status.conditions, "Ready")
+
+
+def refresh_time(want: Ordered, seen: Seen) -> str:
+    """When External Secrets last fetched a credential; empty if it never did."""
+    external = seen.of(children.external_secret(want))
+    return external.status.refresh_time if external else ""
 
 
 def issued(want: Ordered, seen: Seen) -> bool:
@@ -194,17 +210,44 @@ def _not_issued(want: Ordered, seen: Seen) -> Decision | None:
     return _wait(reasons.WAITING_FOR_CREDENTIALS, f"{where} {state} (from {path}).").model_copy(update={"stays": True})
 
 
-def _overdue(want: Ordered, seen: Seen) -> Decision | None:
-    external = seen.of(children.external_secret(want))
-    refreshed = external.status.refresh_time if external else ""
-    if not refreshed or (seen.now - datetime.fromisoformat(refreshed)).total_seconds() < OVERDUE_SECONDS:
-        return None
+def _requested(want: Ordered, seen: Seen) -> tuple[Write, ...]:
+    """Passes a request for a new credential on to External Secrets, which fetches after any change of an annotation."""
     body = children.external_secret(want)
+    external = seen.of(body)
+    if external is None or not children.marks(want.order, want.uid).own(external.metadata):
+        return ()
+    done = want.refresh in ("", external.metadata.annotations.get(REFRESH))
+    return () if done else (annotate(body, REFRESH, want.refresh),)
+
+
+def _revoked(want: Ordered, seen: Seen, revoked: str) -> Decision | None:
+    body = children.external_secret(want)
+    external, secret = seen.of(body), seen.of(children.credentials(want))
+    assert external is not None
+    assert secret is not None
+    user, marked = secret.data["username"], external.metadata.annotations.get(children.REVOKED)
+    if user not in (revoked, marked):
+        return None
+    message = f"The delivered user was revoked or dropped on the MariaDB. {the(body)} has yet to fetch a new one."
+    do = () if user == marked else (annotate(body, children.REVOKED, user),)
+    return _wait(reasons.WAITING_FOR_CREDENTIALS, message).model_copy(update={"do": do, "stays": True})
+
+
+def _overdue_at(want: Ordered, seen: Seen) -> datetime | None:
+    refreshed = refresh_time(want, seen)
+    return datetime.fromisoformat(refreshed) + timedelta(seconds=OVERDUE_SECONDS) if refreshed else None
+
+
+def _overdue(want: Ordered, seen: Seen) -> Decision | None:
+    due = _overdue_at(want, seen)
+    if due is None or seen.now < due:
+        return None
+    body, refreshed = children.external_secret(want), refresh_time(want, seen)
     message = (
         f"{the(body)} was last refreshed at {refreshed}, and the credential that it fetched then ends after two days:"
-        " see whether External Secrets runs."
+        " see whether External Secrets runs, and read the events of the ExternalSecret."
     )
-    return _wait(reasons.WAITING_FOR_CREDENTIALS, message)
+    return _wait(reasons.REFRESH_OVERDUE, message)
 
 
 def _taken(name: str) -> Decision:

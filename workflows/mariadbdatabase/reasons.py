@@ -22,6 +22,7 @@ COLLISION = "DatabaseCollision"
 WAITING_FOR_CERTIFICATE = "WaitingForClientCertificate"
 OPENBAO_ERROR = "OpenBaoError"
 WAITING_FOR_DATABASE = "WaitingForDatabase"
+REFRESH_OVERDUE = "CredentialRefreshOverdue"
 
 # DeliveryReady
 DELIVERED = "Delivered"

@@ -11,6 +11,7 @@ from enum import Enum
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
 from workflows.api.mariadbdatabase import MariaDBDatabaseSpec
+from workflows.api.meta import find
 from workflows.mariadbdatabase import children
 from workflows.scaffold.child import Seen
 from workflows.scaffold.ownership import Marks
@@ -54,6 +55,17 @@ def judge_teardown(
     before = [write for write in removing.do if write.kind in BESIDE_THE_PLANE]
     after = [write for write in removing.do if write.kind not in BESIDE_THE_PLANE]
     return removing.model_copy(update={"do": (*before, *policies, *after)})
+
+
+def unready_server(server: KorcObject | None) -> tuple[str, ...]:
+    """The MariaDB as something that a deletion waits for, if it is not Ready."""
+    ready = find(server.status.conditions, "Ready") if server else None
+    if server is None or ready is None or ready.status == "True":
+        return ()
+    return (
+        f"MariaDB {server.metadata.namespace}/{server.metadata.name} to be Ready ({ready.reason}: {ready.message}),"
+        " because mariadb-operator releases a Database only while all replicas are healthy",
+    )
 
 
 def _policy(spec: MariaDBDatabaseSpec, child: KorcObject, schema: Schema | None) -> tuple[Write, ...]:

@@ -84,6 +84,13 @@ def clearing(schema: str, keystone_namespace: str) -> Role:
     return _asking(keystone_namespace, _unless(f"{tables} UNION ALL {others}"), f"DROP DATABASE IF EXISTS `{schema}`")
 
 
+def checking(username: bytes, keystone_namespace: str) -> Role:
+    """The role that fails with `TAKEN` if the user has no grant. It changes nothing on the server."""
+    grants = f"SELECT 1 FROM mysql.db WHERE User=X'{username.hex()}'"
+    asking = _asking(keystone_namespace, _unless(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({grants})"))
+    return {**asking, "revocation_statements": ["DO 0"]}
+
+
 def _asking(keystone_namespace: str, *statements: str) -> Role:
     return {
         "db_name": f"keystone-{keystone_namespace}",

@@ -243,6 +243,11 @@ def write(act: Act, wanted: Body, *, exact: bool = False) -> Write:
     )
 
 
+def annotate(wanted: Body, annotation: str, value: str) -> Write:
+    """Sets one annotation by a patch, so that later applies leave it in place."""
+    return write(Act.PATCH, wanted).model_copy(update={"body": {"metadata": {"annotations": {annotation: value}}}})
+
+
 def fingerprint(value: bytes) -> str:
     """What stands for a Secret's value where values must not be; empty for an empty one."""
     return hashlib.sha256(value).hexdigest() if value else ""

@@ -340,6 +340,12 @@ class Run:
         await self._settle(self._next_look, self._refresh(), blind)
 
     def _refresh(self) -> float | None:
+        """Seconds until the periodic reconciliation or the nearest expiry of a condition, whichever comes first."""
+        # The lower bound prevents a busy loop while a worker's clock is behind the server's.
+        dates = [max((v.until - workflow.now()).total_seconds(), FIRST_PAUSE) for v in self._verdicts if v.until]
+        return min(filter(None, (self._period(), *dates)), default=None)
+
+    def _period(self) -> float | None:
         """Seconds until a whole pass is due in any case: no plane event need reach an order on a target cluster, and
         what an order waits for may need a step again that its looks do not ask about, like its role in OpenBao.
 

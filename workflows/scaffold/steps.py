@@ -16,6 +16,7 @@ from temporalio.common import RetryPolicy
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.meta import Model
+from workflows.scaffold.inherited import Inherited
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.verdict import Outcome, Verdict
 
@@ -64,6 +65,7 @@ class OrderSeen(Model):
     deleted       when its deletion was asked for
     status, spec  as the API server holds them
     namespace_uid  of its namespace; empty where we may not read it
+    refresh       value of the annotation that requests a new database credential
     """
 
     uid: str = ""
@@ -74,6 +76,8 @@ class OrderSeen(Model):
     finalized: bool = False
     paused: str = ""
     deleted: datetime | None = None
+    inherited: Inherited = Inherited()
+    refresh: str = ""
     spec: dict[str, Any] = Field(default_factory=dict)
     status: dict[str, Any] = Field(default_factory=dict)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from enum import Enum
 from typing import Any
 
@@ -29,6 +30,7 @@ class Verdict(Model):
     type     condition type
     again    seconds until the next look by our own; None waits for a ring alone
     trouble  it could not be found out: after `again` a whole pass follows, not a look
+    until    when a True condition expires without any event; the order is reconciled then
     """
 
     type: str
@@ -37,6 +39,7 @@ class Verdict(Model):
     message: str
     again: float | None = None
     trouble: bool = False
+    until: datetime | None = None
 
 
 class Outcome(Model):

@@ -80,6 +80,15 @@ groups:
             cannot change.
           runbook_url: docs/runbook.md#c5c3orderstuck
 
+      - alert: C5C3CredentialRefreshOverdue
+        expr: max(c5c3_orders{reason="CredentialRefreshOverdue"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $value }} database credentials were not refreshed for 26 hours.'
+          description: A credential expires 48 hours after it was fetched. Its application then loses the database.
+          runbook_url: docs/runbook.md#c5c3credentialrefreshoverdue
+
       - alert: C5C3TeardownStuck
         expr: >-
           max by (kind) (c5c3_oldest_deletion_age_seconds{reason="Deleting"}) > 1800
