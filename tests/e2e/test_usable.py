@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from deploy.local import kube
+from deploy.local.api import Api
 from deploy.local.parts import mariadb, openbao
 from tests.cli.program import ROOT, run
 from tests.e2e.databases import estate
@@ -122,3 +123,23 @@ async def test_an_account_is_delivered_through_the_documented_cluster_store(
         await service.gone()
     finally:
         await kube.patch(*plane, {"spec": {"secretStoreRef": before}})
+
+
+async def test_a_paused_order_keeps_its_secret_in_a_foreground_deletion(
+    real_stack: Stage, register: Callable[..., Service]
+) -> None:
+    service = await register("kept", account=lambda name: account(name, "member")).place()
+    await service.is_ready()
+    stack, place = real_stack.stack, (service.resource, service.namespace, service.name)
+    await kube.patch(stack, "management", *place, {"metadata": {"annotations": {"c5c3.io/paused": "true"}}})
+    try:
+        api = Api(kube.kubeconfig(stack, "management"))
+        await asyncio.to_thread(api.call, "DELETE", api.path(*place) or "", {"propagationPolicy": "Foreground"})
+        # The garbage collector removes the order's reference from what it keeps.
+        for read in (service.external_secret, service.push_secret):
+            assert await until(read, lambda live: live is None or len(live["metadata"]["ownerReferences"]) == 1)
+        assert await service.logs_in()
+    finally:
+        await kube.patch(stack, "management", *place, {"metadata": {"annotations": {"c5c3.io/paused": None}}})
+    await service.gone()
+    await until(service.consumer, lambda live: live is None)

@@ -82,16 +82,13 @@ def judge_removal(
             left.append(_to_be_gone(body, child))
             continue
         if child.metadata.name in asked:
-            continue  # the probe that the managed child's removal is decided by
+            continue  # a probe or an import that a remaining child needs
         found = _may_go(kind, child, body, marks, plane, seen, since)
+        refs = child.spec.get("resource") or {}
         # Keystone removes the assignments of a deleted user by itself.
-        if (
-            found.ready
-            and plane
-            and kind == "RoleAssignment"
-            and keep(child.spec.get("resource", {}).get("userRef", ""))
-        ):
+        if found.ready and plane and kind == "RoleAssignment" and keep(refs.get("userRef", "")):
             found = _keystone_responds(child, body, marks, plane, seen)
+            asked.update(() if found.ready else (refs["roleRef"],))
         if found.ready:
             do.append(write(Act.DELETE, body))
             left.append(_to_be_gone(body, child))
