@@ -8,6 +8,7 @@ from activities.orders import Orders
 from tests.model.mariadb import Engine, MariaDB, Operators, Schema, order_of
 from tests.model.story import SOMEBODY, Story, event
 from tests.ordered import Ordering
+from tests.world import World
 from workflows.mariadbdatabase import children
 from workflows.scaffold.order import OrderRef
 
@@ -19,8 +20,8 @@ class Databases(Story):
 
     kind = MARIADB_DATABASE
 
-    def __init__(self, korc: str) -> None:
-        super().__init__(korc)
+    def __init__(self, korc: str, real: World | None = None) -> None:
+        super().__init__(korc, real)
         self.mariadb = MariaDB()
         self.engine = Engine(self.mariadb)
         self.operators = Operators(self.admin, self.plane, self.mariadb, self.engine)

@@ -19,6 +19,7 @@ from activities.clusters import Clusters
 from tests.korc_by_hand import KorcByHand
 from tests.model.apiserver import Server
 from tests.model.korc import Keystone, Korc
+from tests.model.real import RealServer
 from tests.registered import Registered
 from tests.world import REGISTRATIONS, World
 from workflows.api.controlplane import PAUSED
@@ -54,6 +55,7 @@ class Story:
     """Orders of a kind, and everything around them.
 
     korc  the version of K-ORC
+    real  namespaces on a real API server, to be used instead of the server in memory
     """
 
     orders: ClassVar[tuple[str, ...]] = ("one", "two")
@@ -62,10 +64,14 @@ class Story:
     plane, tenant = "openstack", "team-a"
     """Their namespaces."""
 
-    def __init__(self, korc: str) -> None:
-        self.admin, none = Server(), cast(Any, None)
+    def __init__(self, korc: str, real: World | None = None) -> None:
+        none = cast(Any, None)
+        self.admin = product = Server()
+        if real is not None:
+            self.admin = RealServer(real.stack)
+            product, self.plane, self.tenant = self.admin.product, real.plane_ns, real.order_ns
         self.world = World(
-            stack=none, admin=self.admin, target=Server("edge-1"), clusters=Clusters(self.admin, REGISTRATIONS),
+            stack=none, admin=self.admin, target=Server("edge-1"), clusters=Clusters(product, REGISTRATIONS),
             plane_ns=self.plane, order_ns=self.tenant, korc=KorcByHand(self.admin, self.plane), audit=none,
         )  # fmt: skip
         self.registered = Registered(self.world)
@@ -110,7 +116,7 @@ class Story:
             story = "".join(f"\n  {number}. {line}" for number, line in enumerate(told, 1))
             raise AssertionError(f"{error}\n{story}") from None
         finally:
-            await self.admin.watches.close()
+            await self.admin.close()
 
     # -- what may happen to orders of any kind --------------------------------------------------------------------
 

@@ -15,6 +15,7 @@ from tests.model.projects import Projects
 from tests.model.rules import MAIN, V2_6, V3_PRE, VERSIONS
 from tests.model.services import Services
 from tests.model.story import Story, ready
+from tests.world import World
 
 KINDS: dict[type[Story], int] = {Projects: 60, Databases: 60}
 """How many stories of each are told in every run."""
@@ -76,7 +77,7 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
 }
 
 
-def stories(kind: type[Story], count: int, *, derandomize: bool) -> None:
+def stories(kind: type[Story], count: int, *, derandomize: bool, real: World | None = None) -> None:
     """Tells so many of them, each with a version of K-ORC; the first that fails is shortened and raised."""
 
     @settings(
@@ -85,26 +86,26 @@ def stories(kind: type[Story], count: int, *, derandomize: bool) -> None:
     )  # fmt: skip
     @given(korc=st.sampled_from(VERSIONS), lines=kind.any())
     def tell(korc: str, lines: list[str]) -> None:
-        clock.run(kind(korc).play(lines))
+        clock.run(kind(korc, real).play(lines))
 
     tell()
+
+
+async def undisturbed(story: Story) -> None:
+    await story.begins()
+    await story.is_placed("one")
+    await story.turns(10)
+    live = await story.find("one")
+    await story.admin.close()
+    assert live is not None
+    assert ready(live), live["status"]
 
 
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("kind", [*KINDS, Services])
 def test_an_order_that_nobody_disturbs_is_served(kind: type[Story], version: str) -> None:
     """Or none of the stories would say anything."""
-
-    async def tell() -> None:
-        story = kind(version)
-        await story.begins()
-        await story.is_placed("one")
-        await story.turns(10)
-        live = await story.find("one")
-        assert live is not None
-        assert ready(live), live["status"]
-
-    clock.run(tell())
+    clock.run(undisturbed(kind(version)))
 
 
 @pytest.mark.parametrize("name", KNOWN)
@@ -123,3 +124,25 @@ def test_any_story(kind: type[Story]) -> None:
 @pytest.mark.parametrize("kind", KINDS)
 def test_many_stories(kind: type[Story]) -> None:
     stories(kind, 50 * KINDS[kind], derandomize=False)
+
+
+@pytest.mark.api
+@pytest.mark.parametrize("kind", KINDS)
+def test_an_undisturbed_order_is_served_on_a_real_api_server(kind: type[Story], world: World) -> None:
+    clock.run(undisturbed(kind(MAIN, world)))
+
+
+@pytest.mark.api
+@pytest.mark.prove
+@pytest.mark.parametrize("name", KNOWN)
+def test_known_stories_on_a_real_api_server(name: str, world: World) -> None:
+    kind, korc, lines = KNOWN[name]
+    clock.run(kind(korc, world).play([line.strip() for line in lines.splitlines()]))
+
+
+@pytest.mark.api
+@pytest.mark.prove
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_tenth_as_many_stories_on_a_real_api_server(kind: type[Story], world: World) -> None:
+    stories(kind, 5 * KINDS[kind], derandomize=True, real=world)
