@@ -370,11 +370,13 @@ async def test_a_removed_role_is_swept_assignment_first_and_holds_the_block(regi
     slug = children.role_slug("member")
     assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
     asked = await audit.asked(registered.world.plane_ns)
-    assert [one.name for one in asked if one.verb == "delete"] == [
-        registered.name(ref, f"assign-{slug}"), registered.name(ref, f"role-{slug}"),
-    ]  # fmt: skip
+    assert not [one for one in asked if one.verb == "delete"], "Keystone has not responded yet"
+    audit = Audit(registered.world.stack)
     async with registered.playing():
         await registered.passes_until_ready(ref)
+    assert [one.name for one in await audit.asked(registered.world.plane_ns) if one.verb == "delete"] == [
+        registered.name(ref, suffix) for suffix in (f"assign-{slug}", f"assign-{slug}-probe", f"role-{slug}")
+    ]
     assert len(await registered.names("Role")) == 1
 
 
