@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 
-from activities.cluster import LEASE, Cluster
+from activities.cluster import Cluster
 from activities.errors import Conflict
+from workflows.api.kinds import LEASE
 from workflows.scaffold.naming import EXACT
 
 

@@ -22,8 +22,9 @@ import yaml
 from kubernetes.aio.client import ApiClient, Configuration
 from kubernetes.aio.config import ConfigException, kube_config, load_incluster_config
 
-from activities.cluster import SECRET, Cluster, Object
+from activities.cluster import Cluster, Object
 from activities.keyfile import nameless
+from workflows.api.kinds import SECRET
 from workflows.scaffold.steps import LOOK_START_TO_CLOSE
 
 REGISTRATION_LABEL = {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}

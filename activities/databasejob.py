@@ -10,26 +10,17 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
-from activities.cluster import (
-    LEASE,
-    MARIADB_DATABASE,
-    SECRET,
-    SECRET_STORE,
-    STORE_KINDS,
-    VAULT_DYNAMIC_SECRET,
-    Cluster,
-    Object,
-)
+from activities.cluster import Cluster, Object
 from activities.errors import OpenBaoError
 from activities.job import Job
 from activities.pen import Pen
-from activities.projection import Projection, child_of
+from activities.projection import child_of
 from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import LEASE, SECRET, SECRET_STORE, STORE_KINDS, VAULT_DYNAMIC_SECRET
 from workflows.api.korc import KorcObject
 from workflows.api.mariadbdatabase import Bao, MariaDBDatabaseSpec, Store
 from workflows.mariadbdatabase import children, reasons
 from workflows.mariadbdatabase.children import CLIENT, CLIENT_KEYS, Ordered
-from workflows.scaffold.child import fingerprint
 from workflows.scaffold.steps import START_TO_CLOSE, STEP_DEADLINE
 from workflows.scaffold.verdict import WAIT_SECONDS, Decision, Verdict
 
@@ -53,8 +44,6 @@ class DatabaseJob(Job):
 
     bao: Bao = field(default_factory=Bao)
 
-    kind = MARIADB_DATABASE
-
     @property
     def spec(self) -> MariaDBDatabaseSpec:
         return MariaDBDatabaseSpec.model_validate(self.task.order.spec)
@@ -70,10 +59,6 @@ class DatabaseJob(Job):
             order=self.task.ref, uid=order.uid, namespace_uid=order.namespace_uid,
             spec=self.spec, plane=self.plane, bao=self.bao, new=new, inherited=order.inherited, refresh=order.refresh,
         )  # fmt: skip
-
-    def projection(self, pen: Pen | None, elsewhere: Mapping[str, Cluster]) -> Projection:
-        marks = children.marks(self.task.ref, self.task.order.uid)
-        return Projection(self.management, self.task.ref, marks, pen, elsewhere=elsewhere)
 
 
 async def bao_of(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao:
@@ -102,7 +87,7 @@ async def _stored_bao(management: Cluster, ref: Mapping[str, str], namespace: st
 
 
 @asynccontextmanager
-async def trusted(job: DatabaseJob, pen: Pen | None) -> AsyncIterator[None]:
+async def trusted(job: DatabaseJob) -> AsyncIterator[None]:
     """Has the client certificate issued anew if OpenBao turns out to be of another authority.
 
     cert-manager does not do that when an authority is renewed, and until the certificate's own end nobody could log in.
@@ -110,8 +95,8 @@ async def trusted(job: DatabaseJob, pen: Pen | None) -> AsyncIterator[None]:
     try:
         yield
     except OpenBaoError as error:
-        if error.untrusted and pen is not None:
-            await _reissue(job, pen)
+        if error.untrusted and job.pen is not None:
+            await _reissue(job, job.pen)
         raise
 
 
@@ -139,7 +124,7 @@ async def key_of(job: DatabaseJob, claim: str) -> str | None:
 
 
 def child(raw: Object | None) -> KorcObject | None:
-    return child_of(raw, lambda _, value: fingerprint(value)) if raw else None
+    return child_of(raw) if raw else None
 
 
 def values(secret: Object | None) -> dict[str, bytes]:

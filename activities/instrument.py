@@ -13,17 +13,8 @@ from opentelemetry import metrics
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
 from activities.errors import Moved
+from workflows.scaffold.kind import ConditionType
 
-CONDITION_TYPES = {
-    "KeystoneServiceCatalog": "CatalogReady",
-    "KeystoneServiceAccount": "AccountReady",
-    "MariaDBDatabaseProvision": "DatabaseReady",
-    "MariaDBDatabaseDelivery": "DeliveryReady",
-    "KeystoneProjectProvision": "ProjectReady",
-}
-"""Each instrumented block and the condition it writes. Gates, sweeps and teardown are not instrumented."""
-
-UNKNOWN = "UNKNOWN"
 BUCKETS = (0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
 
 _meter = metrics.get_meter("c5c3.steps")
@@ -44,17 +35,17 @@ _openbao = metrics.get_meter("c5c3.openbao").create_histogram(
 
 
 @contextmanager
-def instrument(block: str) -> Iterator[None]:
-    """Around one block of a pass, `KeystoneProjectProvision` for example."""
+def instrument(condition: ConditionType) -> Iterator[None]:
+    """Measures one step, under the metric name of its condition. Gates and removals are not measured."""
     begun = time.perf_counter()
     try:
         yield
     except Exception as error:
         if not _expected(error):
-            _errors.add(1, {"sub_reconciler": block, "condition_type": CONDITION_TYPES.get(block, UNKNOWN)})
+            _errors.add(1, {"sub_reconciler": condition.metric, "condition_type": condition.type})
         raise
     finally:
-        observe(block, time.perf_counter() - begun)
+        observe(condition.metric, time.perf_counter() - begun)
 
 
 def observe(block: str, seconds: float) -> None:

@@ -1,62 +1,82 @@
-"""One step's task: what every kind needs to do it. A kind's own words for it are in a class of its own."""
+"""The context of one step: its input, the clients, and the write guard."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import ClassVar
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from dataclasses import dataclass, field, fields
+from typing import Any, Self
 
-from temporalio import activity
-
-from activities.cluster import Cluster, Kind
+from activities.cluster import Cluster, Object
+from activities.clusters import Clusters
+from activities.openbao import OpenBao
 from activities.pen import Pen
+from activities.projection import Projection
 from workflows.api.controlplane import ControlPlane
-from workflows.scaffold import gates
+from workflows.scaffold.child import Seen
+from workflows.scaffold.kind import OrderKind
+from workflows.scaffold.ownership import Marks
 from workflows.scaffold.steps import Task
+
+Functions = Mapping[str, Callable[..., Awaitable[Any]]]
+"""The functions that declarations name: steps, stages of a removal and rotations. Each receives the context."""
 
 
 @dataclass(frozen=True)
 class Job:
-    """A task and the clusters it is about.
+    """Everything that a step works with. A kind may subclass it to add accessors for its spec.
 
-    management  where planes are, and what is beside them
-    home        where the order is
-    begun       the `time.monotonic()` at which the step began, before anything was waited for
+    home     the order's cluster
+    pen      None in a read-only check and for a paused order: the step then only reads
+    earlier  in a read-only check, the objects that earlier steps have read
     """
 
+    kind: OrderKind
     task: Task
-    management: Cluster
+    clusters: Clusters
     home: Cluster
-    begun: float
+    openbao: OpenBao
+    pen: Pen | None = None
+    earlier: list[Seen] = field(default_factory=list)
 
-    kind: ClassVar[Kind]
+    @classmethod
+    def of(cls, job: Job) -> Self:
+        """The same context as an instance of this subclass."""
+        return cls(**{each.name: getattr(job, each.name) for each in fields(Job)})
+
+    @property
+    def management(self) -> Cluster:
+        return self.clusters.management
 
     @property
     def plane(self) -> ControlPlane:
-        if self.task.plane is None:
-            raise ValueError("an order is provisioned only past the gate that reads its plane")
-        return self.task.plane
+        return self.task.admitted_plane
+
+    @property
+    def marks(self) -> Marks:
+        return self.kind.marks(self.task.ref, self.task.order.uid)
 
     @property
     def log(self) -> dict[str, str]:
         return {"order": self.task.ref.workflow_id}
 
-    def consent(self, plane: ControlPlane | None) -> gates.Gate | None:
-        """The gate that freezes an order, asked of its plane as it is now."""
-        return gates.assignment(self.task.ref, self.task.order.plane_key, plane)
-
-    def pen(self, *, deleting: bool = False) -> Pen | None:
-        """The right to write, lent when the step began; a paused order gives none.
-
-        Before its first write a step looks at the plane again, but for the first attempt of a removal: the step just
-        before it has read nothing else.
-        """
-        task = self.task
-        if task.order.paused:
-            return None
-        looks = task.plane is not None and not (deleting and activity.info().attempt == 1)
-        plane = task.order.plane_key if looks else ""
-        return Pen(
-            self.home, self.kind, task.ref, task.order.uid,
-            deleting=deleting, gone=task.gone, begun=self.begun, planes=self.management, plane=plane,
-            consent=self.consent if looks and not deleting else None,
-        )  # fmt: skip
+    def projection(
+        self,
+        elsewhere: Mapping[str, Cluster] | None = None,
+        *,
+        fill: Callable[[Object], Object] = lambda body: body,
+        may_lack: Collection[str] = (),
+    ) -> Projection:
+        """An empty view of the order's children. `Projection` describes the parameters."""
+        order, children = self.task.order, self.kind.children
+        return Projection(
+            self.management,
+            self.task.ref,
+            self.marks,
+            self.pen,
+            fill,
+            elsewhere,
+            may_lack={*may_lack, *(each.resource.kind for each in children if each.optional)},
+            uid=order.uid,
+            ids=self.kind.ids(order.status),
+            resources=[each.resource for each in children],
+        )

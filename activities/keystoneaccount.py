@@ -6,29 +6,18 @@ Passwords are made, read and written inside one step each, and leave it only int
 from __future__ import annotations
 
 import logging
-import time
 from base64 import b64decode
 from datetime import UTC, datetime
 
-from temporalio import activity
 from temporalio.exceptions import ApplicationError
 
 from activities import stores
-from activities.cluster import (
-    EVENT,
-    KEYSTONE_SERVICE,
-    KORC_USER,
-    SECRET,
-    SECRET_STORE,
-    STORE_KINDS,
-    Cluster,
-    Object,
-)
-from activities.errors import ClusterError, at_boundary
-from activities.instrument import instrument
-from activities.pen import Pen
+from activities.cluster import Object
+from activities.errors import ClusterError
+from activities.job import Job
 from activities.projection import Projection
-from activities.registrationjob import Block, Judge, RegistrationJob
+from activities.registrationjob import Block, Judge, RegistrationJob, with_password
+from workflows.api.kinds import EVENT, KEYSTONE_SERVICE, KORC_USER, SECRET, SECRET_STORE, STORE_KINDS
 from workflows.api.korc import KorcObject
 from workflows.api.meta import find, is_true
 from workflows.keystoneservice import children, delivery, reasons, sweep
@@ -36,12 +25,10 @@ from workflows.keystoneservice.account import generation_of, judge_account, refu
 from workflows.keystoneservice.publish import Content, judge_publish
 from workflows.scaffold.child import Body, fingerprint, key
 from workflows.scaffold.removal import held_pushes
-from workflows.scaffold.steps import Nudge, Task
-from workflows.scaffold.verdict import Decision, Outcome, false
+from workflows.scaffold.verdict import Decision, false
 
 _log = logging.getLogger(__name__)
 
-BLOCK = "KeystoneServiceAccount"
 RECORDER = "keystoneservice-controller"
 """Who the kind's event says it is from: the reference's recorder (contracts 9.4)."""
 _PER_ROLE = (children.role_import, children.assignment)
@@ -52,242 +39,208 @@ _SWEPT = (sweep.SECRETS, *_KORCS)
 first, so that they are not there when that one is made."""
 
 
-class Accounts:
-    """The activities, and the look that settling orders share with them."""
+async def nudge_account(shared: Job, generation: int) -> None:
+    """Asks for the next password, as an operator does by hand: the annotation is emptied (contracts 4.7).
 
-    def __init__(self, management: Cluster) -> None:
-        self._management = management
+    Only while the User is at the generation that the caller knew, so a repeated nudge is still one generation.
+    """
+    job = RegistrationJob.of(shared)
+    namespace = job.plane.namespace
+    name = children.user(job.reg, job.account, 1, None)["metadata"]["name"]
+    raw = await job.management.get(KORC_USER, namespace, name)
+    live = KorcObject.model_validate(raw) if raw else None
+    if live is None or not job.marks.own(live.metadata):
+        raise ApplicationError("the account has no user yet", type="NoUser", non_retryable=True)
+    if generation_of(live) != generation or live.metadata.annotations.get(children.GENERATION) == "":
+        return
+    if job.pen is not None:
+        await job.pen.lift()
+    mark = {"resourceVersion": live.metadata.resource_version, "annotations": {children.GENERATION: ""}}
+    await job.management.patch(KORC_USER, namespace, name, {"metadata": mark})
+    _log.info("asked for the next password", extra=job.log)
 
-    @activity.defn(name="provision_account")
-    async def provision_account(self, task: Task) -> Outcome:
-        with at_boundary():
-            job = self._job(task)
-            return await self._provision(job, job.pen())
 
-    @activity.defn(name="publish_account")
-    async def publish_account(self, task: Task) -> Outcome:
-        with at_boundary():
-            job = self._job(task)
-            return await self._publish(job, job.pen())
+# -- up to a user that can log in ---------------------------------------------------------------------------
 
-    @activity.defn(name="nudge_account")
-    async def nudge_account(self, nudge: Nudge) -> None:
-        """Asks for the next password, as an operator does by hand: the annotation is emptied (contracts 4.7).
 
-        Only while the User is at the generation that the caller knew, so a repeated nudge is still one generation.
-        """
-        with at_boundary():
-            job = self._job(nudge.task)
-            pen, namespace = job.pen(), job.plane.namespace
-            name = children.user(job.reg, job.account, 1, None)["metadata"]["name"]
-            raw = await self._management.get(KORC_USER, namespace, name)
-            live = KorcObject.model_validate(raw) if raw else None
-            if live is None or not job.marks.own(live.metadata):
-                raise ApplicationError("the account has no user yet", type="NoUser", non_retryable=True)
-            if generation_of(live) != nudge.generation or live.metadata.annotations.get(children.GENERATION) == "":
-                return
-            if pen is not None:
-                await pen.lift()
-            mark = {"resourceVersion": live.metadata.resource_version, "annotations": {children.GENERATION: ""}}
-            await self._management.patch(KORC_USER, namespace, name, {"metadata": mark})
-            _log.info("asked for the next password", extra={"order": nudge.task.ref.workflow_id})
+async def provision_account(shared: Job) -> Decision:
+    """Probes for project and user, then creates them, the password and the role assignments."""
+    job = RegistrationJob.of(shared)
+    if (refused := await _refused(job)) is not None:
+        return await _sweep(job, refused)
+    async with job.projection(fill=with_password) as projection:
+        judge, block = await _read(job, projection)
+        try:
+            decision = await job.ask(projection, judge)
+        finally:
+            await _say_deferred(job, projection)
+        await job.settle_claims(block, projection, decision)
+    return decision
 
-    async def provide(self, task: Task, pen: Pen) -> Outcome:
-        """Both steps at once, for an order that is new."""
-        provisioned = await self._provision(self._job(task), pen)
-        if not task.order.spec.get("account") or not all(verdict.status for verdict in provisioned.verdicts):
-            return provisioned
-        published = await self._publish(self._job(task.knowing(provisioned.fields)), pen)
-        return Outcome(verdicts=published.verdicts, fields=provisioned.fields)
 
-    async def look(self, task: Task) -> Decision:
-        """How the account stands, as its steps would find it. Reads only."""
-        job = self._job(task)
-        if (refused := await self._refused(job)) is not None:
+async def _sweep(job: RegistrationJob, refused: Decision) -> Decision:
+    """What is not declared any more goes all the same: a role that was taken away must not wait for a store."""
+    if job.pen is None or job.new:
+        return refused
+    async with job.projection() as projection:
+        try:
+            block = await job.read(projection, "account", (), {})
+            removal = job.removal(_SWEPT, block)
+            return await projection.drive(lambda seen: refused.model_copy(update={"do": removal(seen).do}))
+        except ClusterError as error:  # the refusal is what there is to say; a later pass sweeps
+            _log.info("not swept yet: %s", error, extra=job.log)
             return refused
-        async with job.projection() as projection:
-            judge, _ = await self._read(job, projection, None)
-            decision = await projection.look(judge)
-        if job.spec.account is None or not decision.verdict.status:
-            return decision
-        job = self._job(task.knowing(decision.fields))
-        async with job.projection() as projection:
-            published = await projection.look(await self._delivered(job, projection, await self._source(job)))
-        return published.model_copy(update={"fields": decision.fields, "do": (*decision.do, *published.do)})
 
-    def _job(self, task: Task) -> RegistrationJob:
-        return RegistrationJob(task, self._management, self._management, time.monotonic())
 
-    # -- up to a user that can log in ---------------------------------------------------------------------------
+async def _refused(job: RegistrationJob) -> Decision | None:
+    """What stands in the way before any child is looked at: the admin's own name, or a store that is not ready."""
+    account, reg = job.spec.account, job.reg
+    if account is None:
+        return None
+    if refusal(reg, account, None, unknown=False) is None:
+        return await _store(job)
+    name = children.user(reg, account, 1, None)["metadata"]["name"]
+    try:
+        raw = await job.management.get(KORC_USER, job.plane.namespace, name)
+    except ClusterError:
+        return refusal(reg, account, None, unknown=True)
+    return refusal(reg, account, KorcObject.model_validate(raw) if raw else None, unknown=False)
 
-    async def _provision(self, job: RegistrationJob, pen: Pen | None) -> Outcome:
-        with instrument(BLOCK):
-            if (refused := await self._refused(job)) is not None:
-                return (await self._sweep(job, pen, refused)).outcome
-            async with job.projection(pen) as projection:
-                judge, block = await self._read(job, projection, pen)
-                try:
-                    decision = await job.ask(projection, judge)
-                finally:
-                    await self._say_deferred(job, projection)
-                await job.settle_claims(pen, block, projection, decision)
-            return decision.outcome
 
-    async def _sweep(self, job: RegistrationJob, pen: Pen | None, refused: Decision) -> Decision:
-        """What is not declared any more goes all the same: a role that was taken away must not wait for a store."""
-        if pen is None or job.new:
-            return refused
-        async with job.projection(pen) as projection:
-            try:
-                block = await job.read(projection, "account", pen, (), {})
-                removal = job.removal(_SWEPT, block)
-                return await projection.drive(lambda seen: refused.model_copy(update={"do": removal(seen).do}))
-            except ClusterError as error:  # the refusal is what there is to say; a later pass sweeps
-                _log.info("not swept yet: %s", error, extra=job.log)
-                return refused
+async def _store(job: RegistrationJob) -> Decision | None:
+    """The plane's store has to be ready in the order's namespace: an outage is said at once, not an hour later."""
+    ref = job.plane.store_ref
+    kind = STORE_KINDS.get(ref["kind"])
+    if kind is None:
+        message = f"ControlPlane {job.plane.key} names a store of kind {ref['kind']!r}, which is none."
+        return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, message))
+    namespace = job.task.ref.namespace if kind is SECRET_STORE else None
+    raw = await job.management.get(kind, namespace, ref["name"])
+    store = KorcObject.model_validate(raw) if raw else None
+    conditions = store.status.conditions if store else ()
+    going = store is not None and store.deleting
+    if is_true(conditions, "Ready") and not going:
+        return None
+    ready = find(conditions, "Ready")
+    words = f"External Secrets: {ready.reason}: {ready.message}" if ready else "External Secrets has not said so"
+    where = f"{ref['kind']} {namespace}/{ref['name']}" if namespace else f"{ref['kind']} {ref['name']}"
+    message = f"{where} is not ready ({words})." if raw else f"{where} does not exist."
+    if going:  # External Secrets passes over it without a word, and what it says of itself stays as it was
+        message = f"{where} is being deleted; orders that push through it hold it."
+    status = job.status.model_copy(update={"secret_name": delivery.consumer_name(job.task.ref)})
+    fields = {"account": status.model_dump(mode="json", by_alias=True, exclude_none=True)}
+    return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.STORE_NOT_READY, message), fields=fields)
 
-    async def _refused(self, job: RegistrationJob) -> Decision | None:
-        """What stands in the way before any child is looked at: the admin's own name, or a store that is not ready."""
-        account, reg = job.spec.account, job.reg
-        if account is None:
-            return None
-        if refusal(reg, account, None, unknown=False) is None:
-            return await self._store(job)
-        name = children.user(reg, account, 1, None)["metadata"]["name"]
-        try:
-            raw = await self._management.get(KORC_USER, job.plane.namespace, name)
-        except ClusterError:
-            return refusal(reg, account, None, unknown=True)
-        return refusal(reg, account, KorcObject.model_validate(raw) if raw else None, unknown=False)
 
-    async def _store(self, job: RegistrationJob) -> Decision | None:
-        """The plane's store has to be ready in the order's namespace: an outage is said at once, not an hour later."""
-        ref = job.plane.store_ref
-        kind = STORE_KINDS.get(ref["kind"])
-        if kind is None:
-            message = f"ControlPlane {job.plane.key} names a store of kind {ref['kind']!r}, which is none."
-            return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, message))
-        namespace = job.task.ref.namespace if kind is SECRET_STORE else None
-        raw = await self._management.get(kind, namespace, ref["name"])
-        store = KorcObject.model_validate(raw) if raw else None
-        conditions = store.status.conditions if store else ()
-        going = store is not None and store.deleting
-        if is_true(conditions, "Ready") and not going:
-            return None
-        ready = find(conditions, "Ready")
-        words = f"External Secrets: {ready.reason}: {ready.message}" if ready else "External Secrets has not said so"
-        where = f"{ref['kind']} {namespace}/{ref['name']}" if namespace else f"{ref['kind']} {ref['name']}"
-        message = f"{where} is not ready ({words})." if raw else f"{where} does not exist."
-        if going:  # External Secrets passes over it without a word, and what it says of itself stays as it was
-            message = f"{where} is being deleted; orders that push through it hold it."
-        status = job.status.model_copy(update={"secret_name": delivery.consumer_name(job.task.ref)})
-        fields = {"account": status.model_dump(mode="json", by_alias=True, exclude_none=True)}
-        return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.STORE_NOT_READY, message), fields=fields)
+async def _read(job: RegistrationJob, projection: Projection) -> tuple[Judge, Block]:
+    """Reads the block's children, and says how they are to be judged."""
+    reg, account, namespace = job.reg, job.spec.account, job.plane.namespace
+    wanted, probes = list[Body](), dict[str, Body]()
+    if account is not None:
+        user, project = children.user(reg, account, 1, None), children.project(reg, account)
+        # Whether an account that names its domain has an import of its own depends on the plane, then and now.
+        own_domain = {"name": children.domain_name(reg.order), "namespace": namespace}
+        domain = [{"kind": "Domain", "metadata": own_domain}] if account.domain_name else []
+        roles = [body(reg, role) for role in children.roles(account) for body in _PER_ROLE]
+        wanted = [user, project, *domain, *roles]
+        probes = {user["metadata"]["name"]: children.user_probe(reg, account)}
+        if account.project.create:
+            probes[project["metadata"]["name"]] = children.project_probe(reg, account)
+    block = await job.read(projection, "account", wanted, probes)
+    lost = frozenset[str]()
+    if account is None and block.whole:
+        await projection.get(*job.delivery_objects())
+        if job.task.ref.namespace != namespace:
+            await projection.list(job.task.ref.namespace, (sweep.SECRETS,))
+        lost = await stores.lost(job.management, held_pushes(job.marks, projection.seen))
+    if account is not None and (block.whole or not job.new):
+        if not block.whole:
+            await projection.list(namespace, (sweep.SECRETS,), contents=True)
+        live = projection.seen.of(user)
+        current = delivery.password_secret(reg, generation_of(live) if live else 1)
+        await projection.get(*([] if projection.seen.of(current) else [current]))
+    removal, status = job.removal(_UNDECLARED if account is None else _SWEPT, block, lost), job.status
+    return lambda seen: judge_account(reg, account, status, seen, removal(seen), block.replaced(seen).was), block
 
-    async def _read(self, job: RegistrationJob, projection: Projection, pen: Pen | None) -> tuple[Judge, Block]:
-        """Reads the block's children, and says how they are to be judged."""
-        reg, account, namespace = job.reg, job.spec.account, job.plane.namespace
-        wanted, probes = list[Body](), dict[str, Body]()
-        if account is not None:
-            user, project = children.user(reg, account, 1, None), children.project(reg, account)
-            # Whether an account that names its domain has an import of its own depends on the plane, then and now.
-            own_domain = {"name": children.domain_name(reg.order), "namespace": namespace}
-            domain = [{"kind": "Domain", "metadata": own_domain}] if account.domain_name else []
-            roles = [body(reg, role) for role in children.roles(account) for body in _PER_ROLE]
-            wanted = [user, project, *domain, *roles]
-            probes = {user["metadata"]["name"]: children.user_probe(reg, account)}
-            if account.project.create:
-                probes[project["metadata"]["name"]] = children.project_probe(reg, account)
-        block = await job.read(projection, "account", pen, wanted, probes)
-        lost = frozenset[str]()
-        if account is None and block.whole:
-            await projection.get(*job.delivery_objects())
-            if job.task.ref.namespace != namespace:
-                await projection.list(job.task.ref.namespace, (sweep.SECRETS,))
-            lost = await stores.lost(self._management, held_pushes(job.marks, projection.seen))
-        if account is not None and (block.whole or not job.new):
-            if not block.whole:
-                await projection.list(namespace, (sweep.SECRETS,), contents=True)
-            live = projection.seen.of(user)
-            current = delivery.password_secret(reg, generation_of(live) if live else 1)
-            await projection.get(*([] if projection.seen.of(current) else [current]))
-        removal, status = job.removal(_UNDECLARED if account is None else _SWEPT, block, lost), job.status
-        return lambda seen: judge_account(reg, account, status, seen, removal(seen), block.replaced(seen).was), block
 
-    async def _say_deferred(self, job: RegistrationJob, projection: Projection) -> None:
-        """The one event of the kind, tied to the creation of the User: at most once (row A14)."""
-        account, order = job.spec.account, job.task.ref
-        if account is None or not account.scheduled:
-            return
-        user = children.user(job.reg, account, 1, None)["metadata"]
-        if key("User", user["namespace"], user["name"]) not in projection.created:
-            return
-        now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-        about = {"apiVersion": KEYSTONE_SERVICE.api_version, "kind": KEYSTONE_SERVICE.kind, "name": order.name,
-                 "namespace": order.namespace, "uid": job.task.order.uid}  # fmt: skip
-        event = {
-            "metadata": {"generateName": f"{order.name}.", "namespace": order.namespace},
-            "involvedObject": about,
-            "type": "Normal",
-            "reason": reasons.SCHEDULED_ROTATION_DEFERRED,
-            "message": "rotation.mode Scheduled is accepted, but passwords are not rotated on a schedule yet.",
-            "source": {"component": RECORDER},
-            "reportingComponent": RECORDER,
-            "firstTimestamp": now,
-            "lastTimestamp": now,
-            "count": 1,
-        }
-        try:
-            await self._management.create(EVENT, event)
-        except ClusterError as error:
-            _log.warning("the event could not be written: %s", error, extra={"order": order.workflow_id})
+async def _say_deferred(job: RegistrationJob, projection: Projection) -> None:
+    """The one event of the kind, tied to the creation of the User: at most once (row A14)."""
+    account, order = job.spec.account, job.task.ref
+    if account is None or not account.scheduled:
+        return
+    user = children.user(job.reg, account, 1, None)["metadata"]
+    if key("User", user["namespace"], user["name"]) not in projection.created:
+        return
+    now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    about = {"apiVersion": KEYSTONE_SERVICE.api_version, "kind": KEYSTONE_SERVICE.kind, "name": order.name,
+             "namespace": order.namespace, "uid": job.task.order.uid}  # fmt: skip
+    event = {
+        "metadata": {"generateName": f"{order.name}.", "namespace": order.namespace},
+        "involvedObject": about,
+        "type": "Normal",
+        "reason": reasons.SCHEDULED_ROTATION_DEFERRED,
+        "message": "rotation.mode Scheduled is accepted, but passwords are not rotated on a schedule yet.",
+        "source": {"component": RECORDER},
+        "reportingComponent": RECORDER,
+        "firstTimestamp": now,
+        "lastTimestamp": now,
+        "count": 1,
+    }
+    try:
+        await job.management.create(EVENT, event)
+    except ClusterError as error:
+        _log.warning("the event could not be written: %s", error, extra={"order": order.workflow_id})
 
-    # -- from the user to the service ---------------------------------------------------------------------------
 
-    async def _publish(self, job: RegistrationJob, pen: Pen | None) -> Outcome:
-        with instrument(BLOCK):
-            source = await self._source(job)
+# -- from the user to the service ---------------------------------------------------------------------------
 
-            def fill(body: Object) -> Object:
-                return {**body, "data": source["data"]} if source is not None and body["kind"] == "Secret" else body
 
-            async with job.projection(pen, fill) as projection:
-                judge = await self._delivered(job, projection, source)
-                if pen is not None:
-                    order = job.task.ref
-                    projection.follow_secret(order.namespace, delivery.consumer_name(order))
-                return (await job.ask(projection, judge)).outcome
+async def publish_account(shared: Job) -> Decision:
+    """Pushes the password to OpenBao, and waits until the delivered Secret has it."""
+    job = RegistrationJob.of(shared)
+    source = await _source(job)
 
-    async def _source(self, job: RegistrationJob) -> Object | None:
-        """The source Secret as it should be; None when the password, or the Secret it should be in, is not there."""
-        name = delivery.password_name(job.task.ref, job.status.password_generation or 1)
-        raw = await self._management.get(SECRET, job.plane.namespace, name)
-        if raw is None or not job.marks.own(KorcObject.model_validate({"metadata": raw["metadata"]}).metadata):
-            return None
-        value = b64decode((raw.get("data") or {}).get("password") or "")
-        try:
-            password = value.decode()
-        except UnicodeDecodeError:
-            return None  # nothing of ours, and no text that a document could hold; the error would tell of it
-        return delivery.source(job.reg, job.account, password, await self._authority(job)) if password else None
+    def fill(body: Object) -> Object:
+        return {**body, "data": source["data"]} if source is not None and body["kind"] == "Secret" else body
 
-    async def _authority(self, job: RegistrationJob) -> str:
-        """The authority of a Keystone that has one of its own, as the plane's credentials have it. While those are
-        missing it stays what was delivered."""
-        plane, order = job.plane, job.task.ref
-        raw = await self._management.get(SECRET, plane.namespace, plane.cred_ref["secretName"])
-        if raw is None:
-            raw = await self._management.get(SECRET, order.namespace, delivery.source_name(order))
-        return b64decode(((raw or {}).get("data") or {}).get(delivery.CACERT) or "").decode(errors="replace")
+    async with job.projection(fill=fill) as projection:
+        judge = await _delivered(job, projection, source)
+        projection.follow_secret(job.task.ref.namespace, delivery.consumer_name(job.task.ref))
+        return await job.ask(projection, judge)
 
-    async def _delivered(self, job: RegistrationJob, projection: Projection, source: Object | None) -> Judge:
-        """Reads the delivery's objects, and says how they are to be judged. No value is in what the judge sees."""
-        reg, generation = job.reg, job.status.password_generation or 1
-        if source is None:
-            return lambda seen: judge_publish(reg, generation, None, seen)
-        values = {name: b64decode(value) for name, value in source["data"].items()}
-        fingerprints = {name: fingerprint(value) for name, value in values.items()}
-        digest = delivery.digest(values["clouds.yaml"], values.get(delivery.CACERT, b""))
-        content = Content(digest=digest, source=fingerprints, expires=job.status.password_expires_at)
-        await projection.get(*job.delivery_objects(), source, delivery.consumer(reg.order))
-        return lambda seen: judge_publish(reg, generation, content, seen)
+
+async def _source(job: RegistrationJob) -> Object | None:
+    """The source Secret as it should be; None when the password, or the Secret it should be in, is not there."""
+    name = delivery.password_name(job.task.ref, job.status.password_generation or 1)
+    raw = await job.management.get(SECRET, job.plane.namespace, name)
+    if raw is None or not job.marks.own(KorcObject.model_validate({"metadata": raw["metadata"]}).metadata):
+        return None
+    value = b64decode((raw.get("data") or {}).get("password") or "")
+    try:
+        password = value.decode()
+    except UnicodeDecodeError:
+        return None  # nothing of ours, and no text that a document could hold; the error would tell of it
+    return delivery.source(job.reg, job.account, password, await _authority(job)) if password else None
+
+
+async def _authority(job: RegistrationJob) -> str:
+    """The authority of a Keystone that has one of its own, as the plane's credentials have it. While those are
+    missing it stays what was delivered."""
+    plane, order = job.plane, job.task.ref
+    raw = await job.management.get(SECRET, plane.namespace, plane.cred_ref["secretName"])
+    if raw is None:
+        raw = await job.management.get(SECRET, order.namespace, delivery.source_name(order))
+    return b64decode(((raw or {}).get("data") or {}).get(delivery.CACERT) or "").decode(errors="replace")
+
+
+async def _delivered(job: RegistrationJob, projection: Projection, source: Object | None) -> Judge:
+    """Reads the delivery's objects, and says how they are to be judged. No value is in what the judge sees."""
+    reg, generation = job.reg, job.status.password_generation or 1
+    if source is None:
+        return lambda seen: judge_publish(reg, generation, None, seen)
+    values = {name: b64decode(value) for name, value in source["data"].items()}
+    fingerprints = {name: fingerprint(value) for name, value in values.items()}
+    digest = delivery.digest(values["clouds.yaml"], values.get(delivery.CACERT, b""))
+    content = Content(digest=digest, source=fingerprints, expires=job.status.password_expires_at)
+    await projection.get(*job.delivery_objects(), source, delivery.consumer(reg.order))
+    return lambda seen: judge_publish(reg, generation, content, seen)

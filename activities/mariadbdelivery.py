@@ -8,12 +8,14 @@ import time
 from base64 import b64encode
 from contextlib import suppress
 
-from activities.cluster import EXTERNAL_SECRET, FIELD_MANAGER, MARIADB, SECRET, Object
-from activities.clusters import BadKubeconfig, Clusters, Unregistered
+from activities.cluster import FIELD_MANAGER, Object
+from activities.clusters import BadKubeconfig, Unregistered
 from activities.databasejob import DatabaseJob, child, unavailable, values
 from activities.errors import ClusterError
+from activities.job import Job
 from activities.pen import Pen
 from activities.projection import apply_onto
+from workflows.api.kinds import EXTERNAL_SECRET, MARIADB, SECRET
 from workflows.api.korc import KorcObject
 from workflows.mariadbdatabase import children, delivery, reasons
 from workflows.scaffold.child import Seen, fingerprint, the
@@ -25,112 +27,107 @@ _SAYS_SECONDS = 3.0
 """How long External Secrets may take to say when it fetched what it has written."""
 
 
-class Delivery:
-    """The deliveries of all ordered databases."""
+async def deliver_database(shared: Job) -> Decision:
+    """Writes the credential and the database's address into the Secret beside the order."""
+    job = DatabaseJob.of(shared)
+    pen, known = job.pen, next(iter(job.earlier), None)
+    want = job.want
+    try:
+        server = await _server(job, known)
+    except (Unregistered, BadKubeconfig) as error:
+        return unavailable(reasons.DELIVERY_READY, job.plane, error)
+    to = delivery.address(want, server)
+    if isinstance(to, Decision):
+        return to
+    try:
+        ca_raw, where = await _ca(job)
+    except (Unregistered, BadKubeconfig) as error:
+        return unavailable(reasons.DELIVERY_READY, job.plane, error)
+    live, (credential, refreshed, told) = await asyncio.gather(
+        job.home.get(SECRET, job.task.ref.namespace, children.delivered_name(job.task.ref)),
+        _credential(job, known),
+    )
+    place = {"host": to.host, "port": str(to.port), "database": want.schema_name}
+    data = {key: value.encode() for key, value in place.items()} | told
+    ca = None
+    if where is not None:
+        bundle = values(ca_raw).get(delivery.CA, b"")
+        ca = delivery.Ca(where=where, value=fingerprint(bundle))
+        data[delivery.CA] = bundle
+    wanted = {key: fingerprint(value) for key, value in data.items()}
+    if credential is not None:
+        wanted |= {key: credential.data.get(key, "") for key in ("username", "password")}
+    parcel = delivery.Parcel(
+        credential=credential, refreshed=refreshed, ca=ca, live=child(live), ours=_ours(live), wanted=wanted
+    )
+    decision = delivery.judge_delivery(want, to, parcel)
+    if not decision.do or pen is None:
+        return decision
+    await pen.lift()
+    encoded = {key: b64encode(value).decode() for key, value in data.items()}
+    uid = live["metadata"]["uid"] if live else None
+    after = await apply_onto(job.home, SECRET, {**children.delivered(want), "data": encoded}, uid)
+    _log.info("credential delivered", extra={**job.log, "child": f"Secret {children.delivered_name(want.order)}"})
+    parcel = parcel.model_copy(update={"live": child(after), "ours": _ours(after)})
+    if _another_user(child(live), parcel):
+        parcel = parcel.model_copy(update={"refreshed": await _refreshed(job, pen, refreshed)})
+        # Once for each user that follows another: by this line the cadence of the refreshes can be seen.
+        username = data["username"].decode(errors="replace")
+        more = {**job.log, "username": username, "refreshTime": parcel.refreshed}
+        _log.info("delivered a refreshed database credential", extra=more)
+    return delivery.judge_delivery(want, to, parcel)
 
-    def __init__(self, clusters: Clusters) -> None:
-        self._clusters = clusters
 
-    async def made(self, job: DatabaseJob, pen: Pen | None, known: Seen | None) -> Decision:
-        """How the Secret beside the order stands, after the one write that the pen may make.
+async def _refreshed(job: DatabaseJob, pen: Pen, read: str) -> str:
+    """When the credential was fetched. External Secrets says it a moment after it has written what it fetched, and
+    by then the news of that has brought us here."""
+    name, namespace = children.credentials_name(job.task.ref), job.plane.namespace
+    until = time.monotonic() + min(_SAYS_SECONDS, pen.left)
+    with suppress(ClusterError):  # what there was to do is done
+        while read == job.task.order.status.get("credentialsRefreshedAt") and time.monotonic() < until:
+            await asyncio.sleep(_SAYS_SECONDS / 10)
+            read = _refresh_time(await job.management.get(EXTERNAL_SECRET, namespace, name)) or read
+    return read
 
-        known  what has just been seen of the credential, by what stands for it: enough to look
-        """
-        want = job.want
-        try:
-            server = await self._server(job, known)
-        except (Unregistered, BadKubeconfig) as error:
-            return unavailable(reasons.DELIVERY_READY, job.plane, error)
-        to = delivery.address(want, server)
-        if isinstance(to, Decision):
-            return to
-        try:
-            ca_raw, where = await self._ca(job)
-        except (Unregistered, BadKubeconfig) as error:
-            return unavailable(reasons.DELIVERY_READY, job.plane, error)
-        live, (credential, refreshed, told) = await asyncio.gather(
-            job.home.get(SECRET, job.task.ref.namespace, children.delivered_name(job.task.ref)),
-            self._credential(job, known),
-        )
-        place = {"host": to.host, "port": str(to.port), "database": want.schema_name}
-        data = {key: value.encode() for key, value in place.items()} | told
-        ca = None
-        if where is not None:
-            bundle = values(ca_raw).get(delivery.CA, b"")
-            ca = delivery.Ca(where=where, value=fingerprint(bundle))
-            data[delivery.CA] = bundle
-        wanted = {key: fingerprint(value) for key, value in data.items()}
-        if credential is not None:
-            wanted |= {key: credential.data.get(key, "") for key in ("username", "password")}
-        parcel = delivery.Parcel(
-            credential=credential, refreshed=refreshed, ca=ca, live=child(live), ours=_ours(live), wanted=wanted
-        )
-        decision = delivery.judge_delivery(want, to, parcel)
-        if not decision.do or pen is None:
-            return decision
-        await pen.lift()
-        encoded = {key: b64encode(value).decode() for key, value in data.items()}
-        uid = live["metadata"]["uid"] if live else None
-        after = await apply_onto(job.home, SECRET, {**children.delivered(want), "data": encoded}, uid)
-        _log.info("credential delivered", extra={**job.log, "child": f"Secret {children.delivered_name(want.order)}"})
-        parcel = parcel.model_copy(update={"live": child(after), "ours": _ours(after)})
-        if _another_user(child(live), parcel):
-            parcel = parcel.model_copy(update={"refreshed": await self._refreshed(job, pen, refreshed)})
-            # Once for each user that follows another: by this line the cadence of the refreshes can be seen.
-            username = data["username"].decode(errors="replace")
-            more = {**job.log, "username": username, "refreshTime": parcel.refreshed}
-            _log.info("delivered a refreshed database credential", extra=more)
-        return delivery.judge_delivery(want, to, parcel)
 
-    async def _refreshed(self, job: DatabaseJob, pen: Pen, read: str) -> str:
-        """When the credential was fetched. External Secrets says it a moment after it has written what it fetched, and
-        by then the news of that has brought us here."""
-        name, namespace = children.credentials_name(job.task.ref), job.plane.namespace
-        until = time.monotonic() + min(_SAYS_SECONDS, pen.left)
-        with suppress(ClusterError):  # what there was to do is done
-            while read == job.task.order.status.get("credentialsRefreshedAt") and time.monotonic() < until:
-                await asyncio.sleep(_SAYS_SECONDS / 10)
-                read = _refresh_time(await job.management.get(EXTERNAL_SECRET, namespace, name)) or read
-        return read
+async def _credential(job: DatabaseJob, known: Seen | None) -> tuple[KorcObject | None, str, dict[str, bytes]]:
+    """The credential that External Secrets wrote, when it did, and unless it was seen already its values."""
+    want = job.want
+    if known is not None:
+        external = known.of(children.external_secret(want))
+        return known.of(children.credentials(want)), external.status.refresh_time if external else "", {}
+    secret, fetched = await asyncio.gather(
+        job.management.get(SECRET, want.plane.namespace, children.credentials_name(want.order)),
+        job.management.get(EXTERNAL_SECRET, want.plane.namespace, children.credentials_name(want.order)),
+    )
+    told = {key: value for key, value in values(secret).items() if key in ("username", "password")}
+    return child(secret), _refresh_time(fetched), told
 
-    async def _credential(
-        self, job: DatabaseJob, known: Seen | None
-    ) -> tuple[KorcObject | None, str, dict[str, bytes]]:
-        """The credential that External Secrets wrote, when it did, and unless it was seen already its values."""
-        want = job.want
-        if known is not None:
-            external = known.of(children.external_secret(want))
-            return known.of(children.credentials(want)), external.status.refresh_time if external else "", {}
-        secret, fetched = await asyncio.gather(
-            job.management.get(SECRET, want.plane.namespace, children.credentials_name(want.order)),
-            job.management.get(EXTERNAL_SECRET, want.plane.namespace, children.credentials_name(want.order)),
-        )
-        told = {key: value for key, value in values(secret).items() if key in ("username", "password")}
-        return child(secret), _refresh_time(fetched), told
 
-    async def _server(self, job: DatabaseJob, known: Seen | None) -> KorcObject | None:
-        """The MariaDB, for an order that is on its cluster and reaches it by its Service."""
-        if job.task.ref.cluster != job.plane.keystone_cluster:
-            return None
-        body = children.mariadb(job.want)
-        if known is not None:
-            return known.of(body)
-        keystone = await self._clusters.get(job.plane.keystone_cluster)
-        meta = body["metadata"]
-        live = await keystone.get(MARIADB, meta["namespace"], meta["name"])
-        if live is None:
-            raise ClusterError(f"reading {the(body)}", 404, "NotFound", "so nothing can be said of its address")
-        return child(live)
+async def _server(job: DatabaseJob, known: Seen | None) -> KorcObject | None:
+    """The MariaDB, for an order that is on its cluster and reaches it by its Service."""
+    if job.task.ref.cluster != job.plane.keystone_cluster:
+        return None
+    body = children.mariadb(job.want)
+    if known is not None:
+        return known.of(body)
+    keystone = await job.clusters.get(job.plane.keystone_cluster)
+    meta = body["metadata"]
+    live = await keystone.get(MARIADB, meta["namespace"], meta["name"])
+    if live is None:
+        raise ClusterError(f"reading {the(body)}", 404, "NotFound", "so nothing can be said of its address")
+    return child(live)
 
-    async def _ca(self, job: DatabaseJob) -> tuple[Object | None, str | None]:
-        """The Secret with the database's authority and where it should be; without TLS neither."""
-        name, namespace = delivery.ca_secret(job.plane), job.plane.keystone_namespace
-        if name is None:
-            return None, None
-        if not name:
-            return None, f"no Secret (caBundleSecretRef of ControlPlane {job.plane.key} names none)"
-        keystone = await self._clusters.get(job.plane.keystone_cluster)
-        return await keystone.get(SECRET, namespace, name), f"Secret {namespace}/{name}"
+
+async def _ca(job: DatabaseJob) -> tuple[Object | None, str | None]:
+    """The Secret with the database's authority and where it should be; without TLS neither."""
+    name, namespace = delivery.ca_secret(job.plane), job.plane.keystone_namespace
+    if name is None:
+        return None, None
+    if not name:
+        return None, f"no Secret (caBundleSecretRef of ControlPlane {job.plane.key} names none)"
+    keystone = await job.clusters.get(job.plane.keystone_cluster)
+    return await keystone.get(SECRET, namespace, name), f"Secret {namespace}/{name}"
 
 
 def _refresh_time(external: Object | None) -> str:

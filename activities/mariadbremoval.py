@@ -9,19 +9,19 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from activities import claims
-from activities.cluster import DATABASE, MARIADB, SECRET, Cluster
-from activities.clusters import BadKubeconfig, Clusters, Unregistered
+from activities.cluster import Cluster
+from activities.clusters import BadKubeconfig, Unregistered
 from activities.databasejob import DatabaseJob, child, complete, issuer_of, key_of, trusted, until, values
 from activities.errors import ClusterError, NotServed, OpenBaoError, UsersStay, holding_nothing
-from activities.openbao import OpenBao
+from activities.job import Job
 from activities.pen import Pen
+from workflows.api.kinds import DATABASE, MARIADB, SECRET
 from workflows.api.mariadbdatabase import RETAIN, Bao
 from workflows.mariadbdatabase import children, removal
 from workflows.mariadbdatabase.removal import Schema
 from workflows.mariadbdatabase.schema import clearing, dropping
 from workflows.scaffold.child import Seen
 from workflows.scaffold.removal import Removing
-from workflows.scaffold.steps import Removal
 
 _log = logging.getLogger(__name__)
 
@@ -40,242 +40,251 @@ class Claimed:
     mariadb: str
 
 
-class Withdrawal:
-    """The removals of all ordered databases."""
+async def withdraw_database(shared: Job) -> Removing:
+    """The only stage of the removal. The calls to OpenBao stand between the deletes."""
+    job = DatabaseJob.of(shared)
+    if job.pen is None:
+        return await _remaining(job)
+    if job.task.plane is None:
+        await _fail_open(job, job.pen)
+        return Removing()
+    return await _remove(job, job.pen)
 
-    def __init__(self, clusters: Clusters, openbao: OpenBao) -> None:
-        self._clusters = clusters
-        self._openbao = openbao
 
-    async def made(self, job: DatabaseJob, pen: Pen) -> Removal:
-        """Leases and role, then the children in order; what was issued meanwhile is revoked before the end."""
-        bao = await _if_served(job, issuer_of(job))  # None where nothing can say any more where OpenBao is
-        try:
-            around = await self._around(job)
-        except ClusterError:
-            await self._withdraw(job, bao, pen)  # no credential outlives its order for that
-            raise
-        async with job.projection(pen, around) as projection:
-            await asyncio.gather(
-                *(
-                    _if_served(job, projection.follow(job.plane.namespace, (kind,)))
-                    for kind in removal.BESIDE_THE_PLANE
-                ),
-                projection.get(children.delivered(job.want)),
-            )
-            fetched = self._judged(job, projection.seen).left
-            try:
-                withdrawn = await self._withdraw(job, bao, pen)
-            except UsersStay as error:
-                _log.warning("the deletion waits: %s", error, extra=job.log)
-                return Removal(left=(self._to_be_withdrawn(job),))
-            await _if_served(job, projection.follow(job.plane.keystone_namespace, (removal.DATABASE,)))
-            if self._judged(job, projection.seen).do:  # once: later passes only wait
-                self._say(job, bao, withdrawn=withdrawn)
-            want = job.want
-            claimed = Claimed(
-                children.claim(want), around[removal.DATABASE], job.plane.keystone_namespace, want.mariadb
-            )
-            schema = await self._schema(job, bao if withdrawn else None, pen, claimed)
-            removing = await projection.drive(lambda seen: self._judged(job, seen, schema=schema))
-        if removing.left:
-            return Removal(left=await self._explained(job, removing.left))
-        if fetched:
-            await self._withdraw(job, bao, pen)
-        await self._drop_claims(job, pen, claimed.name, schema)
-        return Removal()
-
-    async def look(self, job: DatabaseJob) -> Removal:
-        """What is left, without a write and without OpenBao."""
-        async with job.projection(None, await self._around(job)) as projection:
-            await asyncio.gather(
-                *(_if_served(job, projection.list(job.plane.namespace, (kind,))) for kind in removal.BESIDE_THE_PLANE),
-                _if_served(job, projection.list(job.plane.keystone_namespace, (removal.DATABASE,))),
-                projection.get(children.delivered(job.want)),
-            )
-            removing = await projection.look(lambda seen: self._judged(job, seen, schema=None))
-        return Removal(left=("a write is due",) if removing.do else await self._explained(job, removing.left))
-
-    async def _explained(self, job: DatabaseJob, left: tuple[str, ...]) -> tuple[str, ...]:
-        """Adds the MariaDB's state while a Database is left."""
-        if not any(each.startswith(removal.DATABASE) for each in left):
-            return left
-        keystone = (await self._around(job))[removal.DATABASE]
-        server = await _if_served(job, keystone.get(MARIADB, job.plane.keystone_namespace, job.want.mariadb))
-        return (*left, *removal.unready_server(child(server)))
-
-    def _judged(
-        self,
-        job: DatabaseJob,
-        seen: Seen,
-        kinds: tuple[str, ...] = removal.KINDS,
-        *,
-        schema: Schema | None = Schema.ITS_OWN,
-    ) -> Removing:
-        marks = children.marks(job.task.ref, job.task.order.uid)
-        return removal.judge_teardown(job.spec, marks, job.task.plane, seen, kinds, schema)
-
-    async def _around(self, job: DatabaseJob) -> dict[str, Cluster]:
-        """Where the kinds are that are not on the management cluster."""
-        cluster = job.task.plane.keystone_cluster if job.task.plane else ""
-        try:
-            keystone = await self._clusters.get(cluster)
-        except (Unregistered, BadKubeconfig) as error:
-            raise ClusterError(f"reaching Keystone's cluster {cluster}", 0, "Unregistered", str(error)) from None
-        return {removal.DATABASE: keystone, removal.DELIVERED: job.home}
-
-    async def _withdraw(self, job: DatabaseJob, bao: Bao | None, pen: Pen, seconds: float = 60.0) -> bool:
-        """Revokes all that the role has issued, which drops its SQL users, and only then deletes the role (D10).
-
-        False when the certificate is gone by which OpenBao would let us in, or nobody knows where it is.
-        """
-        namespace = job.task.order.plane_namespace
-        role = children.role_name(job.task.ref, namespace)
-        client = await job.management.get(SECRET, namespace, children.CLIENT)
-        if bao is None or not complete(client):
-            return False
-        try:
-            async with trusted(job, pen), self._openbao.session(bao, values(client), until(pen, seconds)) as session:
-                await pen.lift()
-                await session.revoke(role)
-                await pen.lift()
-                await session.delete_role(role)
-                checking = children.checking_role_name(job.task.ref, namespace)
-                if await session.read_role(checking) is not None:  # left by an interrupted check
-                    await session.delete_role(checking)
-        except UsersStay:
-            raise
-        except OpenBaoError as error:
-            text = f'removing OpenBao database role "{role}": {error}'
-            raise OpenBaoError(text, error.status, passing=error.passing) from None
-        return True
-
-    def _to_be_withdrawn(self, job: DatabaseJob) -> str:
-        """In words that stay the same from one try to the next: each change would be a write."""
-        role = children.role_name(job.task.ref, job.task.order.plane_namespace)
-        return (
-            f'OpenBao database role "{role}" to be removed, whose users cannot be dropped while the MariaDB does not'
-            f" answer; if it is gone for good, run `bao lease revoke -force -prefix {children.creds_path(role)}`"
+async def _remove(job: DatabaseJob, pen: Pen) -> Removing:
+    """Leases and role, then the children in order; what was issued meanwhile is revoked before the end."""
+    bao = await _if_served(job, issuer_of(job))  # None where nothing can say any more where OpenBao is
+    try:
+        around = await _around(job)
+    except ClusterError:
+        await _withdraw(job, bao, pen)  # no credential outlives its order for that
+        raise
+    async with job.projection(around) as projection:
+        await asyncio.gather(
+            *(_if_served(job, projection.follow(kind, job.plane.namespace)) for kind in removal.BESIDE_THE_PLANE),
+            projection.get(children.delivered(job.want)),
         )
-
-    async def _schema(
-        self, job: DatabaseJob, bao: Bao | None, pen: Pen, claimed: Claimed, seconds: float = 60.0
-    ) -> Schema:
-        """Whose the schema is that the order claimed on the server; if it goes with the order, it is dropped at once.
-
-        A schema that was never claimed there is left to mariadb-operator and the Database's policy.
-        """
-        order, goes = job.task.order, job.spec.effective_policy != RETAIN
-        # Without a role nobody ever had a credential for the schema: it goes, too, unless somebody else has filled it.
-        key = await key_of(job, claimed.name) if goes or not order.status.get("roleName") else None
-        if not key:
-            return Schema.ITS_OWN
-        server = await claimed.cluster.get(MARIADB, claimed.namespace, claimed.mariadb)
-        if server is None or server["metadata"].get("deletionTimestamp"):
-            return Schema.ITS_OWN  # gone with all its schemas, or going
-        more = {**job.log, "schema": job.schema_name}
-        if bao is None:
-            _log.warning("a schema is kept, for OpenBao cannot be asked whose it is", extra=more)
-            return Schema.UNKNOWN
-        role = dropping(job.schema_name, key, claimed.namespace, with_data=goes)
-        client = values(await job.management.get(SECRET, order.plane_namespace, children.CLIENT))
-        async with self._openbao.session(bao, client, until(pen, seconds)) as session:
-            await pen.lift()
-            name = children.asking_role_name(job.task.ref, order.plane_namespace)
-            try:
-                dropped = await session.run(name, role)
-            except OpenBaoError as error:
-                if not error.closed or order.status.get("roleName"):
-                    raise
-                _log.info("no schema was ever claimed: %s", error, extra=more)  # the claim was refused in the same way
-                return Schema.UNKNOWN
-            if not dropped and goes and order.status.get("databaseName"):
-                dropped = await session.run(name, clearing(job.schema_name, claimed.namespace))
-        _log.info("schema dropped" if dropped else "a schema is left alone, for it is not the order's", extra=more)
-        return Schema.ITS_OWN if dropped else Schema.ANOTHERS
-
-    def _say(self, job: DatabaseJob, bao: Bao | None, *, withdrawn: bool) -> None:
-        role = children.role_name(job.task.ref, job.task.order.plane_namespace)
-        if withdrawn:
-            _log.info("leases revoked and role deleted", extra={**job.log, "role": role})
-            return
-        why = "the OpenBao client certificate is gone" if bao else "no secret store says where OpenBao is"
-        text = f'{why}; database role "{role}" stays in OpenBao'
-        _log.warning(text, extra=job.log)
-
-    async def fail_open(self, job: DatabaseJob, pen: Pen) -> None:
-        """The plane is gone, and only the children tell where its parts were: all is tried once, and gates nothing."""
-        bao: Bao | None = None
-        claimed: Claimed | None = None
-        schema = Schema.UNKNOWN
-        await pen.lift()
-        with holding_nothing(job.log):
-            bao = await self._withdrawn_late(job, pen)
-        with holding_nothing(job.log):
-            claimed = await self._claim_left(job)
-        with holding_nothing(job.log):
-            try:
-                schema = await self._schema(job, bao, pen, claimed, _WITHOUT_PLANE_SECONDS) if claimed else schema
-            except OpenBaoError as error:
-                _log.error("the ControlPlane is gone, and a schema is kept: %s", error, extra=job.log)
-        # The generator goes last: another attempt has to find OpenBao by it.
-        for kind in sorted(removal.KINDS, key=removal.GENERATOR.__eq__):
-            with holding_nothing(job.log):
-                await self._sweep(job, pen, kind, schema)
-        with holding_nothing(job.log):
-            await self._drop_claims(job, pen, claimed.name if claimed else "", schema)
-        _log.warning("the ControlPlane is gone: the children's deletes are issued, not waited for", extra=job.log)
-
-    async def _withdrawn_late(self, job: DatabaseJob, pen: Pen) -> Bao | None:
-        """Where OpenBao is, if leases and role are gone from there. If it does not answer, there must be time left to
-        issue the deletes."""
-        bao = await issuer_of(job)
+        fetched = _judged(job, projection.seen).left
         try:
-            withdrawn = await self._withdraw(job, bao, pen, _WITHOUT_PLANE_SECONDS)
-        except OpenBaoError as error:
-            _log.error("the ControlPlane is gone, and what OpenBao issued may be left: %s", error, extra=job.log)
-            return None
-        self._say(job, bao, withdrawn=withdrawn)
-        return bao if withdrawn else None
+            withdrawn = await _withdraw(job, bao, pen)
+        except UsersStay as error:
+            _log.warning("the deletion waits: %s", error, extra=job.log)
+            return Removing(left=(_to_be_withdrawn(job),))
+        await _if_served(job, projection.follow(removal.DATABASE, job.plane.keystone_namespace))
+        if _judged(job, projection.seen).do:  # once: later passes only wait
+            _say(job, bao, withdrawn=withdrawn)
+        want = job.want
+        claimed = Claimed(children.claim(want), around[removal.DATABASE], job.plane.keystone_namespace, want.mariadb)
+        schema = await _schema(job, bao if withdrawn else None, pen, claimed)
+        removing = await projection.drive(lambda seen: _judged(job, seen, schema=schema))
+    if removing.left:
+        return Removing(left=await _explained(job, removing.left))
+    if fetched:
+        await _withdraw(job, bao, pen)
+    await _drop_claims(job, pen, claimed.name, schema)
+    return Removing()
 
-    async def _claim_left(self, job: DatabaseJob) -> Claimed | None:
-        """The claim of the schema, as its Database tells it."""
-        order, marks = job.task.order, children.marks(job.task.ref, job.task.order.uid)
-        for live in (await job.management.list(DATABASE, order.plane_namespace, labels=marks.labels))["items"]:
-            found = child(live)
-            if found is not None and marks.sweeps(removal.DATABASE, found.metadata):
-                place, server = found.metadata.namespace, (found.spec.get("mariaDbRef") or {}).get("name", "")
-                name = children.claim_of(order.plane_key, "", place, server, job.schema_name)
-                return Claimed(name, job.management, place, server)
-        return None
 
-    async def _sweep(self, job: DatabaseJob, pen: Pen, kind: str, schema: Schema) -> None:
-        """Issues the deletes of the order's children of this kind."""
-        async with job.projection(pen, {removal.DELIVERED: job.home}) as projection:
-            if kind == removal.DELIVERED:
-                name, where = children.delivered_name(job.task.ref), job.task.ref.namespace
-                await projection.get({"kind": kind, "metadata": {"name": name, "namespace": where}})
-            else:
-                await projection.list(job.task.order.plane_namespace, (kind,))
-            await projection.drive(lambda seen: self._judged(job, seen, (kind,), schema=schema))
+async def _remaining(job: DatabaseJob) -> Removing:
+    """What is left, without a write and without OpenBao."""
+    async with job.projection(await _around(job)) as projection:
+        await asyncio.gather(
+            *(_if_served(job, projection.list(job.plane.namespace, (kind,))) for kind in removal.BESIDE_THE_PLANE),
+            _if_served(job, projection.list(job.plane.keystone_namespace, (removal.DATABASE,))),
+            projection.get(children.delivered(job.want)),
+        )
+        removing = await projection.drive(lambda seen: _judged(job, seen, schema=None))
+    return removing.model_copy(update={"left": await _explained(job, removing.left)})
 
-    async def _drop_claims(self, job: DatabaseJob, pen: Pen, claim: str, schema: Schema) -> None:
-        """Gives the schema's name free. The order's own that stays stays claimed, so that the order gets it back if it
-        is created again; but the claim is no child any more. An order that was taken over from the reference operator
-        claims it now."""
+
+async def _explained(job: DatabaseJob, left: tuple[str, ...]) -> tuple[str, ...]:
+    """Adds the MariaDB's state while a Database is left."""
+    if not any(each.startswith(removal.DATABASE) for each in left):
+        return left
+    keystone = (await _around(job))[removal.DATABASE]
+    server = await _if_served(job, keystone.get(MARIADB, job.plane.keystone_namespace, job.want.mariadb))
+    return (*left, *removal.unready_server(child(server)))
+
+
+def _judged(
+    job: DatabaseJob,
+    seen: Seen,
+    kinds: tuple[str, ...] = removal.KINDS,
+    *,
+    schema: Schema | None = Schema.ITS_OWN,
+) -> Removing:
+    marks = children.marks(job.task.ref, job.task.order.uid)
+    return removal.judge_teardown(job.spec, marks, job.task.plane, seen, kinds, schema)
+
+
+async def _around(job: DatabaseJob) -> dict[str, Cluster]:
+    """Where the kinds are that are not on the management cluster."""
+    cluster = job.task.plane.keystone_cluster if job.task.plane else ""
+    try:
+        keystone = await job.clusters.get(cluster)
+    except (Unregistered, BadKubeconfig) as error:
+        raise ClusterError(f"reaching Keystone's cluster {cluster}", 0, "Unregistered", str(error)) from None
+    return {removal.DATABASE: keystone, removal.DELIVERED: job.home}
+
+
+async def _withdraw(job: DatabaseJob, bao: Bao | None, pen: Pen, seconds: float = 60.0) -> bool:
+    """Revokes all that the role has issued, which drops its SQL users, and only then deletes the role (D10).
+
+    False when the certificate is gone by which OpenBao would let us in, or nobody knows where it is.
+    """
+    namespace = job.task.order.plane_namespace
+    role = children.role_name(job.task.ref, namespace)
+    client = await job.management.get(SECRET, namespace, children.CLIENT)
+    if bao is None or not complete(client):
+        return False
+    try:
+        async with trusted(job), job.openbao.session(bao, values(client), until(pen, seconds)) as session:
+            await pen.lift()
+            await session.revoke(role)
+            await pen.lift()
+            await session.delete_role(role)
+            checking = children.checking_role_name(job.task.ref, namespace)
+            if await session.read_role(checking) is not None:  # left by an interrupted check
+                await session.delete_role(checking)
+    except UsersStay:
+        raise
+    except OpenBaoError as error:
+        text = f'removing OpenBao database role "{role}": {error}'
+        raise OpenBaoError(text, error.status, passing=error.passing) from None
+    return True
+
+
+def _to_be_withdrawn(job: DatabaseJob) -> str:
+    """In words that stay the same from one try to the next: each change would be a write."""
+    role = children.role_name(job.task.ref, job.task.order.plane_namespace)
+    return (
+        f'OpenBao database role "{role}" to be removed, whose users cannot be dropped while the MariaDB does not'
+        f" answer; if it is gone for good, run `bao lease revoke -force -prefix {children.creds_path(role)}`"
+    )
+
+
+async def _schema(job: DatabaseJob, bao: Bao | None, pen: Pen, claimed: Claimed, seconds: float = 60.0) -> Schema:
+    """Whose the schema is that the order claimed on the server; if it goes with the order, it is dropped at once.
+
+    A schema that was never claimed there is left to mariadb-operator and the Database's policy.
+    """
+    order, goes = job.task.order, job.spec.effective_policy != RETAIN
+    # Without a role nobody ever had a credential for the schema: it goes, too, unless somebody else has filled it.
+    key = await key_of(job, claimed.name) if goes or not order.status.get("roleName") else None
+    if not key:
+        return Schema.ITS_OWN
+    server = await claimed.cluster.get(MARIADB, claimed.namespace, claimed.mariadb)
+    if server is None or server["metadata"].get("deletionTimestamp"):
+        return Schema.ITS_OWN  # gone with all its schemas, or going
+    more = {**job.log, "schema": job.schema_name}
+    if bao is None:
+        _log.warning("a schema is kept, for OpenBao cannot be asked whose it is", extra=more)
+        return Schema.UNKNOWN
+    role = dropping(job.schema_name, key, claimed.namespace, with_data=goes)
+    client = values(await job.management.get(SECRET, order.plane_namespace, children.CLIENT))
+    async with job.openbao.session(bao, client, until(pen, seconds)) as session:
         await pen.lift()
-        cluster, order, namespace = job.management, job.task.ref, job.task.order.plane_namespace
-        labels = children.marks(order, "").labels
-        if claim:
-            kept = job.spec.effective_policy == RETAIN and bool(job.task.order.status.get("roleName"))
-            stays = kept or schema is Schema.UNKNOWN
-            if stays:
-                holder = await claims.claim(cluster, namespace, claim, order.workflow_id, labels)
-            else:
-                holder = await claims.holder_of(cluster, namespace, claim)
-            if holder == order.workflow_id:
-                await claims.relabel(cluster, namespace, claim, dict.fromkeys(labels) if stays else labels)
-        await claims.drop(cluster, namespace, labels)
+        name = children.asking_role_name(job.task.ref, order.plane_namespace)
+        try:
+            dropped = await session.run(name, role)
+        except OpenBaoError as error:
+            if not error.closed or order.status.get("roleName"):
+                raise
+            _log.info("no schema was ever claimed: %s", error, extra=more)  # the claim was refused in the same way
+            return Schema.UNKNOWN
+        if not dropped and goes and order.status.get("databaseName"):
+            dropped = await session.run(name, clearing(job.schema_name, claimed.namespace))
+    _log.info("schema dropped" if dropped else "a schema is left alone, for it is not the order's", extra=more)
+    return Schema.ITS_OWN if dropped else Schema.ANOTHERS
+
+
+def _say(job: DatabaseJob, bao: Bao | None, *, withdrawn: bool) -> None:
+    role = children.role_name(job.task.ref, job.task.order.plane_namespace)
+    if withdrawn:
+        _log.info("leases revoked and role deleted", extra={**job.log, "role": role})
+        return
+    why = "the OpenBao client certificate is gone" if bao else "no secret store says where OpenBao is"
+    text = f'{why}; database role "{role}" stays in OpenBao'
+    _log.warning(text, extra=job.log)
+
+
+async def _fail_open(job: DatabaseJob, pen: Pen) -> None:
+    """The plane is gone, and only the children tell where its parts were: all is tried once, and gates nothing."""
+    bao: Bao | None = None
+    claimed: Claimed | None = None
+    schema = Schema.UNKNOWN
+    await pen.lift()
+    with holding_nothing(job.log):
+        bao = await _withdrawn_late(job, pen)
+    with holding_nothing(job.log):
+        claimed = await _claim_left(job)
+    with holding_nothing(job.log):
+        try:
+            schema = await _schema(job, bao, pen, claimed, _WITHOUT_PLANE_SECONDS) if claimed else schema
+        except OpenBaoError as error:
+            _log.error("the ControlPlane is gone, and a schema is kept: %s", error, extra=job.log)
+    # The generator goes last: another attempt has to find OpenBao by it.
+    for kind in sorted(removal.KINDS, key=removal.GENERATOR.__eq__):
+        with holding_nothing(job.log):
+            await _sweep(job, pen, kind, schema)
+    with holding_nothing(job.log):
+        await _drop_claims(job, pen, claimed.name if claimed else "", schema)
+    _log.warning("the ControlPlane is gone: the children's deletes are issued, not waited for", extra=job.log)
+
+
+async def _withdrawn_late(job: DatabaseJob, pen: Pen) -> Bao | None:
+    """Where OpenBao is, if leases and role are gone from there. If it does not answer, there must be time left to
+    issue the deletes."""
+    bao = await issuer_of(job)
+    try:
+        withdrawn = await _withdraw(job, bao, pen, _WITHOUT_PLANE_SECONDS)
+    except OpenBaoError as error:
+        _log.error("the ControlPlane is gone, and what OpenBao issued may be left: %s", error, extra=job.log)
+        return None
+    _say(job, bao, withdrawn=withdrawn)
+    return bao if withdrawn else None
+
+
+async def _claim_left(job: DatabaseJob) -> Claimed | None:
+    """The claim of the schema, as its Database tells it."""
+    order, marks = job.task.order, children.marks(job.task.ref, job.task.order.uid)
+    for live in (await job.management.list(DATABASE, order.plane_namespace, labels=marks.labels))["items"]:
+        found = child(live)
+        if found is not None and marks.sweeps(removal.DATABASE, found.metadata):
+            place, server = found.metadata.namespace, (found.spec.get("mariaDbRef") or {}).get("name", "")
+            name = children.claim_of(order.plane_key, "", place, server, job.schema_name)
+            return Claimed(name, job.management, place, server)
+    return None
+
+
+async def _sweep(job: DatabaseJob, pen: Pen, kind: str, schema: Schema) -> None:
+    """Issues the deletes of the order's children of this kind."""
+    async with job.projection({removal.DELIVERED: job.home}) as projection:
+        if kind == removal.DELIVERED:
+            name, where = children.delivered_name(job.task.ref), job.task.ref.namespace
+            await projection.get({"kind": kind, "metadata": {"name": name, "namespace": where}})
+        else:
+            await projection.list(job.task.order.plane_namespace, (kind,))
+        await projection.drive(lambda seen: _judged(job, seen, (kind,), schema=schema))
+
+
+async def _drop_claims(job: DatabaseJob, pen: Pen, claim: str, schema: Schema) -> None:
+    """Gives the schema's name free. The order's own that stays stays claimed, so that the order gets it back if it
+    is created again; but the claim is no child any more. An order that was taken over from the reference operator
+    claims it now."""
+    await pen.lift()
+    cluster, order, namespace = job.management, job.task.ref, job.task.order.plane_namespace
+    labels = children.marks(order, "").labels
+    if claim:
+        kept = job.spec.effective_policy == RETAIN and bool(job.task.order.status.get("roleName"))
+        stays = kept or schema is Schema.UNKNOWN
+        if stays:
+            holder = await claims.claim(cluster, namespace, claim, order.workflow_id, labels)
+        else:
+            holder = await claims.holder_of(cluster, namespace, claim)
+        if holder == order.workflow_id:
+            await claims.relabel(cluster, namespace, claim, dict.fromkeys(labels) if stays else labels)
+    await claims.drop(cluster, namespace, labels)
 
 
 async def _if_served(job: DatabaseJob, reading: Awaitable[Answer]) -> Answer | None:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from activities.cluster import NAMESPACE, Cluster, Object
+from activities.cluster import Cluster, Object
 from activities.errors import ClusterError
+from workflows.api.kinds import NAMESPACE
 
 _MOST = 10_000
 

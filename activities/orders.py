@@ -8,82 +8,43 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Mapping
-from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
-from typing import Protocol
+from datetime import timedelta
 
 from temporalio import activity
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
-from activities.cluster import CONTROL_PLANE, KEYSTONE_PROJECT, Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.errors import ClusterError, Conflict, NotServed, OpenBaoError, another_attempt, at_boundary
 from activities.instrument import observe
 from activities.namespaces import Namespaces
-from activities.pen import Pen
 from activities.registered import AnotherName, Registered
+from activities.runner import StepRunner
 from workflows.api.controlplane import PAUSED, ControlPlane
+from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.mariadbdatabase import REFRESH
-from workflows.scaffold import conditions, gates
+from workflows.scaffold import gates
 from workflows.scaffold.inherited import Inherited
 from workflows.scaffold.order import OrderRef, plane_of
-from workflows.scaffold.steps import Admitted, OrderSeen, Removal, Report, State, Task, Wait
-from workflows.scaffold.verdict import Outcome, Verdict
+from workflows.scaffold.steps import Admitted, OrderSeen, Report, State, Task, Wait
+from workflows.scaffold.verdict import Outcome
 
 _log = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True)
-class Looked:
-    """What a look finds of an order, and whether a step would write something now."""
-
-    outcome: Outcome
-    due: bool
-
-
-class KindSteps(Protocol):
-    """What a kind tells the shared steps about itself. Its looks only read.
-
-    finalizer_first  whether an order without consent gets the finalizer as well
-    blocks           the metric names of its steps (contracts 9.3)
-    consent          the gate that freezes an order: its plane is there, and serves its namespace
-    gate             the gate after that one
-    refused          a gate's answer on the kind's conditions
-    provide          all of its steps in one go, for an order that is new
-    """
-
-    kind: Kind
-    finalizer: str
-    finalizer_first: bool
-    condition_types: tuple[str, ...]
-    blocks: tuple[str, ...]
-
-    def consent(self, ref: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.Gate | None: ...
-
-    def gate(self, plane: ControlPlane) -> gates.Gate | None: ...
-
-    def refused(self, order: OrderSeen, gate: gates.Gate) -> tuple[Verdict, ...]: ...
-
-    async def provide(self, task: Task, pen: Pen) -> Outcome: ...
-
-    async def look(self, task: Task) -> Looked: ...
-
-    async def look_removal(self, task: Task) -> Removal: ...
 
 
 class Orders:
     """The shared activities, over the clusters and the kinds."""
 
-    def __init__(self, clusters: Clusters, kinds: Mapping[str, KindSteps]) -> None:
+    def __init__(self, clusters: Clusters, runner: StepRunner) -> None:
         self._clusters = clusters
-        self._registered = Registered(clusters)
-        self._kinds = kinds
+        self._registered = Registered(clusters, runner.registry)
+        self._runner = runner
+        self._kinds = runner.registry
         self._namespaces = Namespaces()
 
     @activity.defn(name="admit")
     async def admit(self, ref: OrderRef) -> Admitted:
-        begun = time.monotonic()
+        """Reads order and plane, runs the gates, sets the finalizer, and checks an order that was Ready."""
         with at_boundary():
             admitted, raw, home = await self._read(ref, gated=True)
             if admitted.state is not State.PRESENT or raw is None or home is None or admitted.trouble:
@@ -94,7 +55,7 @@ class Orders:
             meta = raw["metadata"]
             body = {**raw, "metadata": {**meta, "finalizers": [*(meta.get("finalizers") or []), kind.finalizer]}}
             try:
-                live = await home.update(kind.kind, body)
+                live = await home.update(kind.resource, body)
             except ClusterError as error:
                 if error.status == 404 and not isinstance(error, NotServed):
                     return Admitted(state=State.GONE)
@@ -105,15 +66,11 @@ class Orders:
             order = admitted.order.model_copy(
                 update={"finalized": True, "resource_version": live["metadata"]["resourceVersion"]}
             )
-            admitted = admitted.model_copy(update={"order": order, "begun": True})
-            if admitted.refused:
-                return admitted
-            # That write succeeded only onto the order as read, so the pen needs no look of its own.
-            pen = Pen(home, kind.kind, ref, order.uid, deleting=False, begun=begun, looked=True)
-            return await self._gone_on(Task(ref=ref, order=order, plane=admitted.plane), admitted, home, pen)
+            return admitted.model_copy(update={"order": order, "begun": True})
 
     @activity.defn(name="examine")
     async def examine(self, ref: OrderRef) -> Admitted:
+        """Reads a deleted order and its plane. No gate stops a deletion."""
         with at_boundary():
             admitted, _, _ = await self._read(ref, gated=False)
             if not (ref.cluster and admitted.state is State.DELETING and admitted.order.finalized) or admitted.trouble:
@@ -128,21 +85,35 @@ class Orders:
 
     @activity.defn(name="report")
     async def report(self, report: Report) -> bool:
+        """Writes the status. Returns False if the order has changed since it was read."""
         with at_boundary():
-            return await self._report(await self._home(report.ref), report) is not None
+            ref, home = report.ref, await self._home(report.ref)
+            body = {
+                "metadata": {"resourceVersion": report.resource_version, "uid": report.uid},
+                "status": report.status,
+            }
+            try:
+                live = await home.patch(self._kinds[ref.kind].resource, ref.namespace, ref.name, body, sub="status")
+            except ClusterError as error:
+                if isinstance(error, Conflict) or (error.status == 404 and not isinstance(error, NotServed)):
+                    return False
+                raise
+            _log.info("status written", extra={"order": ref.workflow_id, "says": _says(live.get("status") or {})})
+            return True
 
     @activity.defn(name="release")
     async def release(self, task: Task) -> None:
+        """Removes our finalizer, and no other."""
         with at_boundary():
             home, kind = await self._home(task.ref), self._kinds[task.ref.kind]
-            raw = await home.get(kind.kind, task.ref.namespace, task.ref.name)
+            raw = await home.get(kind.resource, task.ref.namespace, task.ref.name)
             if raw is None or raw["metadata"]["uid"] != task.order.uid:
                 return
             kept = [each for each in raw["metadata"].get("finalizers") or [] if each != kind.finalizer]
             if kept == (raw["metadata"].get("finalizers") or []):
                 return
             try:
-                await home.update(kind.kind, {**raw, "metadata": {**raw["metadata"], "finalizers": kept}})
+                await home.update(kind.resource, {**raw, "metadata": {**raw["metadata"], "finalizers": kept}})
             except ClusterError as error:
                 if error.status != 404 or isinstance(error, NotServed):
                     raise
@@ -150,6 +121,7 @@ class Orders:
 
     @activity.defn(name="settle")
     async def settle(self, wait: Wait) -> None:
+        """Checks the order without writing. It fails benignly, and is retried, until a reconciliation is due."""
         info = activity.info()
         # Both times are the server's: a worker whose clock is wrong must not refresh too early or never.
         age = (info.started_time - info.scheduled_time).total_seconds()
@@ -176,64 +148,20 @@ class Orders:
             if order.generation != wait.generation or order.paused != wait.paused:
                 return True
             task = Task(ref=wait.ref, order=order, plane=admitted.plane)
-            kind = self._kinds[wait.ref.kind]
             if wait.tearing_down:
                 if order.paused:
                     return False
-                removal = await kind.look_removal(task)
+                removal = await self._runner.look_removal(task)
                 return removal.left != wait.left or removal.held != wait.verdicts
             if admitted.refused:
                 return admitted.refused != wait.verdicts
             if self._owes_finalizer(wait.ref, admitted):
                 return True
-            looked = await kind.look(task)
+            looked = await self._runner.look(task)
             return (looked.due and not order.paused) or looked.outcome.verdicts != wait.verdicts
         except Exception as error:
             _log.info("a look failed, a pass follows: %s", error, extra={"order": wait.ref.workflow_id})
             return True
-
-    async def _gone_on(self, task: Task, admitted: Admitted, home: Cluster, pen: Pen) -> Admitted:
-        """A new order's first pass to its end: every step is a turn of the workflow that somebody waits for.
-
-        What goes wrong here is left to the steps: they are tried again by themselves, and people see which it is.
-        """
-        ref, order = task.ref, task.order
-        kind = self._kinds[ref.kind]
-        try:
-            found = await kind.provide(task, pen)
-            admitted = admitted.model_copy(update={"found": found})
-            patch = conditions.changes(
-                order.status, order.generation, kind.condition_types, found.verdicts, found.fields, order.paused,
-                datetime.now(UTC),
-            )  # fmt: skip
-            if patch is None:
-                return admitted
-            report = Report(ref=ref, uid=order.uid, resource_version=order.resource_version, status=patch)
-            live = await self._report(home, report)
-        except Exception as error:
-            _log.info("the steps go on by themselves: %s", error, extra={"order": ref.workflow_id})
-            return admitted
-        if live is None:
-            return admitted
-        seen = _seen(live, kind.finalizer).model_copy(update={"namespace_uid": order.namespace_uid})
-        return admitted.model_copy(update={"order": seen})
-
-    async def _report(self, home: Cluster, report: Report) -> Object | None:
-        """Writes the status; None when the order has moved since it was read."""
-        meta = {"resourceVersion": report.resource_version, "uid": report.uid}
-        body = {"metadata": meta, "status": report.status}
-        kind = self._kinds[report.ref.kind].kind
-        try:
-            live = await home.patch(kind, report.ref.namespace, report.ref.name, body, sub="status")
-        except Conflict:
-            return None
-        except ClusterError as error:
-            if error.status == 404 and not isinstance(error, NotServed):
-                return None
-            raise
-        said = {"order": report.ref.workflow_id, "says": _says(live.get("status") or {})}
-        _log.info("status written", extra=said)
-        return live
 
     async def _standing(self, ref: OrderRef, admitted: Admitted) -> Admitted:
         """With how the order stands if it is at rest, or else with the name of its cluster that its children carry."""
@@ -257,13 +185,13 @@ class Orders:
             return None
         kind, began = self._kinds[ref.kind], time.perf_counter()
         try:
-            looked = await kind.look(Task(ref=ref, order=admitted.order, plane=admitted.plane))
+            looked = await self._runner.look(Task(ref=ref, order=admitted.order, plane=admitted.plane))
         except (ClusterError, OpenBaoError):
             return None  # the steps meet it as well, and say it on their own conditions
         if looked.due or not all(verdict.status for verdict in looked.outcome.verdicts):
             return None
-        for block in kind.blocks:
-            observe(block, time.perf_counter() - began)
+        for condition in kind.conditions:
+            observe(condition.metric, time.perf_counter() - began)
         return looked.outcome
 
     async def _read(self, ref: OrderRef, *, gated: bool) -> tuple[Admitted, Object | None, Cluster | None]:
@@ -274,7 +202,7 @@ class Orders:
             _log.info("skipped: %s", error, extra={"order": ref.workflow_id, "cluster": ref.cluster})
             return Admitted(state=State.GONE, unknown=True), None, None
         kind = self._kinds[ref.kind]
-        raw = await home.get(kind.kind, ref.namespace, ref.name)
+        raw = await home.get(kind.resource, ref.namespace, ref.name)
         if raw is None:
             return Admitted(state=State.GONE), None, home
         order = _seen(raw, kind.finalizer)
@@ -286,7 +214,7 @@ class Orders:
         if gated and state is State.DELETING:
             return Admitted(state=state, order=order), raw, home
         if gated and (gate := gates.cluster_name(ref) or gates.order_name(ref)):
-            return Admitted(state=state, order=order, refused=kind.refused(order, gate)), raw, home
+            return Admitted(state=state, order=order, refused=kind.refused(order.spec, gate)), raw, home
         try:
             plane = await self._plane(order)
         except ClusterError as error:
@@ -300,10 +228,10 @@ class Orders:
                 paused = f"The annotation {PAUSED} on ControlPlane {plane.key} stops every write for this order."
                 order = order.model_copy(update={"paused": paused})
             refused = kind.gate(plane) if gated else None
-        if gated and refused is None and ref.kind != KEYSTONE_PROJECT.kind:  # nothing of a project lies beside it
+        if gated and refused is None and kind.delivers:
             uid = await self._namespaces.uid(home, ref.namespace, order.uid)
             order = order.model_copy(update={"namespace_uid": uid})
-        verdicts = kind.refused(order, refused) if refused else ()
+        verdicts = kind.refused(order.spec, refused) if refused else ()
         return Admitted(state=state, order=order, plane=plane, refused=verdicts), raw, home
 
     def _owes_finalizer(self, ref: OrderRef, admitted: Admitted) -> bool:

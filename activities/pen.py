@@ -10,9 +10,10 @@ import asyncio
 import time
 from collections.abc import Callable
 
-from activities.cluster import CONTROL_PLANE, Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.errors import Moved, StepExpired
 from workflows.api.controlplane import PAUSED, ControlPlane
+from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.scaffold.gates import Gate
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import STEP_DEADLINE
@@ -25,7 +26,6 @@ class Pen:
 
     gone     the order is no more, and has to stay so: one that comes after it would have the children as its own
     begun    the `time.monotonic()` at which the step began: Temporal's limit runs from there, so the deadline does
-    looked   the step has just read the plane and written the order, onto the version that it read: that was the look
     planes   where the plane is; `plane` is its key, empty when there is none
     consent  the gate that asks the plane, by which a removal is not stopped
     """
@@ -40,7 +40,6 @@ class Pen:
         deleting: bool,
         gone: bool = False,
         begun: float,
-        looked: bool = False,
         planes: Cluster | None = None,
         plane: str = "",
         consent: Callable[[ControlPlane | None], Gate | None] | None = None,
@@ -51,7 +50,7 @@ class Pen:
         self._uid = uid
         self._deleting = deleting
         self._gone = gone
-        self._looked = looked
+        self._looked = False
         self._planes = planes
         self._plane = plane
         self._consent = consent

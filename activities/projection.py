@@ -9,7 +9,7 @@ import asyncio
 import logging
 import time
 from base64 import b64decode
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from itertools import groupby
@@ -18,10 +18,11 @@ from typing import Any, Protocol, Self, TypeVar
 from temporalio.exceptions import ApplicationError
 
 from activities import claims, slots
-from activities.cluster import INITIAL_EVENTS_END, KINDS, Cluster, Kind, Object
+from activities.cluster import INITIAL_EVENTS_END, Cluster, Object
 from activities.errors import ChangedBack, ClusterError, Conflict, NotServed
 from activities.pen import Pen
 from activities.watches import Event
+from workflows.api.kinds import KINDS, Kind
 from workflows.api.korc import GROUP, KorcObject
 from workflows.scaffold.child import Body, Seen, fingerprint, key, the, undeclared
 from workflows.scaffold.concurrency import side_by_side
@@ -62,9 +63,9 @@ class Projection:
     marks    by what the order's children are known
     pen      the right to write; without one this only looks
     fill     adds to a Secret's body what no judge may see
-    elsewhere  kinds whose objects are on another cluster
+    elsewhere  the clusters of objects that are not on the management cluster, by `Kind` or `Kind/name`
+    resources  the kinds of children that `KINDS` lacks
     may_lack  kinds that need not be served: nothing is there of one that is not
-    stands_for  what a judge may see of a Secret's value, by its key
     uid      the order's
     ids      which resources in Keystone the order's status names, by the kind of their child
     created  keys of the children that this step made
@@ -79,27 +80,29 @@ class Projection:
         fill: Callable[[Object], Object] = lambda body: body,
         elsewhere: Mapping[str, Cluster] | None = None,
         may_lack: Collection[str] = (),
-        stands_for: Callable[[str, bytes], str] = lambda _, value: fingerprint(value),
         uid: str = "",
         ids: Mapping[str, str] | None = None,
+        resources: Iterable[Kind] = (),
     ) -> None:
         self._cluster = cluster
         self._elsewhere = elsewhere or {}
         self._may_lack = may_lack
-        self._stands_for = stands_for
         self._ref = ref
         self._marks = marks
         self._pen = pen
         self._fill = fill
         self._uid = uid
         self._ids = dict(ids or {})
+        self._resources = {**KINDS, **{each.kind: each for each in resources}}
+        self.references: dict[str, list[Object]] = {}
+        self._absent: set[str] = set()
         self.created: set[str] = set()
         self._children: dict[str, KorcObject] = {}
         self._claims: dict[str, str] = {}
         self._unserved: set[str] = set()
         self._places: set[tuple[str, str]] = set()
         self._since: dict[tuple[str, str], str] = {}
-        self._streams: dict[tuple[str, str], asyncio.Task[None]] = {}
+        self._streams: dict[asyncio.Task[None], tuple[str, str]] = {}
         self._heard: dict[tuple[str, str], Callable[[], None]] = {}
         self._moved = asyncio.Event()
 
@@ -109,9 +112,9 @@ class Projection:
     async def __aexit__(self, *_: object) -> None:
         for leave in self._heard.values():
             leave()
-        for stream in self._streams.values():
+        for stream in self._streams:
             stream.cancel()
-        await asyncio.gather(*self._streams.values(), return_exceptions=True)
+        await asyncio.gather(*self._streams, return_exceptions=True)
 
     @property
     def seen(self) -> Seen:
@@ -119,6 +122,8 @@ class Projection:
             children=dict(self._children),
             claims=dict(self._claims),
             unserved=frozenset(self._unserved),
+            absent=frozenset(self._absent),
+            references=self.references,
             uid=self._uid,
             ids=self._ids,
             now=datetime.now(UTC),
@@ -149,26 +154,25 @@ class Projection:
         if raw is not None:
             self._learn(kind, raw)
 
-    async def follow(self, namespace: str, kinds: Iterable[str], bodies: Iterable[Body] = ()) -> None:
-        """Like `list`, and of the bodies like `get`; and goes on hearing of them: one request each does both."""
-        wanted = [(kind, namespace, "") for kind in kinds]
-        wanted += [(body["kind"], body["metadata"]["namespace"], body["metadata"]["name"]) for body in bodies]
-        heard = []
-        for kind, where, name in wanted:
-            ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-            self._streams[kind, where] = asyncio.create_task(self._stream(kind, where, ready, name))
-            heard.append(ready)
-        await asyncio.gather(*heard)
+    async def follow(self, kind: str, namespace: str, name: str = "") -> None:
+        """Reads the order's objects of a kind, or the one with this name. A step that writes also watches them."""
+        if self._pen is None:
+            await (self._get(kind, namespace, name) if name else self.list(namespace, (kind,)))
+            return
+        ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._watch(kind, namespace, self._stream(kind, namespace, ready, name))
+        await ready
 
     def follow_secret(self, namespace: str, name: str) -> None:
-        """Goes on hearing of a Secret that need not carry the labels, and reads it anew when it changed."""
-        if ("Secret", f"{namespace}/{name}") in self._streams:
-            return
-        self._streams["Secret", f"{namespace}/{name}"] = asyncio.create_task(
-            self._stream("Secret", namespace, name=name, contents=True)
-        )
+        """In a step that writes, reads a Secret again whenever it changes. It need not carry the order's labels."""
+        place = ("Secret", f"{namespace}/{name}")
+        if self._pen is not None and place not in self._streams.values():
+            self._watch(*place, self._stream("Secret", namespace, name=name, contents=True))
 
-    async def look(self, decide: Callable[[Seen], D]) -> D:
+    def _watch(self, kind: str, namespace: str, stream: Coroutine[Any, Any, None]) -> None:
+        self._streams[asyncio.create_task(stream)] = kind, namespace
+
+    async def _preview(self, decide: Callable[[Seen], D]) -> D:
         """What the judge says, without a write; whose a claim is can be read, so that a loser is told as such."""
         decision = decide(self.seen)
         asked = [write for write in decision.do if write.act is Act.CLAIM]
@@ -178,6 +182,8 @@ class Projection:
 
     async def drive(self, decide: Callable[[Seen], D]) -> D:
         """Writes what the judge wants until it wants nothing, and stays a while for the answer to each write."""
+        if self._pen is None:
+            return await self._preview(decide)
         until, rounds, alike, waited = 0.0, 0, 0, False
         done: tuple[Write, ...] = ()
         decision = decide(self.seen)
@@ -230,7 +236,7 @@ class Projection:
 
     async def _act(self, write: Write) -> None:
         await self._lent().lift()
-        kind, live = KINDS[write.kind], self._children.get(key(write.kind, write.namespace, write.name))
+        kind, live = self._resources[write.kind], self._children.get(key(write.kind, write.namespace, write.name))
         match write.act:
             case Act.CLAIM:
                 await self._claim(write)
@@ -273,7 +279,7 @@ class Projection:
         """An object that has the name already is not touched, whosever it is."""
         namespace = write.body["metadata"]["namespace"]
         try:
-            self._written(write.kind, await self._at(write.kind).create(kind, self._fill(write.body)))
+            self._written(write.kind, await self._at(write.kind, write.name).create(kind, self._fill(write.body)))
             self._say("child created", write.kind, namespace, write.name)
         except Conflict:
             await self._get(write.kind, namespace, write.name)
@@ -282,7 +288,7 @@ class Projection:
         body = self._fill(write.body)
         if live is not None and write.exact:
             body = {**body, "metadata": {**body["metadata"], "resourceVersion": live.metadata.resource_version}}
-        made = await apply_onto(self._at(write.kind), kind, body, live.metadata.uid if live else None)
+        made = await apply_onto(self._at(write.kind, write.name), kind, body, live.metadata.uid if live else None)
         self._written(write.kind, made)
         if live is None:
             self.created.add(key(write.kind, write.namespace, write.name))
@@ -301,7 +307,7 @@ class Projection:
             return
         settled = child.status.id or child.spec.get("managementPolicy") != "managed"
         version = "" if settled and not exact else meta.resource_version
-        left = await self._at(kind.kind).delete(kind, meta.namespace, meta.name, meta.uid, version)
+        left = await self._at(kind.kind, meta.name).delete(kind, meta.namespace, meta.name, meta.uid, version)
         if left is None:
             self._children.pop(key(kind.kind, meta.namespace, meta.name), None)
         else:
@@ -343,7 +349,7 @@ class Projection:
         only = {"uid": meta.uid, **({"resourceVersion": meta.resource_version} if exact else {})}
         body = {**body, "metadata": {**body.get("metadata", {}), **only}}
         try:
-            live = await self._at(kind.kind).patch(kind, meta.namespace, meta.name, body)
+            live = await self._at(kind.kind, meta.name).patch(kind, meta.namespace, meta.name, body)
         except ClusterError as error:
             if error.status != 404 or isinstance(error, NotServed):
                 raise
@@ -366,8 +372,8 @@ class Projection:
         )
         self._say(done, kind.kind, meta.namespace, meta.name, logging.WARNING)
 
-    def _at(self, kind: str) -> Cluster:
-        return self._elsewhere.get(kind, self._cluster)
+    def _at(self, kind: str, name: str = "") -> Cluster:
+        return self._elsewhere.get(f"{kind}/{name}") or self._elsewhere.get(kind, self._cluster)
 
     def _lent(self) -> Pen:
         if self._pen is None:
@@ -378,8 +384,9 @@ class Projection:
 
     async def _get(self, kind: str, namespace: str, name: str) -> None:
         with self._unless_unserved(kind):
-            raw = await self._at(kind).get(KINDS[kind], namespace, name)
+            raw = await self._at(kind, name).get(self._resources[kind], namespace, name)
             if raw is None:
+                self._absent.add(key(kind, namespace, name))
                 self._children.pop(key(kind, namespace, name), None)
             else:
                 self._learn(kind, raw)
@@ -387,7 +394,7 @@ class Projection:
     async def _list(self, kind: str, namespace: str, whosever: bool, contents: bool) -> None:
         labels, partial = None if whosever else self._marks.labels, kind == "Secret" and not contents
         with self._unless_unserved(kind):
-            found = await self._at(kind).list(KINDS[kind], namespace, labels=labels, metadata_only=partial)
+            found = await self._at(kind).list(self._resources[kind], namespace, labels=labels, metadata_only=partial)
             self._since.setdefault((kind, namespace), found["metadata"]["resourceVersion"])
             for item in found["items"]:
                 self._learn(kind, item, partial=partial)
@@ -411,7 +418,7 @@ class Projection:
 
     def _learn(self, kind: str, raw: Object, *, partial: bool = False) -> None:
         """Takes an object as it is now; a version that is no newer than what is known already is no news."""
-        child = child_of(raw, self._stands_for).model_copy(update={"partial": partial})
+        child = child_of(raw).model_copy(update={"partial": partial})
         name = key(kind, child.metadata.namespace, child.metadata.name)
         known = self._children.get(name)
         same = known is not None and known.metadata.uid == child.metadata.uid
@@ -427,17 +434,17 @@ class Projection:
         if until <= time.monotonic():
             return False
         places = {place for place in self._places if place[0] != "Secret"}
-        for where in places - self._streams.keys() - self._heard.keys():
+        for where in places - set(self._streams.values()) - self._heard.keys():
             if where in self._since:
                 self._hear(*where)
             else:
-                self._streams[where] = asyncio.create_task(self._stream(*where))
+                self._watch(*where, self._stream(*where))
         return await slots.wait_for(self._controller, self._moved, until - time.monotonic())
 
     @property
     def _controller(self) -> str:
         """The backend that the step waits for. K-ORC counts once per plane, because each has its own Keystone."""
-        planes = [namespace for kind, namespace in self._places if KINDS[kind].group == GROUP]
+        planes = [namespace for kind, namespace in self._places if self._resources[kind].group == GROUP]
         return f"K-ORC in {min(planes)}" if planes else f"controllers of {self._ref.kind}"
 
     def _hear(self, kind: str, namespace: str) -> None:
@@ -454,7 +461,7 @@ class Projection:
                     self._learn(kind, raw)
 
         since = self._since[kind, namespace]
-        self._heard[kind, namespace] = self._at(kind).watches.hear(KINDS[kind], namespace, since, told)
+        self._heard[kind, namespace] = self._at(kind).watches.hear(self._resources[kind], namespace, since, told)
 
     async def _stream(
         self,
@@ -474,7 +481,7 @@ class Projection:
         partial = kind == "Secret"
         options: dict[str, Any] = {"name": name} if name else {"labels": self._marks.labels}
         options |= {"seconds": max(1, round(self._lent().left) + 1), "metadata_only": partial}
-        cluster, of = self._at(kind), KINDS[kind]
+        cluster, of = self._at(kind, name), self._resources[kind]
         heard = (
             cluster.list_and_watch(of, namespace, **options) if ready else cluster.watch(of, namespace, "", **options)
         )
@@ -517,11 +524,11 @@ class Projection:
             self._moved.set()
 
 
-def child_of(raw: Object, stands_for: Callable[[str, bytes], str]) -> KorcObject:
+def child_of(raw: Object) -> KorcObject:
     """An object as judges see it: of a Secret's values what stands for them."""
     if "data" in raw and raw.get("kind", "Secret") == "Secret":
         values = {key: b64decode(value) for key, value in (raw["data"] or {}).items()}
-        raw = {**raw, "data": {key: stands_for(key, value) for key, value in values.items()}}
+        raw = {**raw, "data": {key: fingerprint(value) for key, value in values.items()}}
     return KorcObject.model_validate(raw)
 
 

@@ -13,14 +13,12 @@ import logging
 import time
 from enum import Enum
 
-from activities.cluster import KEYSTONE_PROJECT, LEASE, ORDER_KINDS
 from activities.clusters import BadKubeconfig, Clusters, Registration, Unregistered, namespaces_of
 from activities.errors import ClusterError
 from workflows.api.controlplane import ControlPlane
-from workflows.api.keystoneproject import KeystoneProjectStatus
-from workflows.api.mariadbdatabase import MariaDBDatabaseSpec, MariaDBDatabaseStatus
-from workflows.mariadbdatabase import children as databases
-from workflows.scaffold.naming import claim_name, order_named
+from workflows.api.kinds import LEASE
+from workflows.scaffold.kind import Registry
+from workflows.scaffold.naming import order_named
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import OrderSeen
 
@@ -50,7 +48,8 @@ class AnotherName(Exception):
 class Registered:
     """The names of target clusters, as the steps ask for them."""
 
-    def __init__(self, clusters: Clusters) -> None:
+    def __init__(self, clusters: Clusters, registry: Registry) -> None:
+        self._registry = registry
         self._clusters = clusters
         self._listed: tuple[float, list[Registration]] = (float("-inf"), [])
         self._apart: dict[frozenset[Registration], float] = {}
@@ -73,7 +72,7 @@ class Registered:
 
         The claim passes to the order as it is named now, unless the order is paused.
         """
-        name = _claim(ref, order, plane) if ref.cluster else ""
+        name = self._registry[ref.kind].claim(ref, order, plane) if ref.cluster else ""
         lease = await self._clusters.management.get(LEASE, order.plane_namespace, name) if name else None
         holder = _parsed(((lease or {}).get("spec") or {}).get("holderIdentity"))
         if lease is None or holder is None or (holder.kind, holder.key) != (ref.kind, ref.key):
@@ -118,7 +117,9 @@ class Registered:
                 limits = namespaces_of(await self._clusters.registration(other.name))
                 if limits and ref.namespace not in limits:
                     return Reach.OUTSIDE
-                found = await (await self._clusters.get(other.name)).get(ORDER_KINDS[ref.kind], ref.namespace, ref.name)
+                found = await (await self._clusters.get(other.name)).get(
+                    self._registry[ref.kind].resource, ref.namespace, ref.name
+                )
         except (ClusterError, BadKubeconfig, Unregistered, TimeoutError):
             self._silent[other] = now + _SILENT_SECONDS
             return Reach.UNKNOWN
@@ -134,17 +135,6 @@ class Registered:
             known = await self._clusters.registrations()
             self._listed = time.monotonic(), known
         return known
-
-
-def _claim(ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> str:
-    """The Lease that stands for what the order's status reports; empty if it reports nothing."""
-    if ref.kind == KEYSTONE_PROJECT.kind:
-        made = KeystoneProjectStatus.model_validate(order.status)
-        return claim_name(order.plane_key, "Project", made.domain_name, made.project_name) if made.project_id else ""
-    if plane is None or not MariaDBDatabaseStatus.model_validate(order.status).role_name:
-        return ""
-    spec = MariaDBDatabaseSpec.model_validate(order.spec)
-    return databases.claim(databases.Ordered(order=ref, uid=order.uid, spec=spec, plane=plane))
 
 
 def _parsed(holder: object) -> OrderRef | None:

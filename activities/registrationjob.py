@@ -7,26 +7,18 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from activities import claims, passwords
-from activities.cluster import KEYSTONE_SERVICE, Object
+from activities.cluster import Object
 from activities.errors import Failure
 from activities.job import Job
-from activities.pen import Pen
 from activities.projection import Projection
-from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneservice import Account, AccountStatus, KeystoneServiceSpec
-from workflows.keystoneservice import children, delivery, gates, identity, sweep
-from workflows.keystoneservice.account import ASSIGNMENT
+from workflows.keystoneservice import delivery, gates, identity, sweep
 from workflows.keystoneservice.children import Registration
 from workflows.keystoneservice.identity import Replaced
-from workflows.scaffold import gates as shared
 from workflows.scaffold.child import Body, Seen
 from workflows.scaffold.naming import CLAIMS
-from workflows.scaffold.ownership import Marks
 from workflows.scaffold.removal import Removing, judge_removal
 from workflows.scaffold.verdict import Decision
-
-_MAY_LACK = (ASSIGNMENT, *sweep.BESIDE_THE_ORDER)
-"""Kinds of which nothing is there where they are not served: a write is what fails then."""
 
 _CLAIMED = {"catalog": ("Service",), "account": ("User", "Project")}
 """The kinds that each block claims identities of."""
@@ -56,11 +48,6 @@ class Block:
 class RegistrationJob(Job):
     """One step's task, in the words of the kind."""
 
-    kind = KEYSTONE_SERVICE
-
-    def consent(self, plane: ControlPlane | None) -> shared.Gate | None:
-        return gates.consent(self.task.ref, self.task.order.plane_key, plane)
-
     @cached_property
     def reg(self) -> Registration:
         order = self.task.order
@@ -85,30 +72,21 @@ class RegistrationJob(Job):
         return AccountStatus.model_validate(self.task.order.status.get("account") or {})
 
     @property
-    def marks(self) -> Marks:
-        return children.marks(self.task.ref, self.task.order.uid)
-
-    @property
     def new(self) -> bool:
         """Whether no pass has reported on it, and its spec never changed."""
         return self.task.order.generation == 1 and not self.task.order.status.get("conditions")
 
-    @property
-    def namespaces(self) -> tuple[str, ...]:
-        """Where children are, the plane's first; once if it is the order's own."""
-        return tuple(dict.fromkeys((self.task.order.plane_namespace, self.task.ref.namespace)))
-
-    def believes(self, block: str, pen: Pen | None) -> bool:
+    def believes(self, block: str) -> bool:
         """Whether a look takes it from a pass that nothing is left but what the block declares.
 
         A pass never does: a child may come back, out of a backup, that nobody asked for. Nor does a look that stands
         for one.
         """
         order = self.task.order
-        return pen is None and not order.was_ready and gates.swept(order.status, order.generation, block)
+        return self.pen is None and not order.was_ready and gates.swept(order.status, order.generation, block)
 
     async def read(
-        self, projection: Projection, block: str, pen: Pen | None, wanted: Sequence[Body], probes: Mapping[str, Body]
+        self, projection: Projection, block: str, wanted: Sequence[Body], probes: Mapping[str, Body]
     ) -> Block:
         """Reads a block's children beside the plane: all there are, or for a look only what is wanted of them.
 
@@ -117,7 +95,7 @@ class RegistrationJob(Job):
 
         probes  by the name of the child that each is for; one matters until K-ORC has an id of the child
         """
-        believed = self.believes(block, pen)
+        believed = self.believes(block)
         if self.new or believed:
             await projection.get(*wanted)
             if self.new and not projection.seen.children:
@@ -146,10 +124,8 @@ class RegistrationJob(Job):
         if declared is not None and declared.adopt:
             await projection.list(self.plane.namespace, _RIVALS[block], whosever=True)
 
-    def removal(
-        self, kinds: Sequence[str], block: Block | None = None, lost: Collection[str] = ()
-    ) -> Callable[[Seen], Removing]:
-        """The judge of what goes: all children of these kinds, or of a block that was read what it does not declare.
+    def removal(self, kinds: Sequence[str], block: Block, lost: Collection[str] = ()) -> Callable[[Seen], Removing]:
+        """The decision on the children of these kinds that the block does not declare.
 
         lost  names of the PushSecrets that nobody can take back any more
         """
@@ -161,10 +137,10 @@ class RegistrationJob(Job):
             return identity.bound_to(self.reg, spec.account, seen) if spec.account else ""
 
         def judge(seen: Seen) -> Removing:
-            gone = block.replaced(seen).names if block is not None else frozenset()
+            gone = block.replaced(seen).names
 
             def stays(name: str) -> bool:
-                if block is None or name in gone:
+                if name in gone:
                     return False
                 return keeps(name) or (spec.account is not None and name == bound(seen))
 
@@ -172,51 +148,32 @@ class RegistrationJob(Job):
 
         return judge
 
-    def projection(
-        self,
-        pen: Pen | None = None,
-        fill: Callable[[Object], Object] | None = None,
-        may_lack: Collection[str] = _MAY_LACK,
-    ) -> Projection:
-        catalog, account = self.task.order.status.get("catalog") or {}, self.status
-        ids = {"Service": catalog.get("serviceID") or "", "User": account.user_id, "Project": account.project_id}
-        return Projection(
-            self.management, self.task.ref, self.marks, pen, fill or with_password,
-            may_lack=may_lack, uid=self.task.order.uid, ids=ids,
-        )  # fmt: skip
-
     async def ask(self, projection: Projection, judge: Judge) -> Decision:
         """Does what the judge wants, or for a paused order says what it finds.
 
         A write that fails tells what is there all the same: one role that K-ORC refuses hides neither user nor project.
         """
-        if self.task.order.paused:
-            return await projection.look(judge)
         try:
             return await projection.drive(judge)
         except Failure as error:
             error.known = {**judge(projection.seen).fields, **error.known}
             raise
 
-    async def settle_claims(self, pen: Pen | None, block: Block, projection: Projection, decision: Decision) -> None:
+    async def settle_claims(self, block: Block, projection: Projection, decision: Decision) -> None:
         """Gives free what the block claimed before the spec was edited, once nothing of it is left: as soon as the
         block begins anew, for another order may wait for the name, and when it is as declared for the first time.
         """
         order = self.task.order
         first = decision.verdict.status and not gates.swept(order.status, order.generation, block.name)
         begins = block.begins and not block.replaced(projection.seen).names
-        if pen is not None and order.generation > 1 and (first or begins):
+        if self.pen is not None and order.generation > 1 and (first or begins):
             kept = identity.telling(block.name, self.reg, self.spec, projection.seen)
             # The plane may have renamed its domain since: then what the order holds is called otherwise, and stays.
             if begins or not kept or await projection.held(self.plane.namespace, kept):
-                await self.drop_claims(pen, *_CLAIMED[block.name], keep=kept)
-
-    async def drop_claims(self, pen: Pen | None, *kinds: str, keep: Collection[str] = ()) -> None:
-        """Drops the order's claims: those of these kinds, or all; but for some, by name."""
-        if pen is not None:
-            await pen.lift()
-        for labels in [{CLAIMS: kind.lower()} for kind in kinds] or [{}]:
-            await claims.drop(self.management, self.task.order.plane_namespace, {**self.marks.labels, **labels}, keep)
+                await self.pen.lift()
+                for kind in _CLAIMED[block.name]:
+                    labels = {**self.marks.labels, CLAIMS: kind.lower()}
+                    await claims.drop(self.management, self.plane.namespace, labels, kept)
 
     def delivery_objects(self) -> tuple[Body, ...]:
         """PushSecret and ExternalSecret, by name: those of the reference operator do not carry our labels."""

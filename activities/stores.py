@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from activities import namespaces
-from activities.cluster import SECRET_STORE, STORE_KINDS, Cluster
+from activities.cluster import Cluster
+from workflows.api.kinds import SECRET_STORE, STORE_KINDS
 from workflows.api.korc import KorcObject
 from workflows.api.meta import find
 

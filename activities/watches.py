@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from activities.errors import ClusterError
 
 if TYPE_CHECKING:
-    from activities.cluster import Kind
+    from workflows.api.kinds import Kind
 
 Event = dict[str, Any]
 """What a watch tells: `{type, object}`."""

@@ -16,8 +16,9 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from activities.cluster import EXTERNAL_SECRET, PUSH_SECRET, SECRET, Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.errors import ClusterError
+from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET, Kind
 
 FINALIZER = "pushsecret.externalsecrets.io/finalizer"
 

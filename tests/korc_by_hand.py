@@ -16,8 +16,9 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from activities.cluster import KORC_PROJECT, KORC_ROLE, KORC_SERVICE, KORC_USER, Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.errors import ClusterError
+from workflows.api.kinds import KORC_PROJECT, KORC_ROLE, KORC_SERVICE, KORC_USER, Kind
 
 ABSENT = "Waiting for OpenStack resource to be created externally"
 REFUSED = (

@@ -13,7 +13,10 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
-from activities.cluster import (
+from activities.cluster import Cluster, Object
+from activities.errors import ClusterError
+from tests.korc_by_hand import NOT_THERE, TAKEN, VANISHED, KorcByHand
+from workflows.api.kinds import (
     KORC_DOMAIN,
     KORC_ENDPOINT,
     KORC_PROJECT,
@@ -22,12 +25,8 @@ from activities.cluster import (
     KORC_SERVICE,
     KORC_USER,
     SECRET,
-    Cluster,
     Kind,
-    Object,
 )
-from activities.errors import ClusterError
-from tests.korc_by_hand import NOT_THERE, TAKEN, VANISHED, KorcByHand
 
 KINDS = (KORC_DOMAIN, KORC_PROJECT, KORC_USER, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_SERVICE, KORC_ENDPOINT)
 _REFERENCES = (

@@ -6,9 +6,10 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from activities.cluster import KEYSTONE_PROJECT, Object
+from activities.cluster import Object
 from activities.errors import ClusterError
 from tests.world import CRD, World, definition, until
+from workflows.api.kinds import KEYSTONE_PROJECT
 
 NAME = "keystoneprojects.c5c3.io"
 

@@ -9,8 +9,9 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from activities.cluster import Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.errors import ClusterError
+from workflows.api.kinds import Kind
 
 
 @dataclass(frozen=True)

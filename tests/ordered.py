@@ -14,7 +14,13 @@ from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
 from typing import Any
 
-from activities.cluster import (
+from activities.cluster import Cluster, Object
+from activities.errors import ClusterError, OpenBaoError
+from activities.openbao import OpenBao
+from activities.orders import Orders
+from tests.runner import Runner
+from tests.world import World, retried, run
+from workflows.api.kinds import (
     CERTIFICATE,
     CONTROL_PLANE,
     DATABASE,
@@ -23,15 +29,8 @@ from activities.cluster import (
     MARIADB_DATABASE,
     SECRET,
     VAULT_DYNAMIC_SECRET,
-    Cluster,
     Kind,
-    Object,
 )
-from activities.errors import ClusterError, OpenBaoError
-from activities.mariadbdatabase import MariaDBDatabases
-from activities.openbao import OpenBao
-from activities.orders import Orders
-from tests.world import World, retried, run
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase import children, delivery, reasons
 from workflows.scaffold import conditions
@@ -116,8 +115,8 @@ class Ordering:
         self.world = world
         self.admin = world.admin
         self.vault = Vault()
-        self.databases = MariaDBDatabases(world.clusters, self.vault)
-        self.orders = Orders(world.clusters, {"MariaDBDatabase": self.databases})
+        self.databases = Runner(world.clusters, self.vault)
+        self.orders = Orders(world.clusters, self.databases)
         self.users = 0
 
     # -- arranging ------------------------------------------------------------------------------------------------

@@ -13,7 +13,16 @@ from typing import Any
 
 from temporalio.exceptions import ApplicationError
 
-from activities.cluster import (
+from activities.cluster import Cluster, Object
+from activities.clusters import Clusters
+from activities.orders import Orders
+from tests.external_secrets_by_hand import ExternalSecretsByHand
+from tests.korc_by_hand import KorcByHand
+from tests.korc_of_all_kinds import KINDS as KORC_KINDS
+from tests.korc_of_all_kinds import Korc
+from tests.runner import Runner
+from tests.world import REGISTRATIONS, World, retried, run, run_attempt
+from workflows.api.kinds import (
     CONTROL_PLANE,
     EXTERNAL_SECRET,
     KEYSTONE_SERVICE,
@@ -22,17 +31,9 @@ from activities.cluster import (
     PUSH_SECRET,
     SECRET,
     SECRET_STORE,
-    Cluster,
-    Object,
 )
-from activities.clusters import Clusters
-from activities.keystoneservice import KeystoneServices
-from tests.external_secrets_by_hand import ExternalSecretsByHand
-from tests.korc_by_hand import KorcByHand
-from tests.korc_of_all_kinds import KINDS as KORC_KINDS
-from tests.korc_of_all_kinds import Korc
-from tests.world import REGISTRATIONS, World, retried, run, run_attempt
-from workflows.keystoneservice import children, delivery, gates, reasons
+from workflows.keystoneservice import children, delivery, reasons
+from workflows.keystoneservice.kind import KIND
 from workflows.scaffold import conditions
 from workflows.scaffold.concurrency import side_by_side
 from workflows.scaffold.order import OrderRef
@@ -191,10 +192,10 @@ class Registered:
 
     # -- the product's steps ------------------------------------------------------------------------------------
 
-    def through(self, cluster: Cluster | None) -> KeystoneServices:
+    def through(self, cluster: Cluster | None) -> Runner:
         """Leads the steps through another connection from now on, within `admit` too; None is the product's own."""
-        self.steps = self.world.services if cluster is None else KeystoneServices(Clusters(cluster, REGISTRATIONS))
-        self.world.kinds[KEYSTONE_SERVICE.kind] = self.steps
+        self.steps = self.world.services if cluster is None else Runner(Clusters(cluster, REGISTRATIONS))
+        self.world.orders = Orders(self.world.clusters, self.steps)
         return self.steps
 
     async def moved(self, ref: OrderRef) -> bool:
@@ -224,7 +225,7 @@ class Registered:
         return outcome.verdicts[0]
 
     async def _account(self, task: Task) -> Outcome:
-        accounts = self.steps.accounts
+        accounts = self.steps
         outcome = await retried(accounts.provision_account, task)
         if not task.order.spec.get("account") or not all(verdict.status for verdict in outcome.verdicts):
             return outcome
@@ -237,13 +238,13 @@ class Registered:
         assert admitted.state is State.PRESENT, admitted
         assert not admitted.trouble, admitted.trouble
         if admitted.refused:
-            outcome = Outcome(verdicts=admitted.refused, fields=gates.fields(admitted.order.spec))
+            outcome = Outcome(verdicts=admitted.refused, fields=KIND.undeclared(admitted.order.spec).fields)
         elif admitted.found is not None:
             outcome = admitted.found
         else:
             task = Task(ref=ref, order=admitted.order, plane=admitted.plane)
             one, other = await side_by_side(retried(self.steps.provision_catalog, task), self._account(task))
-            outcome = one.beside(other)
+            outcome = Outcome.merged([one, other])
         await self.report(ref, admitted, outcome)
         return admitted
 

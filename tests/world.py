@@ -21,7 +21,16 @@ import yaml
 from temporalio.exceptions import ApplicationError
 from temporalio.testing import ActivityEnvironment
 
-from activities.cluster import (
+from activities.cluster import Cluster, Object
+from activities.clusters import Clusters, connect_management, connect_target
+from activities.errors import ClusterError, NotServed
+from activities.orders import Orders
+from deploy.local import kube
+from deploy.local.part import Stack
+from tests.audit import Audit
+from tests.korc_by_hand import KorcByHand
+from tests.runner import Runner
+from workflows.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_APPLICATION_CREDENTIAL,
     KEYSTONE_PROJECT,
@@ -29,22 +38,11 @@ from activities.cluster import (
     KINDS,
     KORC_PROJECT,
     LEASE,
-    ORDER_KINDS,
     SECRET,
-    Cluster,
     Kind,
-    Object,
 )
-from activities.clusters import Clusters, connect_management, connect_target
-from activities.errors import ClusterError, NotServed
-from activities.keystoneproject import KeystoneProjects
-from activities.keystoneservice import KeystoneServices
-from activities.orders import KindSteps, Orders
-from deploy.local import kube
-from deploy.local.part import Stack
-from tests.audit import Audit
-from tests.korc_by_hand import KorcByHand
 from workflows.keystoneproject import children, reasons
+from workflows.registry import REGISTRY
 from workflows.scaffold import conditions
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import Admitted, Removal, Report, State, Task
@@ -119,10 +117,8 @@ class World:
     audit: Audit
 
     def __post_init__(self) -> None:
-        self.projects = KeystoneProjects(self.clusters)
-        self.services = KeystoneServices(self.clusters)
-        self.kinds: dict[str, KindSteps] = {"KeystoneProject": self.projects, "KeystoneService": self.services}
-        self.orders = Orders(self.clusters, self.kinds)
+        self.projects = self.services = Runner(self.clusters)
+        self.orders = Orders(self.clusters, self.projects)
 
     # -- arranging ----------------------------------------------------------------------------------------------
 
@@ -214,11 +210,13 @@ class World:
 
     async def annotate(self, ref: OrderRef, key: str, value: str | None) -> Object:
         body = {"metadata": {"annotations": {key: value}}}
-        return await self.home(ref.cluster).patch(ORDER_KINDS[ref.kind], ref.namespace, ref.name, body)
+        return await self.home(ref.cluster).patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, body)
 
     async def delete(self, ref: OrderRef) -> None:
         live = await self.live(ref)
-        await self.home(ref.cluster).delete(ORDER_KINDS[ref.kind], ref.namespace, ref.name, live["metadata"]["uid"])
+        await self.home(ref.cluster).delete(
+            REGISTRY.resources[ref.kind], ref.namespace, ref.name, live["metadata"]["uid"]
+        )
 
     async def delete_plane(self, name: str = "cp") -> None:
         live = await self.admin.get(CONTROL_PLANE, self.plane_ns, name)
@@ -233,7 +231,7 @@ class World:
     # -- looking ------------------------------------------------------------------------------------------------
 
     async def find(self, ref: OrderRef) -> Object | None:
-        return await self.home(ref.cluster).get(ORDER_KINDS[ref.kind], ref.namespace, ref.name)
+        return await self.home(ref.cluster).get(REGISTRY.resources[ref.kind], ref.namespace, ref.name)
 
     async def live(self, ref: OrderRef) -> Object:
         found = await self.find(ref)
@@ -262,10 +260,10 @@ class World:
     async def task(self, ref: OrderRef) -> Task:
         """What `admit` hands to the kind's step, which it does not take itself where the finalizer is on already."""
         meta = (await self.live(ref))["metadata"]
-        finalizer = self.kinds[ref.kind].finalizer
+        finalizer = REGISTRY[ref.kind].finalizer
         if finalizer not in (finalizers := meta.get("finalizers") or []):
             body = {"metadata": {"finalizers": [*finalizers, finalizer]}}
-            await self.home(ref.cluster).patch(ORDER_KINDS[ref.kind], ref.namespace, ref.name, body)
+            await self.home(ref.cluster).patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, body)
         admitted = await run(self.orders.admit, ref)
         assert admitted.state is State.PRESENT, admitted
         assert not admitted.refused, admitted.refused
@@ -380,7 +378,7 @@ async def made(stack: Stack, through: Callable[[Cluster], Cluster] = lambda clus
 async def _swept(world: World) -> None:
     """What is left goes, whatever its finalizers say. The namespaces stay: to end one, Kubernetes asks for every kind
     that is served, hundreds of requests each, and for ever if an order in it has kept its finalizer."""
-    beside = (*ORDER_KINDS.values(), KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL)
+    beside = (*REGISTRY.resources.values(), KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL)
     home = (*KINDS.values(), *beside, CONTROL_PLANE)
     places = (
         (world.admin, world.plane_ns, home),

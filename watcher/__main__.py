@@ -30,13 +30,15 @@ from watcher.settings import WatcherSettings
 from worker.settings import BadSettings, load
 from worker.telemetry import Telemetry, start
 from worker.temporal import TemporalUnusable, beside, check_search_attributes, connect, follow_credentials
+from workflows.registry import REGISTRY
+from workflows.scaffold.kind import Registry
 
 _log = logging.getLogger("watcher")
 
 _END_SECONDS = 4.0
 
 
-async def main(settings: WatcherSettings, telemetry: Telemetry) -> None:
+async def main(settings: WatcherSettings, registry: Registry, telemetry: Telemetry) -> None:
     """Runs until SIGTERM or SIGINT. Raises one of the foreseen errors when it cannot start."""
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -44,7 +46,7 @@ async def main(settings: WatcherSettings, telemetry: Telemetry) -> None:
     health = Health()
     metrics.expose(health.sight)
     server = await serve(settings.http_bind, health, telemetry.prometheus_text)
-    work = asyncio.ensure_future(_work(settings, telemetry, health))
+    work = asyncio.ensure_future(_work(settings, registry, telemetry, health))
     waiting = asyncio.ensure_future(stop.wait())
     await asyncio.wait([work, waiting], return_when=asyncio.FIRST_COMPLETED)
     health.phase = "stopping"
@@ -60,11 +62,11 @@ async def main(settings: WatcherSettings, telemetry: Telemetry) -> None:
             await server.cleanup()
 
 
-async def _work(settings: WatcherSettings, telemetry: Telemetry, health: Health) -> None:
+async def _work(settings: WatcherSettings, registry: Registry, telemetry: Telemetry, health: Health) -> None:
     identity = f"watcher@{socket.gethostname()}#{uuid.uuid4().hex[:8]}"
     management = await connect_management(settings.kubeconfig)
     health.phase = "waiting for the management cluster"
-    await check_cluster(management, settings)
+    await check_cluster(management, settings, registry)
     health.phase = "waiting for Temporal"
     client = await connect(settings, identity=identity, runtime=telemetry.runtime)
     await _check_search_attributes(client)
@@ -75,7 +77,7 @@ async def _work(settings: WatcherSettings, telemetry: Telemetry, health: Health)
     doorbell = TemporalDoorbell(client, settings.task_queue)
 
     async def lead() -> None:
-        engine = Engine(management, doorbell, settings.clusters_namespace, rates=settings.rates)
+        engine = Engine(management, doorbell, settings.clusters_namespace, registry, rates=settings.rates)
         health.engine = engine
         try:
             await engine.run()
@@ -103,7 +105,7 @@ async def _check_search_attributes(client: Client) -> None:
             await asyncio.sleep(5)
 
 
-def run() -> int:
+def run(registry: Registry = REGISTRY) -> int:
     """The program; answers its exit code."""
     try:
         settings = load(WatcherSettings)
@@ -112,7 +114,7 @@ def run() -> int:
         return 1
     telemetry = start(settings, "c5c3-watcher")
     try:
-        asyncio.run(main(settings, telemetry))
+        asyncio.run(main(settings, registry, telemetry))
     except (BadKubeconfig, CannotStart, TemporalUnusable) as error:
         _log.error("cannot start: %s", error)
         return 1

@@ -13,6 +13,7 @@ from typing import Any
 from activities.cluster import Object
 from workflows.keystoneservice.children import GENERATION
 from workflows.scaffold import korc
+from workflows.scaffold.kind import Reference
 from workflows.scaffold.times import seconds
 
 PLANE_GATES = ("AdminCredentialReady", "DBCredentialsReady")
@@ -120,9 +121,9 @@ def written(found: Object) -> object:
     return [meta.get("uid"), wish, marks]
 
 
-def reference(found: Object) -> object:
-    """Orders that name a project: that they exist, and which they name. Even a terminating one still holds."""
-    return [_meta(found).get("uid"), project_named(found)]
+def reference(declared: Reference, found: Object) -> object:
+    """An object that refers to an order: its uid and its target. It holds the target while it is terminating, too."""
+    return [_meta(found).get("uid"), declared.source_key(found.get("spec") or {})]
 
 
 def registration(found: Object) -> object:
@@ -187,13 +188,6 @@ def untold(found: Object) -> bool:
     """Whether nothing was said of an order yet at the generation it has now, of which a deletion is one."""
     generation = _meta(found).get("generation")
     return not any(_ready(c) and c.get("observedGeneration") == generation for c in conditions_of(found))
-
-
-def project_named(found: Object) -> str:
-    """The project that an order for a role or a credential names."""
-    spec = found.get("spec")
-    ref = spec.get("projectRef") if isinstance(spec, dict) else None
-    return str(ref.get("name") or "") if isinstance(ref, dict) else ""
 
 
 def _ready(condition: dict[str, Any]) -> bool:

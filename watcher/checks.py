@@ -8,12 +8,14 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from activities.cluster import LEASE, SECRET, Cluster, Kind
+from activities.cluster import Cluster
 from activities.clusters import REGISTRATION_LABEL
 from activities.errors import ClusterError, NotServed
 from watcher.leader import NAME
-from watcher.mapping import SOURCES
 from watcher.settings import WatcherSettings
+from watcher.sources import sources_of
+from workflows.api.kinds import LEASE, SECRET, Kind
+from workflows.scaffold.kind import Registry
 
 _log = logging.getLogger(__name__)
 
@@ -26,11 +28,11 @@ class CannotStart(Exception):
     """The watcher cannot start; one sentence with the remedy."""
 
 
-async def check_cluster(cluster: Cluster, settings: WatcherSettings) -> None:
+async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: Registry) -> None:
     """Returns once the management cluster answers; raises CannotStart when what it answers will not do."""
     missing: list[str] = []
-    for source in SOURCES:
-        if not await _may_list(cluster, source.kind, None, _NONE):
+    for source in sources_of(registry):
+        if not await _may_list(cluster, source.kind, None, _NONE, required=source.is_order):
             missing.append(_name(source.kind))
     if not await _may_list(cluster, SECRET, settings.clusters_namespace, REGISTRATION_LABEL | _NONE):
         missing.append(f"secrets in namespace {settings.clusters_namespace}")
@@ -43,14 +45,16 @@ async def check_cluster(cluster: Cluster, settings: WatcherSettings) -> None:
         await _check_lease(cluster, settings)
 
 
-async def _may_list(cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str]) -> bool:
+async def _may_list(
+    cluster: Cluster, kind: Kind, namespace: str | None, labels: dict[str, str], *, required: bool = False
+) -> bool:
     pause = 0.5
     while True:
         try:
             await cluster.list(kind, namespace, labels=labels, metadata_only=True)
             return True
         except NotServed:
-            if any(source.is_order and source.kind == kind for source in SOURCES):
+            if required:
                 raise CannotStart(
                     f"the management cluster does not serve {kind.kind} ({kind.api_version}): install the"
                     " CustomResourceDefinitions of deploy/crds (kubectl apply --server-side -f deploy/crds)"

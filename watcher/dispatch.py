@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 
 from watcher import metrics
 from watcher.doorbell import Doorbell, NotTaken
-from watcher.mapping import Index
+from watcher.index import Index
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.times import doubled
 

@@ -15,7 +15,7 @@ from temporalio.client import Client
 from temporalio.common import Priority, RetryPolicy, SearchAttributePair, TypedSearchAttributes, WorkflowIDReusePolicy
 from temporalio.service import RPCError, RPCStatusCode
 
-from watcher.mapping import Plane
+from watcher.index import Plane
 from workflows.scaffold import search
 from workflows.scaffold.naming import fairness_key
 from workflows.scaffold.order import RING, OrderRef

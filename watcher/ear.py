@@ -10,9 +10,12 @@ import logging
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Any, NamedTuple, Protocol
 
-from activities.cluster import CONTROL_PLANE, Object
+from activities.cluster import Object
 from watcher import changes, metrics
-from watcher.mapping import Index, Keeps, Place, Reference, Source, keystone_of, references_of, wants_us
+from watcher.index import Dependency, Index, Place
+from watcher.mapping import Source, keystone_of, references_of, wants_us
+from workflows.api.kinds import CONTROL_PLANE
+from workflows.scaffold.kind import Keeps
 from workflows.scaffold.order import OrderRef, plane_of
 
 _log = logging.getLogger(__name__)
@@ -184,6 +187,7 @@ class Ear:
         orders |= self._looked_up(found)
         if self._source.is_order:
             for ref in orders:
+                self._link(ref, None)
                 self._index.drop(ref)
         return self._count("deleted" if orders else "foreign", orders)
 
@@ -194,8 +198,15 @@ class Ear:
                 uid, untold = str(found["metadata"].get("uid") or ""), changes.untold(found)
                 self._index.put(ref, plane_of(found), uid=uid, ready=ready, untold=untold, keeps=keeps)
                 self._index.census.put(ref, found)
+                self._link(ref, found)
             else:
                 self._index.drop(ref)
+                self._link(ref, found)  # it holds its targets until it is gone
+
+    def _link(self, ref: OrderRef, found: Object | None) -> None:
+        """Enqueues the orders at the other end of this order's references. A first list enqueues all orders anyway."""
+        if (others := self._index.links.update(ref, found)) and not self._first:
+            self._ring(others)
 
     def _keeps(self, ref: OrderRef, found: Object) -> Keeps | None:
         try:
@@ -209,7 +220,7 @@ class Ear:
         except (AttributeError, KeyError, TypeError, ValueError):
             return None
 
-    def _references(self, found: Object) -> frozenset[Reference]:
+    def _references(self, found: Object) -> frozenset[Dependency]:
         try:
             return references_of(found)
         except (AttributeError, KeyError, TypeError, ValueError):

@@ -16,7 +16,7 @@ from collections import Counter
 from collections.abc import Sequence
 from functools import partial
 
-from activities.cluster import ORDER_KINDS, SECRET, Cluster, Object
+from activities.cluster import Cluster, Object
 from activities.clusters import (
     REGISTRATION_LABEL,
     BadKubeconfig,
@@ -29,10 +29,14 @@ from activities.errors import ClusterError
 from watcher.dispatch import Bells, Rates
 from watcher.doorbell import Doorbell, NotTaken
 from watcher.ear import Ear
-from watcher.mapping import SOURCES, Index, Source
+from watcher.index import Index
+from watcher.mapping import Source
 from watcher.metrics import Sight
 from watcher.registrations import Registrations
+from watcher.sources import sources_of
 from watcher.stream import Pace, Stream, cluster_name
+from workflows.api.kinds import SECRET
+from workflows.scaffold.kind import Registry
 from workflows.scaffold.order import OrderRef
 
 _log = logging.getLogger(__name__)
@@ -53,11 +57,14 @@ class Engine:
         management: Cluster,
         doorbell: Doorbell,
         clusters_namespace: str,
+        registry: Registry,
         *,
         rates: Rates | None = None,
         pace: Pace | None = None,
     ) -> None:
-        self.index = Index()
+        self._kinds = tuple(registry.resources)
+        self._sources = sources_of(registry)
+        self.index = Index(registry)
         self.bells = Bells(doorbell, self.index, rates)
         self.streams: list[Stream] = []
         self.engaged: dict[str, bool] = {}
@@ -124,7 +131,7 @@ class Engine:
         def known(ref: OrderRef) -> bool:
             return not listed.isdisjoint((ref.cluster, ref.kind, where) for where in (None, ref.namespace))
 
-        found = Counter({source.kind.kind: 0 for source in SOURCES if source.is_child})
+        found = Counter({source.kind.kind: 0 for source in self._sources if source.is_child})
         for stream in self.streams:
             if stream.kind.kind in found and isinstance(stream.listener, Ear):
                 found[stream.kind.kind] += stream.listener.orphans(known)
@@ -134,7 +141,7 @@ class Engine:
         """One stream per kind; of a target cluster per namespace, where its registration names some."""
         made = [
             self._stream(source, cluster, namespace)
-            for source in SOURCES
+            for source in self._sources
             if not cluster.name or source.on_targets
             for namespace in namespaces or (None,)
         ]
@@ -169,7 +176,7 @@ class Engine:
         again = self.index.with_keystone_on(name) if name else frozenset[OrderRef]()
         if not in_time:
             await _answered(every)
-            here = (ref for kind in ORDER_KINDS for ref in self.index.of_kind(kind) if name in ("", ref.cluster))
+            here = (ref for kind in self._kinds for ref in self.index.of_kind(kind) if name in ("", ref.cluster))
             again = again.union(here)
         self.bells.cold((), sorted(again, key=lambda ref: ref.workflow_id))
         served = sum(stream.served is True for stream in streams)
@@ -206,7 +213,7 @@ class Engine:
         while True:
             await asyncio.sleep(MISSED_SECONDS)
             missing = frozenset[OrderRef]()
-            for kind in ORDER_KINDS:
+            for kind in self._kinds:
                 orders = self.index.of_kind(kind)
                 try:
                     missing |= orders - {ref async for ref in self._doorbell.open_runs(kind)} if orders else orders

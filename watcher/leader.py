@@ -14,8 +14,9 @@ import time
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 
-from activities.cluster import LEASE, Cluster, Object
+from activities.cluster import Cluster, Object
 from activities.errors import ClusterError, Conflict
+from workflows.api.kinds import LEASE
 from workflows.scaffold.naming import WATCHER_LEASE
 
 NAME = WATCHER_LEASE

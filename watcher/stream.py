@@ -14,10 +14,11 @@ import random
 import time
 from dataclasses import dataclass
 
-from activities.cluster import SILENT, Cluster, Kind, Object
+from activities.cluster import SILENT, Cluster, Object
 from activities.errors import ClusterError, NotServed
 from watcher import metrics
 from watcher.ear import Listener
+from workflows.api.kinds import Kind
 from workflows.scaffold.times import doubled
 
 _log = logging.getLogger(__name__)

@@ -10,7 +10,7 @@ import asyncio
 import sys
 from collections.abc import Sequence
 
-from activities.cluster import SECRET, Cluster
+from activities.cluster import Cluster
 from activities.clusters import (
     REGISTRATION_LABEL,
     BadKubeconfig,
@@ -20,9 +20,10 @@ from activities.clusters import (
     namespaces_of,
 )
 from activities.errors import ClusterError, NotServed
-from watcher.mapping import SOURCES
 from watcher.settings import WatcherSettings
 from worker.settings import BadSettings, load
+from workflows.api.kinds import SECRET
+from workflows.registry import REGISTRY
 
 _NAMED = 5
 """How many orders of a kind are named; people look for the rest themselves."""
@@ -54,7 +55,7 @@ async def orders_left(settings: WatcherSettings) -> list[str]:
 async def _on(cluster: Cluster, namespaces: Sequence[str | None]) -> list[str]:
     said = []
     where = f"on cluster {cluster.name}" if cluster.name else "on the management cluster"
-    for kind in (source.kind for source in SOURCES if source.is_order and (source.on_targets or not cluster.name)):
+    for kind in (each.resource for each in REGISTRY if each.on_targets or not cluster.name):
         found: list[str] = []
         for namespace in namespaces:
             try:

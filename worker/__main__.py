@@ -28,6 +28,8 @@ from activities.openbao import OpenBao
 from worker import assembly, health, telemetry, temporal, versions
 from worker.checks import CannotStart, check_cluster
 from worker.settings import BadSettings, WorkerSettings, load
+from workflows.registry import REGISTRY
+from workflows.scaffold.kind import Registry
 
 _log = logging.getLogger("worker")
 T = TypeVar("T")
@@ -40,26 +42,26 @@ class _Stopped(Exception):
     """Told to stop before the worker ran."""
 
 
-def main() -> None:
+def main(registry: Registry = REGISTRY) -> None:
     """The program. Ends the process: 0 when told to stop, 1 with a sentence when it could not go on."""
     try:
         settings = load(WorkerSettings)
     except BadSettings as error:
         print(error, file=sys.stderr)
         sys.exit(1)
-    code = asyncio.run(_run(settings))
+    code = asyncio.run(_run(settings, registry))
     logging.shutdown()
     sys.stdout.flush()
     os._exit(code)
 
 
-async def _run(settings: WorkerSettings) -> int:
+async def _run(settings: WorkerSettings, registry: Registry) -> int:
     told = telemetry.start(settings, "c5c3-worker")
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     try:
-        await _serve(settings, told, stop)
+        await _serve(settings, registry, told, stop)
     except _Stopped:
         _log.info("told to stop before the start was complete")
     except (CannotStart, BadKubeconfig, ClusterError, temporal.TemporalUnusable) as error:
@@ -76,7 +78,7 @@ async def _run(settings: WorkerSettings) -> int:
     return 0
 
 
-async def _serve(settings: WorkerSettings, told: telemetry.Telemetry, stop: asyncio.Event) -> None:
+async def _serve(settings: WorkerSettings, registry: Registry, told: telemetry.Telemetry, stop: asyncio.Event) -> None:
     identity = f"worker@{socket.gethostname()}:{os.getpid()}"
     readiness = _Readiness()
     async with AsyncExitStack() as held:
@@ -89,14 +91,16 @@ async def _serve(settings: WorkerSettings, told: telemetry.Telemetry, stop: asyn
         readiness.says("looking at the management cluster")
         clusters = Clusters(await connect_management(settings.kubeconfig), settings.clusters_namespace)
         held.push_async_callback(clusters.close)
-        await _unless(stop, check_cluster(clusters.management, settings))
+        await _unless(stop, check_cluster(clusters.management, settings, registry))
 
         readiness.says(f"waiting for Temporal at {settings.temporal_address}")
         client = await _unless(stop, temporal.connect(settings, identity=identity, runtime=told.runtime))
         await _unless(stop, temporal.check_search_attributes(client))
 
         openbao = OpenBao(settings.service_account_token_file)
-        worker = assembly.build(client, settings, assembly.WORKFLOWS, assembly.activities_over(clusters, openbao))
+        worker = assembly.build(
+            client, settings, registry.workflows, assembly.activities_over(clusters, openbao, registry)
+        )
         polling = health.Polling(worker, identity)
 
         async def why_not_ready() -> str:

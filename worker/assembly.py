@@ -14,56 +14,24 @@ from temporalio.common import VersioningBehavior, WorkerDeploymentVersion
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker, WorkerDeploymentConfig, WorkflowRunner
 
 from activities.clusters import Clusters
-from activities.keystoneproject import KeystoneProjects
-from activities.keystoneservice import KeystoneServices
-from activities.mariadbdatabase import MariaDBDatabases
+from activities.job import Functions
 from activities.openbao import OpenBao
 from activities.orders import Orders
+from activities.registry import FUNCTIONS
+from activities.runner import StepRunner
 from activities.slots import BackendLimits
 from worker.release import version
 from worker.settings import WorkerSettings
-from workflows.keystoneproject.teardown import KeystoneProjectTeardown
-from workflows.keystoneproject.workflow import KeystoneProject
-from workflows.keystoneservice.teardown import KeystoneServiceTeardown
-from workflows.keystoneservice.workflow import KeystoneService
-from workflows.mariadbdatabase.teardown import MariaDBDatabaseTeardown
-from workflows.mariadbdatabase.workflow import MariaDBDatabase
-
-WORKFLOWS: tuple[type, ...] = (
-    KeystoneProject,
-    KeystoneProjectTeardown,
-    KeystoneService,
-    KeystoneServiceTeardown,
-    MariaDBDatabase,
-    MariaDBDatabaseTeardown,
-)
+from workflows.scaffold.kind import Registry
 
 
-def activities_over(clusters: Clusters, openbao: OpenBao) -> list[Callable[..., Any]]:
-    """Every step of every kind, over these clusters and this OpenBao."""
-    projects, services, databases = (
-        KeystoneProjects(clusters),
-        KeystoneServices(clusters),
-        MariaDBDatabases(clusters, openbao),
-    )
-    orders = Orders(clusters, {each.kind.kind: each for each in (projects, services, databases)})
-    return [
-        orders.admit,
-        orders.examine,
-        orders.report,
-        orders.release,
-        orders.settle,
-        projects.provision_project,
-        projects.remove_project,
-        services.provision_catalog,
-        services.accounts.provision_account,
-        services.accounts.publish_account,
-        services.accounts.nudge_account,
-        services.remove_registration,
-        databases.provision_database,
-        databases.deliver_database,
-        databases.remove_database,
-    ]
+def activities_over(
+    clusters: Clusters, openbao: OpenBao, registry: Registry, functions: Functions = FUNCTIONS
+) -> list[Callable[..., Any]]:
+    """The shared activities, and those of every kind in the registry."""
+    runner = StepRunner(clusters, openbao, registry, functions)
+    orders = Orders(clusters, runner)
+    return [orders.admit, orders.examine, orders.report, orders.release, orders.settle, *runner.activities.values()]
 
 
 def build(

@@ -11,20 +11,18 @@ import logging
 from collections.abc import Sequence
 from typing import Any
 
-from activities.cluster import (
+from activities.cluster import Cluster
+from activities.errors import ClusterError, NotServed
+from worker.settings import WorkerSettings
+from workflows.api.kinds import (
     CONTROL_PLANE,
-    KEYSTONE_APPLICATION_CREDENTIAL,
-    KEYSTONE_ROLE_ASSIGNMENT,
     KINDS,
     KORC_PROJECT,
     LEASE,
-    ORDER_KINDS,
     SECRET,
-    Cluster,
     Kind,
 )
-from activities.errors import ClusterError, NotServed
-from worker.settings import WorkerSettings
+from workflows.scaffold.kind import Registry
 
 _log = logging.getLogger(__name__)
 
@@ -32,28 +30,24 @@ REFERENCE_LEASE = "c5c3.openstack.c5c3.io"
 """Lease by which the reference operator elects its leader (contracts 9.2)."""
 _RENEWED_WITHIN = 10.0  # the reference renews every 2 s and gives up leading after 10
 _LOOK_SECONDS = 1.0
-_KINDS = (
-    *ORDER_KINDS.values(),
-    KEYSTONE_ROLE_ASSIGNMENT,
-    KEYSTONE_APPLICATION_CREDENTIAL,
-    CONTROL_PLANE,
-    KORC_PROJECT,
-)
 
 
 class CannotStart(Exception):
     """The worker must not, or cannot, start; one sentence with the remedy."""
 
 
-async def check_cluster(cluster: Cluster, settings: WorkerSettings, *, patience: float = 30.0) -> None:
+async def check_cluster(
+    cluster: Cluster, settings: WorkerSettings, registry: Registry, *, patience: float = 30.0
+) -> None:
     """Raises CannotStart unless the management cluster answers, serves our kinds, lets us read them and is ours."""
     await _answers(cluster, settings, patience)
-    if missing := await _unserved(cluster, _KINDS, settings.operator_namespace):
+    needed = (*registry.definitions(), CONTROL_PLANE, KORC_PROJECT)
+    if missing := await _unserved(cluster, needed, settings.operator_namespace):
         raise CannotStart(
             f"the management cluster does not serve {missing}: install the CustomResourceDefinitions of deploy/crds for"
             " our kinds, and ControlPlane's and K-ORC's with their operators"
         )
-    others = [kind for kind in KINDS.values() if kind not in _KINDS and kind.group not in (LEASE.group, SECRET.group)]
+    others = [kind for kind in KINDS.values() if kind not in needed and kind.group not in (LEASE.group, SECRET.group)]
     if missing := await _unserved(cluster, others, settings.operator_namespace):
         _log.warning("the management cluster does not serve %s: orders that need them will say so", missing)
     if not settings.serve_beside_reference:

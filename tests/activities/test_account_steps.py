@@ -12,14 +12,15 @@ import pytest
 from temporalio.exceptions import ApplicationError
 
 from activities import projection
-from activities.cluster import CONTROL_PLANE, EVENT, KINDS, PUSH_SECRET, SECRET, SECRET_STORE, Object
+from activities.cluster import Object
 from activities.errors import ClusterError, NotServed
-from activities.keystoneaccount import Accounts
 from tests import korc_by_hand as words
 from tests.audit import Audit, writes
 from tests.meddled import Call, Meddled
 from tests.registered import ACCOUNT, Registered
+from tests.runner import Runner
 from tests.world import retried, run, until
+from workflows.api.kinds import CONTROL_PLANE, EVENT, KINDS, PUSH_SECRET, SECRET, SECRET_STORE
 from workflows.keystoneservice import children, delivery
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import Nudge, Task
@@ -190,7 +191,7 @@ async def test_a_missing_store_and_one_of_no_kind_are_said(registered: Registere
             update={"secret_store_ref": type(task.plane.spec.secret_store_ref).model_validate(store)}
         )
         elsewhere = task.model_copy(update={"plane": task.plane.model_copy(update={"spec": spec})})
-        (found,) = (await retried(registered.steps.accounts.provision_account, elsewhere)).verdicts
+        (found,) = (await retried(registered.steps.provision_account, elsewhere)).verdicts
         assert (found.reason, found.again) == (reason, 10)
     assert await registered.children() == []
 
@@ -208,12 +209,12 @@ async def test_a_kubernetes_failure_is_an_error_and_no_verdict(registered: Regis
     meddled.before = refuse
     task = await registered.world.task(ref)
     async with registered.korc.playing():
-        met = [error async for error in _errors(registered.through(meddled).accounts, task)]
+        met = [error async for error in _errors(registered.through(meddled), task)]
     assert f"doing {plural}" in met[0].message
     assert met[0].non_retryable
 
 
-async def _errors(accounts: Accounts, task: Task) -> AsyncIterator[ApplicationError]:
+async def _errors(accounts: Runner, task: Task) -> AsyncIterator[ApplicationError]:
     for _ in range(5):
         try:
             await run(accounts.provision_account, task)
@@ -417,7 +418,7 @@ async def test_it_is_said_also_when_the_step_that_made_the_user_fails_later(regi
     meddled.before = refuse
     task = await registered.world.task(ref)
     with pytest.raises(ApplicationError):
-        await run(registered.through(meddled).accounts.provision_account, task)
+        await run(registered.through(meddled).provision_account, task)
     registered.through(None)
     assert "User/user" in await registered.names()
     async with registered.playing():
@@ -528,11 +529,11 @@ async def test_the_nudge_of_a_person_at_the_workflow_is_one_generation_however_o
         await registered.passes_until_ready(ref)
     ask = Nudge(task=await registered.world.task(ref), generation=1)
     for _ in range(3):
-        await retried(registered.steps.accounts.nudge_account, ask)
+        await retried(registered.steps.nudge_account, ask)
     async with registered.playing():
         await registered.one_pass(ref)
         await registered.passes_until_ready(ref)
-        await retried(registered.steps.accounts.nudge_account, ask)
+        await retried(registered.steps.nudge_account, ask)
         await registered.one_pass(ref)
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 2
     # K-ORC writes the User between its look and its write: tried again, and not written over.
@@ -545,7 +546,7 @@ async def test_the_nudge_of_a_person_at_the_workflow_is_one_generation_however_o
 
     meddled.before = meddle
     ask = Nudge(task=await registered.world.task(ref), generation=2)
-    await retried(registered.through(meddled).accounts.nudge_account, ask)
+    await retried(registered.through(meddled).nudge_account, ask)
     hand, name = registered.hand(ref, "user")
     live = await hand.there(name)
     assert live["metadata"]["annotations"][children.GENERATION] == ""
@@ -556,7 +557,7 @@ async def test_a_nudge_of_an_account_that_is_not_there_or_not_ours_is_refused(re
     ref = await ordered(registered)
     ask = Nudge(task=await registered.world.task(ref), generation=1)
     with pytest.raises(ApplicationError) as caught:
-        await run(registered.steps.accounts.nudge_account, ask)
+        await run(registered.steps.nudge_account, ask)
     assert (caught.value.type, caught.value.non_retryable) == ("NoUser", True)
 
 
@@ -604,7 +605,7 @@ async def test_a_password_that_cannot_be_told_at_publish_is_a_wait(
         await registered.admin.delete(SECRET, registered.world.plane_ns, name, live["metadata"]["uid"])
     else:
         await registered.admin.update(SECRET, {**live, "data": data})
-    (found,) = (await run(registered.steps.accounts.publish_account, task)).verdicts
+    (found,) = (await run(registered.steps.publish_account, task)).verdicts
     assert (found.reason, found.again) == ("WaitingForServiceAccounts", 10)
     assert name in found.message
 
@@ -888,7 +889,7 @@ async def test_a_role_that_is_refused_hides_neither_user_nor_project(registered:
         await registered.passes_until_ready(ref)
     await registered.edit(ref, account={"roles": ["r" * 65]})
     with pytest.raises(ApplicationError) as caught:
-        await run(registered.steps.accounts.provision_account, await registered.world.task(ref))
+        await run(registered.steps.provision_account, await registered.world.task(ref))
     ids = {kind: (await registered.korc.of(kind).there(registered.name(ref, kind.lower())))["status"]["id"]
            for kind in ("User", "Project")}  # fmt: skip
     (known,) = caught.value.details
@@ -900,6 +901,6 @@ async def test_a_role_that_is_refused_hides_neither_user_nor_project(registered:
 async def test_what_could_not_be_created_is_named(registered: Registered) -> None:
     ref = await ordered(registered, project={"name": "p" * 65, "create": True})
     with pytest.raises(ApplicationError) as caught:
-        await run(registered.steps.accounts.provision_account, await registered.world.task(ref))
+        await run(registered.steps.provision_account, await registered.world.task(ref))
     probe = f"{registered.world.plane_ns}/{registered.name(ref, 'project-probe')}"
     assert caught.value.message.startswith(f"creating Project {probe}: 422 ")

@@ -13,11 +13,11 @@ import pytest
 import pytest_asyncio
 
 from activities import projection
-from activities.cluster import LEASE
 from activities.clusters import Clusters
-from activities.keystoneproject import KeystoneProjects
 from tests.meddled import Call, Meddled
+from tests.runner import Runner
 from tests.world import REGISTRATIONS, World, retried, run
+from workflows.api.kinds import LEASE
 from workflows.keystoneproject import children, reasons
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import Task
@@ -46,7 +46,7 @@ class Killed(BaseException):
 
 
 async def decide(world: World, ref: OrderRef, task: Task, cluster: Meddled | None = None) -> str:
-    projects = world.projects if cluster is None else KeystoneProjects(Clusters(cluster, REGISTRATIONS))
+    projects = world.projects if cluster is None else Runner(Clusters(cluster, REGISTRATIONS))
     (verdict,) = (await retried(projects.provision_project, task)).verdicts
     return verdict.reason
 
@@ -173,7 +173,7 @@ async def test_a_claim_survives_a_crash_between_it_and_the_project(world: World)
 
     meddled.before = die
     with pytest.raises(Killed):
-        await run(KeystoneProjects(Clusters(meddled, REGISTRATIONS)).provision_project, await world.task(ref))
+        await run(Runner(Clusters(meddled, REGISTRATIONS)).provision_project, await world.task(ref))
     assert len(await world.leases()) == 1
     async with world.korc.playing():
         await world.passes_until(ref, reasons.PROVISIONED)

@@ -15,8 +15,9 @@ import yaml
 from aiohttp import web
 
 from activities import clusters
-from activities.cluster import KORC_PROJECT, Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.clusters import REGISTRATION_LABEL, Clusters, connect_target
+from workflows.api.kinds import KORC_PROJECT, Kind
 
 
 @dataclass

@@ -15,7 +15,15 @@ import pytest_asyncio
 from temporalio.exceptions import ApplicationError
 
 from activities import databasejob
-from activities.cluster import (
+from activities.cluster import Cluster
+from activities.clusters import Clusters
+from activities.errors import ClusterError, NotServed, OpenBaoError, UsersStay
+from tests.audit import Audit, writes
+from tests.meddled import Call, Meddled
+from tests.ordered import Ordering, ready_on
+from tests.runner import Runner
+from tests.world import CRD, REGISTRATIONS, TARGET, World, definition, run, until
+from workflows.api.kinds import (
     CONTROL_PLANE,
     DATABASE,
     EVENT,
@@ -25,16 +33,8 @@ from activities.cluster import (
     SECRET,
     SECRET_STORE,
     SERVICE_ACCOUNT,
-    Cluster,
     Kind,
 )
-from activities.clusters import Clusters
-from activities.errors import ClusterError, NotServed, OpenBaoError, UsersStay
-from activities.mariadbdatabase import MariaDBDatabases
-from tests.audit import Audit, writes
-from tests.meddled import Call, Meddled
-from tests.ordered import Ordering, ready_on
-from tests.world import CRD, REGISTRATIONS, TARGET, World, definition, run, until
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase import children, reasons
 from workflows.scaffold.order import OrderRef
@@ -856,7 +856,7 @@ async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(
             raise ClusterError(str(call), 503, "ServiceUnavailable", "not now")
 
     meddled.before = refuse
-    ordering.databases = MariaDBDatabases(Clusters(meddled, REGISTRATIONS), ordering.vault)
+    ordering.databases = Runner(Clusters(meddled, REGISTRATIONS), ordering.vault)
     await ordering.torn_down(ref)
     left = (await ordering.admin.list(DATABASE, ordering.world.plane_ns))["items"]
     assert (len(refused), [each for each in left if not each["metadata"].get("deletionTimestamp")]) == (1, [])

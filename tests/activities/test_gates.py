@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from activities.cluster import KEYSTONE_PROJECT, KORC_PROJECT, SECRET
 from tests.audit import Audit, writes
 from tests.world import TARGET, World, run
+from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, SECRET
 from workflows.keystoneproject import children, reasons
 from workflows.scaffold.steps import State
 

@@ -9,8 +9,9 @@ from datetime import timedelta
 import pytest
 
 from activities import projection
-from activities.cluster import KEYSTONE_SERVICE, KORC_USER, LEASE, Object
+from activities.cluster import Object
 from tests.registered import ACCOUNT, CATALOG, Registered
+from workflows.api.kinds import KEYSTONE_SERVICE, KORC_USER, LEASE
 from workflows.keystoneservice import children, delivery
 from workflows.scaffold import gated
 from workflows.scaffold.order import OrderRef

@@ -11,11 +11,12 @@ from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 from activities.clusters import Clusters, connect_management
 from activities.errors import ClusterError, Moved, at_boundary
 from activities.instrument import instrument
-from activities.keystoneproject import KeystoneProjects
 from deploy.local import kube, pki
 from deploy.local.part import Stack
 from tests.conftest import Told
+from tests.runner import Runner
 from workflows.api.controlplane import ControlPlane
+from workflows.registry import REGISTRY
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import OrderSeen, Task
 
@@ -53,8 +54,11 @@ class Change:
         return after - sum(value for (name, _), value in self._before.items() if name == f"{ERRORS}_total")
 
 
+DECLARED = {condition.metric: condition for kind in REGISTRY for condition in kind.conditions}
+
+
 def test_names_labels_and_buckets(told: Told) -> None:
-    with pytest.raises(ValueError, match="broken"), instrument("KeystoneProjectProvision"):
+    with pytest.raises(ValueError, match="broken"), instrument(DECLARED["KeystoneProjectProvision"]):
         raise ValueError("broken")
     samples = read(told)
     labels: dict[str, set[str]] = {}
@@ -78,12 +82,11 @@ def test_names_labels_and_buckets(told: Told) -> None:
         ("MariaDBDatabaseProvision", "DatabaseReady"),
         ("MariaDBDatabaseDelivery", "DeliveryReady"),
         ("KeystoneProjectProvision", "ProjectReady"),
-        ("SomethingElse", "UNKNOWN"),
     ],
 )
 def test_an_error_is_counted_by_block_and_condition(told: Told, block: str, condition_type: str) -> None:
     change = Change(told)
-    with pytest.raises(ApplicationError), at_boundary(), instrument(block):
+    with pytest.raises(ApplicationError), at_boundary(), instrument(DECLARED[block]):
         raise ClusterError("reading it", 503, "ServiceUnavailable", "")
     assert change(f"{ERRORS}_total", sub_reconciler=block, condition_type=condition_type) == 1
     assert change.errors == 1
@@ -96,7 +99,7 @@ def test_an_error_is_counted_by_block_and_condition(told: Told, block: str, cond
 def test_what_is_expected_is_observed_and_not_counted(told: Told, error: Exception | None) -> None:
     change = Change(told)
     try:
-        with instrument("KeystoneProjectProvision"):
+        with instrument(DECLARED["KeystoneProjectProvision"]):
             if error:
                 raise error
     except (Moved, ApplicationError):
@@ -138,7 +141,7 @@ async def test_refusals_and_waits_of_a_real_step_are_no_errors_and_a_403_is(
     clusters = Clusters(await connect_management(kube.kubeconfig(api_stack, "management", "operator")), "c5c3-clusters")
     try:
         change = Change(told)
-        steps = KeystoneProjects(clusters)
+        steps = Runner(clusters)
         # A step looks at the plane again before it writes.
         await kube.apply(api_stack, "management", [
             {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "openstack"}},
@@ -166,7 +169,7 @@ async def test_refusals_and_waits_of_a_real_step_are_no_errors_and_a_403_is(
     clusters = Clusters(await connect_management(nobody), "c5c3-clusters")
     try:
         with pytest.raises(ApplicationError, match="403"):
-            await KeystoneProjects(clusters).provision_project(task_of(await order_with(api_stack, "measured")))
+            await Runner(clusters).provision_project(task_of(await order_with(api_stack, "measured")))
         assert change.errors == 1
         labels = {"sub_reconciler": "KeystoneProjectProvision", "condition_type": "ProjectReady"}
         assert change(f"{ERRORS}_total", **labels) == 1

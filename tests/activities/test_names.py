@@ -12,12 +12,12 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from activities.cluster import KEYSTONE_PROJECT, SECRET
 from activities.errors import ClusterError
 from deploy.local import kube
 from tests.audit import Audit, writes
 from tests.lawless import an_order, without_rules
 from tests.world import REGISTRATIONS, TARGET, World, run
+from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
 from workflows.keystoneproject import children, reasons
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import State

@@ -6,22 +6,24 @@ import asyncio
 import dataclasses
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
-from typing import Any
+from typing import Any, ClassVar
 
 import pytest
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 from temporalio.testing import ActivityEnvironment
 
 from activities import projection
-from activities.cluster import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT
 from activities.clusters import Clusters
 from activities.errors import ClusterError, Conflict
-from activities.keystoneproject import KeystoneProjects
 from activities.orders import Orders
 from tests.audit import Audit, writes
 from tests.meddled import Call, Meddled
+from tests.runner import Runner
 from tests.world import CRD, REGISTRATIONS, TARGET, World, definition, run, run_attempt, until
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT
 from workflows.keystoneproject import children, reasons
+from workflows.keystoneproject.kind import KIND
+from workflows.scaffold.kind import Registry
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import State, Task, Wait
 from workflows.scaffold.verdict import Outcome, Verdict
@@ -36,7 +38,7 @@ def _short_lingering(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def through(meddled: Meddled) -> Orders:
     clusters = Clusters(meddled, REGISTRATIONS)
-    return Orders(clusters, {"KeystoneProject": KeystoneProjects(clusters)})
+    return Orders(clusters, Runner(clusters))
 
 
 def failing(world: World, plural: str, status: int) -> Orders:
@@ -314,7 +316,13 @@ async def test_an_order_kind_that_is_not_served_is_an_error_and_never_a_vanished
     ref = OrderRef(kind="KeystoneProject", cluster="", namespace=world.order_ns, name="reporting")
     meddled = Meddled(world.clusters.management)
     orders = through(meddled)
-    orders._kinds["KeystoneProject"].kind = dataclasses.replace(KEYSTONE_PROJECT, group="nobody.example.org")
+
+    class Unserved:
+        kind: ClassVar = dataclasses.replace(
+            KIND, resource=dataclasses.replace(KEYSTONE_PROJECT, group="nobody.example.org")
+        )
+
+    orders._kinds = Registry(Unserved)
     with pytest.raises(ApplicationError) as caught:
         await run(orders.examine, ref)
     assert caught.value.type in ("NotServed", "Forbidden")

@@ -6,10 +6,10 @@ import pytest
 from temporalio.exceptions import ApplicationError
 
 from activities import projection
-from activities.cluster import CONTROL_PLANE, KORC_PROJECT
 from tests.audit import Audit, writes
 from tests.registered import Registered
 from tests.world import TARGET, World, run
+from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT
 from workflows.keystoneproject import children, reasons
 from workflows.scaffold.order import OrderRef
 
@@ -116,7 +116,7 @@ async def test_a_pause_of_the_plane_that_comes_after_the_look_holds_the_first_wr
     service = await registered.order()
     task = await world.task(service)
     await pause(world, service, "plane")
-    for step in (world.services.provision_catalog, world.services.accounts.provision_account):
+    for step in (world.services.provision_catalog, world.services.provision_account):
         with pytest.raises(ApplicationError) as caught:
             await run(step, task)
         assert caught.value.type == "OrderMoved"

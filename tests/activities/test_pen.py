@@ -3,26 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import AsyncMock
 
 import pytest
 from temporalio.testing import ActivityEnvironment
 
-from activities.cluster import CONTROL_PLANE, Cluster, Kind
+from activities.cluster import Cluster
 from activities.clusters import Clusters
-from activities.databasejob import DatabaseJob
 from activities.errors import Moved
-from activities.job import Job
-from activities.keystoneproject import KeystoneProjects
-from activities.mariadbdatabase import MariaDBDatabases
 from activities.openbao import OpenBao
 from activities.pen import Pen
-from activities.registrationjob import RegistrationJob
+from tests.runner import Runner
 from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import STEP_DEADLINE, OrderSeen, Task
 
@@ -68,8 +65,8 @@ class Lent(Exception):
 
 
 _CLUSTERS = cast(Clusters, SlowClusters())
-_DATABASES = MariaDBDatabases(_CLUSTERS, cast(OpenBao, SimpleNamespace()))
-_PROJECTS = KeystoneProjects(_CLUSTERS)
+_DATABASES = Runner(_CLUSTERS, cast(OpenBao, SimpleNamespace()))
+_PROJECTS = Runner(_CLUSTERS)
 
 
 @pytest.mark.row("T14")
@@ -89,15 +86,12 @@ async def test_a_pen_is_lent_when_the_step_begins_however_long_it_reads_first(
 ) -> None:
     """Temporal gives the step up that long after its beginning, and by then its last write must be over."""
     left: list[float] = []
-    lend = Job.pen
 
-    def pen(self: Job, **how: Any) -> Pen | None:
-        lent = lend(self, **how)
-        assert lent is not None
-        left.append(lent.left)
+    def pen(*given: Any, **how: Any) -> Pen:
+        left.append(Pen(*given, **how).left)
         raise Lent
 
-    monkeypatch.setattr(Job, "pen", pen)
+    monkeypatch.setattr("activities.runner.Pen", pen)
     with pytest.raises(Lent):
         await ActivityEnvironment().run(step, task(kind))
     assert left[0] < STEP_DEADLINE.total_seconds() - SLOW / 2
@@ -111,14 +105,15 @@ _ASSIGNED = plane_with(namespaceAssignments=[{"namespace": "team-a", "targetClus
 _ALLOWED = plane_with(korc={"serviceRegistrations": {"allowedNamespaces": ["team-a"]}})
 
 
-async def lifted(made: type[Job], plane: dict[str, Any] | None, *, deleting: bool = False) -> None:
+async def lifted(made: str, plane: dict[str, Any] | None, *, deleting: bool = False) -> None:
     """By the second attempt of a step: a removal's first one looks at no plane."""
     cluster = cast(Cluster, Standing(plane, deleting=deleting))
+    clusters = SimpleNamespace(management=cluster, get=AsyncMock(return_value=cluster))
     environment = ActivityEnvironment()
     environment.info = replace(environment.info, attempt=2)
 
     async def step() -> None:
-        pen = made(task(made.kind.kind), cluster, cluster, time.monotonic()).pen(deleting=deleting)
+        pen = (await Runner(cast(Clusters, clusters))._writing(task(made), deleting=deleting)).pen
         assert pen is not None
         await pen.lift()
 
@@ -127,11 +122,11 @@ async def lifted(made: type[Job], plane: dict[str, Any] | None, *, deleting: boo
 
 @pytest.mark.row("S07", "M03")
 @pytest.mark.parametrize(
-    ("made", "consents"), [(RegistrationJob, _ALLOWED), (DatabaseJob, _ASSIGNED)], ids=["service", "other"]
+    ("made", "consents"), [("KeystoneService", _ALLOWED), ("MariaDBDatabase", _ASSIGNED)], ids=["service", "other"]
 )
 @pytest.mark.parametrize("now", [plane_with(), None], ids=["consents no more", "is gone"])
 async def test_a_pen_writes_nothing_once_the_plane_consents_no_more_but_for_a_removal(
-    made: type[Job], consents: dict[str, Any], now: dict[str, Any] | None
+    made: str, consents: dict[str, Any], now: dict[str, Any] | None
 ) -> None:
     """A step's later attempts come minutes after its pass was admitted."""
     await lifted(made, consents)

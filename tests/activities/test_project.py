@@ -14,14 +14,15 @@ import pytest
 from temporalio.exceptions import ApplicationError
 
 from activities import projection
-from activities.cluster import KEYSTONE_PROJECT, KORC_PROJECT, Kind, Object
+from activities.cluster import Object
 from activities.clusters import Clusters
 from activities.errors import ClusterError, Conflict
-from activities.keystoneproject import KeystoneProjects
 from tests import korc_by_hand as words
 from tests.audit import Audit, writes
 from tests.meddled import Call, Meddled
+from tests.runner import Runner
 from tests.world import REGISTRATIONS, World, retried, run, until
+from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, Kind
 from workflows.keystoneproject import children, reasons
 from workflows.scaffold.korc import UNLATCHED_AT
 from workflows.scaffold.naming import ownership_labels
@@ -528,7 +529,7 @@ async def test_a_clear_that_is_refused_reads_so_and_one_that_meets_trouble_waits
                 raise (Conflict if status == 409 else ClusterError)(str(call), status, "Refused", "by the test")
 
         meddled.before = refuse
-        step = KeystoneProjects(Clusters(meddled, REGISTRATIONS)).provision_project
+        step = Runner(Clusters(meddled, REGISTRATIONS)).provision_project
         if status == 403:
             with pytest.raises(ApplicationError) as caught:
                 await run(step, task)

@@ -7,11 +7,13 @@ from typing import Any, cast
 
 import pytest
 
-from activities.cluster import KEYSTONE_PROJECT, LEASE, Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.clusters import Clusters, Registration, Unregistered
 from activities.errors import ClusterError
 from activities.registered import AnotherName, Registered
+from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, Kind
 from workflows.keystoneproject import children
+from workflows.registry import REGISTRY
 from workflows.scaffold.naming import claim_name, ownership_labels
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import OrderSeen
@@ -80,7 +82,7 @@ class Known:
 
 
 def names_of(known: Any) -> Registered:
-    return Registered(cast(Clusters, known))
+    return Registered(cast(Clusters, known), REGISTRY)
 
 
 async def test_an_order_that_two_registrations_reach_is_served_as_the_older_ones() -> None:

@@ -10,15 +10,15 @@ import pytest
 from temporalio.exceptions import ApplicationError
 
 from activities import projection
-from activities.cluster import CONTROL_PLANE, KEYSTONE_SERVICE, PUSH_SECRET, Kind
 from activities.clusters import Clusters
 from activities.errors import ClusterError, NotServed
-from activities.keystoneservice import KeystoneServices
 from activities.orders import Orders
 from tests.audit import Audit, writes
 from tests.meddled import Call, Meddled
 from tests.registered import CATALOG, Registered
+from tests.runner import Runner
 from tests.world import REGISTRATIONS, run
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, PUSH_SECRET, Kind
 from workflows.keystoneservice import children
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import State
@@ -54,7 +54,7 @@ async def test_a_vanished_order_ends_quietly_and_no_other_error_reads_so(registe
 
         meddled.before = refuse
         clusters = Clusters(meddled, REGISTRATIONS)
-        orders = Orders(clusters, {"KeystoneService": KeystoneServices(clusters)})
+        orders = Orders(clusters, Runner(clusters))
         for step in (orders.admit, orders.examine):
             with pytest.raises(ApplicationError) as caught:
                 await run(step, ref)
@@ -186,7 +186,7 @@ async def test_a_definition_that_is_missing_releases_no_finalizer(registered: Re
 
     meddled.before = unserved
     clusters = Clusters(meddled, REGISTRATIONS)
-    orders = Orders(clusters, {"KeystoneService": KeystoneServices(clusters)})
+    orders = Orders(clusters, Runner(clusters))
     examined = await run(orders.examine, ref)
     assert examined.plane is None
     assert "could not find the requested resource" in examined.trouble, "the pass ends here, before any removal"
@@ -312,7 +312,7 @@ async def test_a_pause_that_comes_after_the_look_holds_the_first_write_of_every_
     ref = await registered.order()
     task = await registered.world.task(ref)
     await pause(registered, ref, "order")
-    for step in (registered.steps.provision_catalog, registered.steps.accounts.provision_account):
+    for step in (registered.steps.provision_catalog, registered.steps.provision_account):
         with pytest.raises(ApplicationError) as caught:
             await run(step, task)
         assert caught.value.type == "OrderMoved"
@@ -329,7 +329,7 @@ async def test_a_pause_that_comes_after_the_look_holds_the_first_write_of_every_
     )  # fmt: skip
     await pause(registered, ref, "order")
     with pytest.raises(ApplicationError) as caught:
-        await run(registered.steps.accounts.publish_account, task)
+        await run(registered.steps.publish_account, task)
     assert caught.value.type == "OrderMoved"
     await pause(registered, ref, "order", None)
     await registered.world.delete(ref)

@@ -13,7 +13,13 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.exceptions import ApplicationError
 
 from activities import projection
-from activities.cluster import (
+from activities.cluster import Object
+from activities.errors import ClusterError
+from tests.audit import Audit, writes
+from tests.meddled import Call, Meddled
+from tests.registered import ACCOUNT, CATALOG, Registered
+from tests.world import NAMESPACE, run, run_attempt
+from workflows.api.kinds import (
     CONTROL_PLANE,
     EVENT,
     EXTERNAL_SECRET,
@@ -23,13 +29,7 @@ from activities.cluster import (
     PUSH_SECRET,
     SECRET,
     SECRET_STORE,
-    Object,
 )
-from activities.errors import ClusterError
-from tests.audit import Audit, writes
-from tests.meddled import Call, Meddled
-from tests.registered import ACCOUNT, CATALOG, Registered
-from tests.world import NAMESPACE, run, run_attempt
 from workflows.keystoneservice import children, delivery, sweep
 from workflows.scaffold.order import OrderRef
 
@@ -479,7 +479,7 @@ async def test_of_two_orders_one_held_back_at_each_of_its_writes_exactly_one_cre
 
     async def decide(steps: Any, ref: OrderRef) -> dict[str, str]:
         found = {}
-        for step in (steps.provision_catalog, steps.accounts.provision_account):
+        for step in (steps.provision_catalog, steps.provision_account):
             (verdict,) = (await run(step, tasks[ref])).verdicts
             found[verdict.type] = verdict.reason
         return found
@@ -792,9 +792,9 @@ async def test_no_value_of_a_secret_is_in_any_answer_status_event_or_log(
 
     async def one_pass() -> None:
         task = await registered.world.task(ref)
-        outcome = await run(registered.steps.accounts.provision_account, task)
+        outcome = await run(registered.steps.provision_account, task)
         known = task.order.model_copy(update={"status": {**task.order.status, **outcome.fields}})
-        published = await run(registered.steps.accounts.publish_account, task.model_copy(update={"order": known}))
+        published = await run(registered.steps.publish_account, task.model_copy(update={"order": known}))
         look = await registered.world.services.look(task)
         for each in (task, outcome, published, look.outcome):
             answers.append(json.dumps([p.data.decode() for p in await pydantic_data_converter.encode([each])]))

@@ -12,14 +12,14 @@ import pytest
 from temporalio.exceptions import ApplicationError
 
 from activities import projection
-from activities.cluster import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
 from activities.clusters import Clusters
 from activities.errors import ClusterError, NotServed
-from activities.keystoneproject import KeystoneProjects
 from tests import korc_by_hand as words
 from tests.audit import Audit, writes
 from tests.meddled import Call, Meddled
+from tests.runner import Runner
 from tests.world import REGISTRATIONS, TARGET, World, retried, run, until
+from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
 from workflows.keystoneproject import children, reasons
 from workflows.scaffold.naming import ownership_labels
 from workflows.scaffold.order import OrderRef
@@ -194,7 +194,7 @@ async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(
             raise ClusterError(str(call), 503, "ServiceUnavailable", "not now")
 
     meddled.before = refuse
-    steps = KeystoneProjects(Clusters(meddled, REGISTRATIONS))
+    steps = Runner(Clusters(meddled, REGISTRATIONS))
     assert await retried(steps.remove_project, await world.removal(ref)) == Removal()
     assert (refused, await policy(world, ref)) == (["DELETE projects"], (None, True))
 
@@ -212,7 +212,7 @@ async def test_with_plane_and_k_orc_gone_no_claim_is_left(world: World) -> None:
             raise NotServed(str(call), 404, "NotServed", "its definition is gone")
 
     meddled.before = unserved
-    steps = KeystoneProjects(Clusters(meddled, REGISTRATIONS))
+    steps = Runner(Clusters(meddled, REGISTRATIONS))
     assert await run(steps.remove_project, await world.removal(ref)) == Removal()
     assert await world.leases() == []
 
@@ -301,7 +301,7 @@ async def test_what_korc_takes_up_between_look_and_delete_is_not_deleted_by_name
 
     meddled.before = slip_in
     task = await world.removal(ref)
-    removal = await run(KeystoneProjects(Clusters(meddled, REGISTRATIONS)).remove_project, task)
+    removal = await run(Runner(Clusters(meddled, REGISTRATIONS)).remove_project, task)
     assert await policy(world, ref) == (None, False)
     assert "being created at this moment" in removal.left[0]
     assert (await world.projects.look_removal(task)).left == removal.left
@@ -415,7 +415,7 @@ async def test_a_server_that_does_not_answer_never_looks_like_nothing_left(world
 
         meddled.before = refuse
         with pytest.raises(ApplicationError) as caught:
-            await run(KeystoneProjects(Clusters(meddled, REGISTRATIONS)).remove_project, task)
+            await run(Runner(Clusters(meddled, REGISTRATIONS)).remove_project, task)
         assert not caught.value.non_retryable
     assert (await world.live(ref))["metadata"]["finalizers"] == [children.FINALIZER]
 

@@ -10,8 +10,8 @@ import pytest
 from activities.cluster import Cluster, Object
 from activities.clusters import Clusters
 from activities.errors import ClusterError
-from activities.keystoneproject import KeystoneProjects
 from tests.audit import Audit, writes
+from tests.runner import Runner
 from tests.world import REGISTRATIONS, TARGET, World, retried, run
 from workflows.keystoneproject import reasons
 
@@ -71,7 +71,7 @@ async def test_an_older_api_server_is_listed_before_it_is_watched(world: World) 
         ref = await world.ready(name)
         await world.delete(ref)
         older = Older("", world.clusters.management._api)
-        steps = KeystoneProjects(Clusters(older, REGISTRATIONS))
+        steps = Runner(Clusters(older, REGISTRATIONS))
         async with world.korc.playing():
             task = await world.removal(ref)
             removal = await retried(steps.remove_project, task)

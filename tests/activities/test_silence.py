@@ -14,11 +14,12 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from activities import cluster as requests
-from activities.cluster import INITIAL_EVENTS_END, KEYSTONE_PROJECT, Object
+from activities.cluster import INITIAL_EVENTS_END, Object
 from activities.clusters import connect_management
 from activities.errors import ClusterError
 from tests.watcher.objects import order
 from tests.watcher.server import Watching, client, serving
+from workflows.api.kinds import KEYSTONE_PROJECT
 
 
 class Mute:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import pytest
 
 from activities import stores
-from activities.cluster import PUSH_SECRET, SECRET_STORE, Object
+from activities.cluster import Object
 from activities.errors import ClusterError
 from tests.meddled import Call, Meddled
 from tests.registered import Registered
 from tests.world import NAMESPACE, World
+from workflows.api.kinds import PUSH_SECRET, SECRET_STORE
 from workflows.api.korc import KorcObject
 
 pytestmark = pytest.mark.api

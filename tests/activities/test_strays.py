@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from activities import projection
-from activities.cluster import EXTERNAL_SECRET, KEYSTONE_SERVICE, KORC_ROLE, KORC_USER, PUSH_SECRET, SECRET, Object
+from activities.cluster import Object
 from tests.registered import ACCOUNT, Registered
 from tests.world import run
+from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_SERVICE, KORC_ROLE, KORC_USER, PUSH_SECRET, SECRET
 from workflows.keystoneservice import children, delivery
 from workflows.scaffold.order import OrderRef
 

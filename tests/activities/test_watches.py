@@ -9,9 +9,9 @@ import pytest
 import pytest_asyncio
 
 from activities import watches
-from activities.cluster import KORC_PROJECT, KORC_USER, Kind
 from activities.errors import ClusterError
 from activities.watches import Event, Watches
+from workflows.api.kinds import KORC_PROJECT, KORC_USER, Kind
 
 PLACE = (KORC_PROJECT, "openstack")
 

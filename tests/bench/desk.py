@@ -13,12 +13,13 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontext
 from types import TracebackType
 from typing import Self
 
-from activities.cluster import CONTROL_PLANE, KEYSTONE_PROJECT, KINDS, KORC_PROJECT, LEASE, Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.clusters import connect_management
 from activities.errors import ClusterError
 from deploy.local import kube
 from deploy.local.part import Stack
 from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KINDS, KORC_PROJECT, LEASE, Kind
 from workflows.api.korc import KorcObject
 from workflows.keystoneproject import children
 from workflows.scaffold import korc

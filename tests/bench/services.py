@@ -6,7 +6,10 @@ import asyncio
 import secrets
 from collections.abc import Mapping, Sequence
 
-from activities.cluster import (
+from activities.cluster import Object
+from tests.bench.desk import LABEL, NAMESPACE, Desk, Sight, available
+from workflows.api.keystoneservice import KeystoneServiceSpec
+from workflows.api.kinds import (
     EXTERNAL_SECRET,
     KEYSTONE_SERVICE,
     KORC_ENDPOINT,
@@ -17,10 +20,7 @@ from activities.cluster import (
     KORC_USER,
     PUSH_SECRET,
     SECRET,
-    Object,
 )
-from tests.bench.desk import LABEL, NAMESPACE, Desk, Sight, available
-from workflows.api.keystoneservice import KeystoneServiceSpec
 from workflows.api.korc import KorcObject
 from workflows.api.meta import is_true
 from workflows.keystoneservice import children, delivery

@@ -17,7 +17,7 @@ from rich.console import Console
 from temporalio.client import WorkflowHistory
 from temporalio.contrib.pydantic import pydantic_data_converter
 
-from activities.cluster import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, ORDER_KINDS, SECRET, Object
+from activities.cluster import Object
 from activities.clusters import BadKubeconfig
 from activities.errors import ClusterError
 from tests.replay import record
@@ -25,6 +25,8 @@ from worker.cli import children, kubeconfig, orders, remedies, runs, show
 from worker.cli.__main__ import main
 from worker.cli.doctor.rights import Right, needed_at_home, needed_on_target
 from worker.cli.reach import Reach, settings
+from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
+from workflows.registry import REGISTRY
 from workflows.scaffold.naming import order_named, ownership_labels
 from workflows.scaffold.order import OrderRef
 
@@ -73,7 +75,7 @@ def test_an_age_reads_as_kubectl_writes_it(seconds: int, text: str) -> None:
 
 @pytest.mark.parametrize("word", ["KeystoneProject", "keystoneproject", "keystoneprojects", "keystoneprojects.c5c3.io"])
 def test_a_kind_may_be_spelled_as_kubectl_takes_it(word: str) -> None:
-    assert orders.kind_named(word) is KEYSTONE_PROJECT
+    assert orders.kind_named(REGISTRY, word) is REGISTRY["KeystoneProject"]
 
 
 @pytest.mark.parametrize("width", [80, 160, 100_000])
@@ -126,7 +128,7 @@ def test_every_reason_that_is_not_good_has_a_remedy(kind: str) -> None:
     names = {name: value for name, value in vars(module).items() if name.isupper() and isinstance(value, str)}
     bad = {value for name, value in names.items() if any(word in name for word in UNTRUE) and "DECLARED" not in name}
     assert len(bad) > 4
-    camel = next(name for name in ORDER_KINDS if name.lower() == kind)
+    camel = next(name for name in REGISTRY.resources if name.lower() == kind)
     for reason in bad:
         rows = [remedies.remedy(camel, type_, reason) for type_ in module.CONDITIONS]
         assert any(row is not None and row.meaning for row in rows), reason
@@ -262,7 +264,7 @@ class Bound:
 )
 async def test_a_list_looks_only_where_a_registration_lets_it(namespace: str | None, asked: list[str]) -> None:
     edge: Any = Bound(" team-b,team-a", "team-a", "team-b")
-    found = await orders.listed(edge, [KEYSTONE_PROJECT], namespace, "edge")
+    found = await orders.listed(edge, [REGISTRY["KeystoneProject"]], namespace, "edge")
     assert edge.asked == asked
     assert [each.namespace for each in found.orders] == asked
     assert found.unread == ()
@@ -270,7 +272,7 @@ async def test_a_list_looks_only_where_a_registration_lets_it(namespace: str | N
 
 async def test_without_a_limit_a_list_looks_everywhere_and_a_refusal_is_said() -> None:
     edge: Any = Bound("", "team-a")
-    found = await orders.listed(edge, [KEYSTONE_PROJECT], None, "edge")
+    found = await orders.listed(edge, [REGISTRY["KeystoneProject"]], None, "edge")
     assert edge.asked == [None]
     assert [each.what for each in found.unread] == ["keystoneprojects"]
 
@@ -280,7 +282,7 @@ def test_flags_are_the_settings_and_a_bad_one_is_a_sentence(monkeypatch: pytest.
     assert settings(temporal_address=None).temporal_address == "from-the-environment:1"
     told = settings(temporal_address="from-the-flag:2", temporal_namespace="other")
     assert (told.temporal_address, told.temporal_namespace) == ("from-the-flag:2", "other")
-    reach = Reach(told, None, None, "http://ui:8233/")
+    reach = Reach(REGISTRY, told, None, None, "http://ui:8233/")
     assert reach.link("KeystoneProject:a/b@c", "r") == (
         "http://ui:8233/namespaces/other/workflows/KeystoneProject%3Aa%2Fb%40c/r/history"
     )

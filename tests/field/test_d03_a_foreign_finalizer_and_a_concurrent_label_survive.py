@@ -7,14 +7,14 @@ import asyncio
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.cluster import KEYSTONE_PROJECT
 from activities.clusters import Clusters
-from activities.keystoneproject import KeystoneProjects
 from activities.orders import Orders
 from tests.audit import Audit, writes
 from tests.meddled import Call, Meddled
 from tests.product import Product
+from tests.runner import Runner
 from tests.world import REGISTRATIONS, World, run
+from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import children, reasons
 
 pytestmark = [pytest.mark.api, pytest.mark.row("S18")]
@@ -29,7 +29,7 @@ async def test_a_label_written_between_our_read_and_our_write_survives(world: Wo
     task = await world.removal(ref)
     meddled = Meddled(world.clusters.management)
     clusters = Clusters(meddled, REGISTRATIONS)
-    orders = Orders(clusters, {"KeystoneProject": KeystoneProjects(clusters)})
+    orders = Orders(clusters, Runner(clusters))
     wrote = 0
 
     async def write(call: Call) -> None:

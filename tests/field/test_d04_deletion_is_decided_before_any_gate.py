@@ -6,10 +6,10 @@ import asyncio
 
 import pytest
 
-from activities.cluster import CONTROL_PLANE, KORC_PROJECT
 from tests.audit import Audit
 from tests.product import Product
 from tests.world import NAMESPACE, until
+from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT
 from workflows.keystoneproject import children, reasons
 
 pytestmark = pytest.mark.api

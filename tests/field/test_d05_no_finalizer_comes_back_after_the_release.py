@@ -6,10 +6,10 @@ import asyncio
 
 import pytest
 
-from activities.cluster import KEYSTONE_PROJECT
 from tests.audit import Audit, writes
 from tests.product import Product
 from tests.world import run
+from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons
 from workflows.scaffold.order import RING
 from workflows.scaffold.steps import State

@@ -12,7 +12,8 @@ from tests.watcher.running import running
 from tests.watcher.server import serving
 from watcher.doorbell import TemporalDoorbell
 from watcher.engine import Engine
-from watcher.mapping import Plane
+from watcher.index import Plane
+from workflows.registry import REGISTRY
 from workflows.scaffold.order import OrderRef
 
 DELETING = "2026-11-30T00:00:00Z"
@@ -36,7 +37,7 @@ async def test_d5_late_events_after_the_release_start_no_run(temporal_env: Workf
     doorbell = Passed(TemporalDoorbell(client, "nobody-polls-this"))
     async with serving() as (server, cluster):
         server.objects = [order("released", "d5", finalizers=["c5c3.io/keystoneproject-teardown"])]
-        async with running(Engine(cluster, doorbell, "c5c3-clusters")):
+        async with running(Engine(cluster, doorbell, "c5c3-clusters", REGISTRY)):
             await until(lambda: doorbell.started(name))
             run = client.get_workflow_handle(name.workflow_id)
             first = (await run.describe()).run_id
@@ -58,7 +59,7 @@ async def test_d5_an_order_released_before_the_watcher_came_has_no_run(temporal_
     doorbell = Passed(TemporalDoorbell(client, "nobody-polls-this"))
     async with serving() as (server, cluster):
         server.objects = [order("held", "d5", deletionTimestamp=DELETING, finalizers=["example.com/theirs"])]
-        async with running(Engine(cluster, doorbell, "c5c3-clusters")):
+        async with running(Engine(cluster, doorbell, "c5c3-clusters", REGISTRY)):
             await until(lambda: doorbell.rings)
     with pytest.raises(RPCError):
         await client.get_workflow_handle(name.workflow_id).describe()

@@ -14,6 +14,7 @@ from watcher.dispatch import Rates
 from watcher.doorbell import TemporalDoorbell
 from watcher.engine import Engine
 from watcher.stream import Pace
+from workflows.registry import REGISTRY
 from workflows.scaffold.order import OrderRef
 
 PACE = Pace(first_pause=0.05, longest_pause=0.2)
@@ -32,7 +33,9 @@ async def test_d7_what_happened_in_the_gap_of_a_410_is_heard(temporal_env: Workf
             await saying(("ERROR", gone()), then=ended)(watching)
 
         server.watches += [in_the_gap, refusal(410, "Expired", "too old resource version: 200")]
-        async with running(Engine(cluster, doorbell, "c5c3-clusters", rates=Rates(fold=0.05), pace=PACE)) as engine:
+        async with running(
+            Engine(cluster, doorbell, "c5c3-clusters", REGISTRY, rates=Rates(fold=0.05), pace=PACE)
+        ) as engine:
             await until(lambda: len(server.versions) >= 3)
             assert server.listed == 3, "a full list after each 410"
             assert server.versions == ["100", "200", "200"], "never none, never an old one"

@@ -6,11 +6,11 @@ import asyncio
 
 import pytest
 
-from activities.cluster import KEYSTONE_PROJECT
 from tests.audit import Audit, writes
 from tests.lawless import an_order, without_rules
 from tests.product import Product
 from tests.world import TARGET, until
+from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons
 from workflows.scaffold.order import OrderRef
 

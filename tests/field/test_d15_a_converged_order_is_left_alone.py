@@ -6,10 +6,10 @@ import asyncio
 
 import pytest
 
-from activities.cluster import KORC_PROJECT
 from tests.audit import Audit
 from tests.product import Product
 from tests.world import until
+from workflows.api.kinds import KORC_PROJECT
 from workflows.keystoneproject import reasons
 
 pytestmark = pytest.mark.api

@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from activities.cluster import KEYSTONE_PROJECT
 from deploy.local.part import Stack
 from tests.watcher.apart import Mine, operator, place_on, quiet, watching, woken
 from tests.watcher.objects import Object, until
+from workflows.api.kinds import KEYSTONE_PROJECT
 
 pytestmark = pytest.mark.api
 

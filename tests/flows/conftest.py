@@ -25,6 +25,7 @@ from tests.sandbox import sandbox
 from worker import assembly
 from worker.settings import WorkerSettings
 from worker.tracing import Tracing
+from workflows.registry import REGISTRY
 from workflows.scaffold.search import ALL
 
 _DYNAMIC = (
@@ -72,7 +73,7 @@ async def serving(
     env: WorkflowEnvironment,
     world: World,
     gate: Gate | None = None,
-    workflows: Sequence[type] = assembly.WORKFLOWS,
+    workflows: Sequence[type] = REGISTRY.workflows,
     after: Flow | None = None,
 ) -> AsyncIterator[Flow]:
     """A worker for that world's order.

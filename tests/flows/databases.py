@@ -7,11 +7,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from activities.cluster import MARIADB_DATABASE
-from activities.mariadbdatabase import MariaDBDatabases
-from activities.orders import KindSteps, Looked
-from activities.pen import Pen
+from activities.runner import Looked, StepRunner
 from tests.flows.world import Dictated, World, found, raised
+from workflows.api.kinds import MARIADB_DATABASE
 from workflows.mariadbdatabase import children, delivery, reasons
 from workflows.scaffold.steps import Removal, Task
 from workflows.scaffold.verdict import Outcome, Verdict
@@ -54,11 +52,11 @@ class DatabaseWorld(World):
     def reasons(self) -> tuple[str, ...]:
         return tuple(self.condition(type_).get("reason", "") for type_ in reasons.CONDITIONS)
 
-    def kind(self) -> KindSteps:
+    def kind(self) -> StepRunner:
         return FakeDatabase(self)
 
 
-class FakeDatabase(Dictated, MariaDBDatabases):
+class FakeDatabase(Dictated):
     """MariaDBDatabases that find what the world says."""
 
     _world: DatabaseWorld
@@ -71,9 +69,6 @@ class FakeDatabase(Dictated, MariaDBDatabases):
 
     async def deliver_database(self, task: Task) -> Outcome:
         return Outcome(verdicts=(found(self._world.parcel),), fields={"secretName": "x-credentials"})
-
-    async def provide(self, task: Task, pen: Pen) -> Outcome:
-        return self._both()
 
     async def remove_database(self, task: Task) -> Removal:
         return found(self._world.remove)

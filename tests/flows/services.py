@@ -9,12 +9,10 @@ from typing import Any
 
 from temporalio.exceptions import ApplicationError
 
-from activities.cluster import KEYSTONE_SERVICE
 from activities.errors import at_boundary
-from activities.keystoneservice import KeystoneServices
-from activities.orders import KindSteps, Looked
-from activities.pen import Pen
+from activities.runner import Looked, StepRunner
 from tests.flows.world import Dictated, World, found
+from workflows.api.kinds import KEYSTONE_SERVICE
 from workflows.keystoneservice import children, gates, reasons
 from workflows.scaffold.steps import Nudge, Removal, Task
 from workflows.scaffold.verdict import Outcome, Verdict
@@ -75,20 +73,17 @@ class ServiceWorld(World):
     def reasons(self) -> tuple[str, ...]:
         return tuple(self.condition(type_).get("reason", "") for type_ in reasons.CONDITIONS)
 
-    def kind(self) -> KindSteps:
+    def kind(self) -> StepRunner:
         return FakeService(self)
 
 
-class FakeService(Dictated, KeystoneServices):
+class FakeService(Dictated):
     """KeystoneServices that find what the world says."""
 
     _world: ServiceWorld
 
     def __init__(self, world: ServiceWorld) -> None:
         self._world = world
-
-    async def provide(self, task: Task, pen: Pen) -> Outcome:
-        return self._both(task)
 
     async def provision_catalog(self, task: Task) -> Outcome:
         self._world.tasks.append(("provision_catalog", task))

@@ -12,7 +12,7 @@ from temporalio.api.enums.v1 import EventType
 from temporalio.common import RetryPolicy
 
 from activities import pen as pens
-from activities.cluster import KEYSTONE_PROJECT, Cluster
+from activities.cluster import Cluster
 from activities.errors import ClusterError, StepExpired
 from activities.pen import Pen
 from tests.flows.conftest import Serve
@@ -20,6 +20,7 @@ from tests.flows.flow import Flow, until
 from tests.flows.world import Stop, World
 from tests.upgrades.releases import UnguardedTeardown
 from workflows.api.controlplane import PAUSED
+from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import children, reasons
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.scaffold import search, steps

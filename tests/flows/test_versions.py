@@ -29,9 +29,10 @@ from worker import assembly, versions
 from worker.encryption import NONE
 from worker.settings import WorkerSettings
 from worker.temporal import data_converter
+from workflows.registry import REGISTRY
 from workflows.scaffold.run import MANY_RINGS
 
-FIRST = assembly.WORKFLOWS
+FIRST = REGISTRY.workflows
 GUARDED = (Guarded, GuardedTeardown)
 UNGUARDED = (Unguarded, UnguardedTeardown)
 

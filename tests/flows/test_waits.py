@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.cluster import CONTROL_PLANE
 from activities.errors import ClusterError, Conflict
 from tests.flows.conftest import Serve
 from tests.flows.flow import Flow, until
 from tests.flows.world import World, waiting
 from tests.workflows import things
+from workflows.api.kinds import CONTROL_PLANE
 from workflows.keystoneproject.judge import judge
 from workflows.scaffold.carry import Carry
 from workflows.scaffold.child import Seen

@@ -12,13 +12,14 @@ from typing import Any, ClassVar, TypeVar, cast, get_type_hints
 
 from temporalio import activity
 
-from activities.cluster import CONTROL_PLANE, KEYSTONE_PROJECT, Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.clusters import Clusters, Registration
 from activities.errors import ClusterError, Conflict, at_boundary
-from activities.keystoneproject import KeystoneProjects
-from activities.orders import KindSteps, Looked, Orders
-from activities.pen import Pen
+from activities.orders import Orders
+from activities.runner import Looked, StepRunner
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, Kind
 from workflows.keystoneproject import children, reasons
+from workflows.registry import REGISTRY
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import Removal, Task
 from workflows.scaffold.verdict import Decision, Outcome, Verdict
@@ -200,13 +201,13 @@ class World:
 
     # -- what the worker runs ---------------------------------------------------------------------------------
 
-    def kind(self) -> KindSteps:
+    def kind(self) -> StepRunner:
         """The product's kind, with the steps that leave this process replaced."""
         return FakeProject(self)
 
     def activities(self) -> list[Callable[..., Any]]:
         kind = self.kind()
-        orders = Orders(cast(Clusters, FakeClusters(self)), {self.order_kind.kind: kind})
+        orders = Orders(cast(Clusters, FakeClusters(self)), kind)
         shared = (orders.admit, orders.examine, orders.report, orders.release, orders.settle)
         return [self._watched(step) for step in (*shared, *(getattr(kind, name) for name in self.steps))]
 
@@ -253,9 +254,10 @@ class FakeClusters:
         return {"metadata": {"name": name}}
 
 
-class Dictated:
+class Dictated(StepRunner):
     """What the made-up steps of every kind do. Gates, conditions and finalizers are the product's kind's own."""
 
+    registry = REGISTRY
     _world: World
 
     def looked(self, outcome: Outcome, *, due: bool = False) -> Looked:
@@ -270,7 +272,7 @@ class Dictated:
         return raised(self._world.remove)
 
 
-class FakeProject(Dictated, KeystoneProjects):
+class FakeProject(Dictated):
     """KeystoneProjects that find what the world says."""
 
     def __init__(self, world: World) -> None:
@@ -279,10 +281,6 @@ class FakeProject(Dictated, KeystoneProjects):
     async def provision_project(self, task: Task) -> Outcome:
         with at_boundary():
             return await self._world.provision(task) if self._world.provision else raised(self._world.find).outcome
-
-    async def provide(self, task: Task, pen: Pen) -> Outcome:
-        """The same, from within the `admit` of a new order."""
-        return await self.provision_project(task)
 
     async def remove_project(self, task: Task) -> Removal:
         with at_boundary():

@@ -17,8 +17,9 @@ from typing import Any, cast
 
 from kubernetes.aio.client import ApiClient
 
-from activities.cluster import INITIAL_EVENTS_END, Cluster, Kind, Object, selector
+from activities.cluster import INITIAL_EVENTS_END, Cluster, Object, selector
 from activities.errors import ClusterError, Conflict
+from workflows.api.kinds import Kind
 
 Place = tuple[str, str, str]
 """A kind's plural, a namespace and a name."""

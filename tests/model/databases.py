@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from activities.cluster import DATABASE, MARIADB_DATABASE
-from activities.mariadbdatabase import MariaDBDatabases
 from activities.orders import Orders
 from tests.model.mariadb import Engine, MariaDB, Operators, Schema, order_of
 from tests.model.story import SOMEBODY, Story, event
 from tests.ordered import Ordering
+from tests.runner import Runner
 from tests.world import World
+from workflows.api.kinds import DATABASE, MARIADB_DATABASE
 from workflows.mariadbdatabase import children
 from workflows.scaffold.order import OrderRef
 
@@ -26,8 +26,8 @@ class Databases(Story):
         self.engine = Engine(self.mariadb)
         self.operators = Operators(self.admin, self.plane, self.mariadb, self.engine)
         self.ordering = Ordering(self.world)
-        self.ordering.databases = MariaDBDatabases(self.world.clusters, self.engine)
-        self.ordering.orders = Orders(self.world.clusters, {self.kind.kind: self.ordering.databases})
+        self.ordering.databases = Runner(self.world.clusters, self.engine)
+        self.ordering.orders = Orders(self.world.clusters, self.ordering.databases)
 
     async def begins(self) -> None:
         await super().begins()

@@ -8,7 +8,10 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from activities.cluster import (
+from activities.cluster import Cluster, Object
+from activities.errors import ClusterError
+from tests.model.rules import BROKEN_ENDS, FOLLOWED_BY, MADE_ANEW, MAIN
+from workflows.api.kinds import (
     KORC_DOMAIN,
     KORC_ENDPOINT,
     KORC_PROJECT,
@@ -17,12 +20,8 @@ from activities.cluster import (
     KORC_SERVICE,
     KORC_USER,
     SECRET,
-    Cluster,
     Kind,
-    Object,
 )
-from activities.errors import ClusterError
-from tests.model.rules import BROKEN_ENDS, FOLLOWED_BY, MADE_ANEW, MAIN
 
 _ORDERED = (KORC_DOMAIN, KORC_ROLE, KORC_PROJECT, KORC_USER, KORC_SERVICE, KORC_ENDPOINT, KORC_ROLE_ASSIGNMENT)
 _PARTS = ("RoleAssignment", "Endpoint")

@@ -15,9 +15,10 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, cast
 
-from activities.cluster import DATABASE, EXTERNAL_SECRET, SECRET, VAULT_DYNAMIC_SECRET, Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.dialled import Body, Dialled
 from activities.openbao import OpenBao
+from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, SECRET, VAULT_DYNAMIC_SECRET, Kind
 from workflows.api.mariadbdatabase import Bao
 
 _FINALIZER = "database.k8s.mariadb.com/finalizer"

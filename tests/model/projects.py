@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from activities.cluster import KEYSTONE_PROJECT, KORC_PROJECT
 from tests.model.story import SOMEBODY, Story, event, ready
+from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 
 
 class Projects(Story):

@@ -13,11 +13,12 @@ from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import urlencode
 
-from activities.cluster import Kind, Object, _refusal
+from activities.cluster import Object, _refusal
 from deploy.local import kube
 from deploy.local.api import Api
 from deploy.local.part import Stack
 from tests.model.apiserver import Server
+from workflows.api.kinds import Kind
 
 
 class RealServer(Server):

@@ -5,10 +5,10 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any
 
-from activities.cluster import EXTERNAL_SECRET, KEYSTONE_SERVICE, PUSH_SECRET
 from activities.errors import ClusterError
 from tests.model.story import SOMEBODY, Story, event, ready
 from tests.registered import CATALOG
+from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_SERVICE, PUSH_SECRET
 from workflows.keystoneservice import children
 from workflows.scaffold.order import OrderRef
 

@@ -14,7 +14,7 @@ from typing import Any, ClassVar, TypeVar, cast
 from hypothesis import strategies as st
 from temporalio.exceptions import ApplicationError
 
-from activities.cluster import CONTROL_PLANE, KINDS, ORDER_KINDS, SECRET, Kind, Object
+from activities.cluster import Object
 from activities.clusters import Clusters
 from tests.korc_by_hand import KorcByHand
 from tests.model.apiserver import Server
@@ -23,6 +23,8 @@ from tests.model.real import RealServer
 from tests.registered import Registered
 from tests.world import REGISTRATIONS, World
 from workflows.api.controlplane import PAUSED
+from workflows.api.kinds import CONTROL_PLANE, KINDS, SECRET, Kind
+from workflows.registry import REGISTRY
 from workflows.scaffold.order import OrderRef
 
 SOMEBODY = "somebody"
@@ -32,7 +34,7 @@ _PAUSES = {"": (0, 0), "; 10 s pass": (1, 10), "; a minute passes": (8, 8), "; 1
 """How long it is until the next event, in turns and the seconds after each."""
 
 _RESTORED = ("name", "namespace", "labels", "annotations", "finalizers")
-_KINDS = (*ORDER_KINDS.values(), *KINDS.values())
+_KINDS = (*REGISTRY.resources.values(), *KINDS.values())
 
 Doing = TypeVar("Doing", bound=Callable[..., Awaitable[None]])
 

@@ -7,10 +7,10 @@ import time
 
 import pytest
 
-from activities.cluster import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
 from tests.audit import WRITES, Audit
 from tests.product import Product
 from tests.world import TARGET, until
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
 from workflows.keystoneproject import reasons
 
 pytestmark = pytest.mark.api

@@ -9,7 +9,6 @@ from functools import partial
 
 import pytest
 
-from activities.cluster import KEYSTONE_PROJECT
 from deploy.local import stack
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
@@ -18,6 +17,7 @@ from tests.bench import history
 from tests.bench.desk import LABEL, NAMESPACE, PATIENCE, Desk, Sight, eventually, ready, reference
 from tests.bench.usage import Usage
 from tests.prove.conftest import ORDERS
+from workflows.api.kinds import KEYSTONE_PROJECT
 
 pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(2 * PATIENCE + 300)]
 

@@ -7,17 +7,17 @@ from temporalio import workflow
 from workflows.scaffold import run
 
 with workflow.unsafe.imports_passed_through():
-    from workflows.keystoneproject import reasons
+    from workflows.keystoneproject.kind import KIND
     from workflows.scaffold import steps
     from workflows.scaffold.carry import Carry
+    from workflows.scaffold.verdict import Outcome
 
 
 @workflow.defn(name="KeystoneProject", failure_exception_types=[workflow.NondeterminismError])
 class ChangedKeystoneProject(run.Run):
     """Examines before it admits."""
 
-    kind = "KeystoneProject"
-    condition_types = reasons.CONDITIONS
+    kind = KIND
     phase = "serving"
 
     @workflow.init
@@ -26,11 +26,11 @@ class ChangedKeystoneProject(run.Run):
 
     @workflow.run
     async def run(self, carry: Carry | None = None) -> None:
-        await self.passes(self.one_pass)
+        await self.passes()
 
     async def one_pass(self) -> None:
-        await self.step(steps.Steps.examine, self.ref, "examine first")
-        admitted = await self.step(steps.Steps.admit, self.ref, "then admit")
+        await self.step(steps.EXAMINE, self.ref, "examine first")
+        admitted = await self.step(steps.ADMIT, self.ref, "then admit")
         self.order = admitted.order
         task = steps.Task(ref=self.ref, order=self.order, plane=admitted.plane)
-        await self.report(await self.step(steps.Steps.provision_project, task, "then provision"))
+        await self.report(await self.step(steps.Activity("provision_project", Outcome), task, "then provision"))

@@ -25,16 +25,16 @@ from tests.flows.world import Stop, World, waiting
 from tests.replay import record
 from tests.replay.changed import ChangedKeystoneProject
 from tests.sandbox import sandbox
-from worker import assembly
 from worker.tracing import Tracing
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
+from workflows.registry import REGISTRY
 from workflows.scaffold.run import MANY_RINGS
 
 CHANGED = (ChangedKeystoneProject, KeystoneProjectTeardown)
 STORED = sorted(record.FOLDER.glob("*.json"))
 
 
-async def replay(history: WorkflowHistory, workflows: Sequence[type] = assembly.WORKFLOWS) -> None:
+async def replay(history: WorkflowHistory, workflows: Sequence[type] = REGISTRY.workflows) -> None:
     """Replays as the worker would.
 
     But for one thing: a run that a mismatch fails makes the replayer wait without end (temporalio 1.35), so here a
@@ -69,7 +69,7 @@ async def test_a_stored_history_replays(path: Path) -> None:
 @pytest.mark.row("T06")
 def test_every_workflow_type_and_every_way_is_stored() -> None:
     types = {stored(path)[1]["workflowType"]["name"] for path in STORED}
-    assert types == {workflow._Definition.must_from_class(each).name for each in assembly.WORKFLOWS}
+    assert types == {workflow._Definition.must_from_class(each).name for each in REGISTRY.workflows}
     names = {re.sub(r"-\d+$", "", path.stem) for path in STORED}
     assert names >= {way.__name__.replace("_", "-") for way in record.WAYS}
     kinds = {event["eventType"] for path in STORED for event in json.loads(path.read_text())["events"]}
@@ -159,7 +159,7 @@ async def test_the_next_ring_opens_a_clean_run_where_no_retry_does(serve: Serve)
 
 
 @pytest.mark.row("T06")
-@pytest.mark.parametrize("each", assembly.WORKFLOWS)
+@pytest.mark.parametrize("each", REGISTRY.workflows)
 def test_every_workflow_asks_to_be_failed_by_a_mismatch(each: type) -> None:
     """As the changed workflow above does: else its task would be tried again for ever, and the order stand still."""
     assert workflow._Definition.must_from_class(each).failure_exception_types == [workflow.NondeterminismError]

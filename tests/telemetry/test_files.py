@@ -6,7 +6,8 @@ import json
 import re
 
 from tests.telemetry.files import DASHBOARD, RUNBOOK, alerts, dashboard, documented, named_in
-from watcher.census import REASONS
+from watcher.census import reasons_of
+from workflows.registry import REGISTRY
 
 ENTRIES = re.findall(r"^## (\w+)$", RUNBOOK.read_text(), re.MULTILINE)
 
@@ -42,7 +43,7 @@ def test_every_metric_that_is_read_is_documented() -> None:
 def test_the_reasons_that_raise_no_alarm_are_reasons() -> None:
     (stuck,) = [rule["expr"] for rule in alerts() if rule["alert"] == "C5C3OrderStuck"]
     (pattern,) = re.findall(r'reason!~"([^"]+)"', stuck)
-    theirs = {reason for reason in REASONS if re.fullmatch(pattern, reason)}
+    theirs = {reason for reason in reasons_of(REGISTRY) if re.fullmatch(pattern, reason)}
     assert theirs == {
         "ClusterNameTooLong", "ControlPlaneNotFound", "DatabaseCollision", "DatabaseNameInvalid",
         "DatabaseNameReserved", "DatabaseNotPublished", "DeliveryRefused", "DynamicCredentialsUnavailable",

@@ -23,6 +23,7 @@ from watcher.settings import WatcherSettings
 from worker import assembly
 from worker.cli.__main__ import main
 from worker.settings import WorkerSettings
+from workflows.registry import REGISTRY
 
 
 def commands() -> Iterator[str]:
@@ -70,7 +71,7 @@ def definitions() -> Iterator[str]:
 
 def activity_types() -> Iterator[str]:
     unused = Mock()  # the activities are listed, not run
-    for function in assembly.activities_over(unused, unused):
+    for function in assembly.activities_over(unused, unused, REGISTRY):
         yield str(activity._Definition.must_from_callable(function).name)
 
 

@@ -6,9 +6,10 @@ import os
 
 from tests.upgrades import releases
 from worker import __main__ as program
-from worker import assembly
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.keystoneproject.workflow import KeystoneProject
+from workflows.registry import REGISTRY
+from workflows.scaffold.kind import Registry
 
 CHANGED: dict[str, tuple[type, type]] = {
     "guarded": (releases.Guarded, releases.GuardedTeardown),
@@ -16,6 +17,5 @@ CHANGED: dict[str, tuple[type, type]] = {
 }
 
 if __name__ == "__main__":
-    kept = tuple(each for each in assembly.WORKFLOWS if each not in (KeystoneProject, KeystoneProjectTeardown))
-    assembly.WORKFLOWS = (*CHANGED[os.environ["RELEASE"]], *kept)
-    program.main()
+    kept = tuple(each for each in REGISTRY.workflows if each not in (KeystoneProject, KeystoneProjectTeardown))
+    program.main(Registry(*CHANGED[os.environ["RELEASE"]], *kept, unserved=REGISTRY.unserved))

@@ -28,7 +28,7 @@ class Guarded(KeystoneProject):
 
     async def one_pass(self) -> None:
         if workflow.patched(PATCH):
-            await self.step(steps.Steps.examine, self.ref, "examine first")
+            await self.step(steps.EXAMINE, self.ref, "examine first")
         await super().one_pass()
 
 
@@ -46,7 +46,7 @@ class GuardedTeardown(KeystoneProjectTeardown):
 
     async def one_pass(self) -> None:
         if workflow.patched(PATCH):
-            await self.step(steps.Steps.examine, self.ref, "examine first")
+            await self.step(steps.EXAMINE, self.ref, "examine first")
         await super().one_pass()
 
 
@@ -63,7 +63,7 @@ class Unguarded(KeystoneProject):
         await super().run(carry)
 
     async def one_pass(self) -> None:
-        await self.step(steps.Steps.examine, self.ref, "examine first")
+        await self.step(steps.EXAMINE, self.ref, "examine first")
         await super().one_pass()
 
 
@@ -80,5 +80,5 @@ class UnguardedTeardown(KeystoneProjectTeardown):
         await super().run(carry)
 
     async def one_pass(self) -> None:
-        await self.step(steps.Steps.admit, self.ref, "admit first")
+        await self.step(steps.ADMIT, self.ref, "admit first")
         await super().one_pass()

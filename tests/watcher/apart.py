@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import yaml
 
-from activities.cluster import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, Cluster, Kind
+from activities.cluster import Cluster
 from activities.clusters import connect_management
 from activities.errors import ClusterError, Conflict
 from deploy.local import kube
@@ -22,8 +22,10 @@ from tests.watcher.running import running
 from watcher.dispatch import Rates
 from watcher.doorbell import Doorbell
 from watcher.engine import Engine
-from watcher.mapping import Plane
+from watcher.index import Plane
 from watcher.stream import Pace
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, Kind
+from workflows.registry import REGISTRY
 from workflows.scaffold.order import OrderRef
 
 Object = dict[str, Any]
@@ -172,7 +174,7 @@ async def watching(
 ) -> AsyncIterator[Engine]:
     """The active replica, once everything it counts was heard."""
     try:
-        async with running(Engine(cluster, doorbell, "c5c3-clusters", rates=rates, pace=pace)) as engine:
+        async with running(Engine(cluster, doorbell, "c5c3-clusters", REGISTRY, rates=rates, pace=pace)) as engine:
             await until(lambda: not engine.stale(90))
             yield engine
     finally:

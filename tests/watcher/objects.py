@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 from watcher.doorbell import NotTaken
-from watcher.mapping import Plane
+from watcher.index import Plane
 from workflows.scaffold.order import OrderRef
 
 Object = dict[str, Any]

@@ -16,8 +16,10 @@ from typing import Any
 from aiohttp import web
 from kubernetes.aio.client import ApiClient, Configuration
 
-from activities.cluster import KEYSTONE_PROJECT, LEASE, SECRET, Cluster
-from watcher.mapping import SOURCES
+from activities.cluster import Cluster
+from watcher.sources import sources_of
+from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, SECRET
+from workflows.registry import REGISTRY
 
 Object = dict[str, Any]
 Send = Callable[[str, Object], Awaitable[None]]
@@ -79,7 +81,7 @@ class Server:
 
     async def route(self, request: web.Request) -> web.StreamResponse:
         parts = request.path.strip("/").split("/")
-        known = {kind.plural for kind in (SECRET, LEASE, *(source.kind for source in SOURCES))}
+        known = {kind.plural for kind in (SECRET, LEASE, *(source.kind for source in sources_of(REGISTRY)))}
         at = next(n for n, part in enumerate(parts) if part in known)
         server, name = self.of(parts[at]), "/".join(parts[at + 1 :])
         return server.named(name) if name else await server.answer(request)

@@ -8,15 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from activities.cluster import (
-    CONTROL_PLANE,
-    KEYSTONE_APPLICATION_CREDENTIAL,
-    KEYSTONE_PROJECT,
-    KEYSTONE_ROLE_ASSIGNMENT,
-    KORC_PROJECT,
-    Cluster,
-    Kind,
-)
+from activities.cluster import Cluster
 from activities.clusters import connect_management
 from deploy.local import kube
 from deploy.local.part import Stack
@@ -25,6 +17,15 @@ from tests.watcher.objects import Object, until
 from watcher.checks import CannotStart, check_cluster
 from watcher.leader import Leader
 from watcher.settings import WatcherSettings
+from workflows.api.kinds import (
+    CONTROL_PLANE,
+    KEYSTONE_APPLICATION_CREDENTIAL,
+    KEYSTONE_PROJECT,
+    KEYSTONE_ROLE_ASSIGNMENT,
+    KORC_PROJECT,
+    Kind,
+)
+from workflows.registry import REGISTRY
 
 pytestmark = pytest.mark.api
 EDGE = "edge-1"
@@ -136,14 +137,14 @@ async def test_an_order_that_goes_without_our_finalizer_is_left_alone(
 
 async def test_the_operators_rights_are_enough_to_start(api_stack: Stack, tmp_path: Path) -> None:
     cluster = await operator(api_stack, tmp_path)
-    await check_cluster(cluster, WatcherSettings())
+    await check_cluster(cluster, WatcherSettings(), REGISTRY)
     await cluster.close()
 
 
 async def test_what_may_not_be_listed_is_named_in_one_sentence(api_stack: Stack, tmp_path: Path) -> None:
     cluster = await stranger(api_stack, tmp_path)
     with pytest.raises(CannotStart) as error:
-        await check_cluster(cluster, WatcherSettings())
+        await check_cluster(cluster, WatcherSettings(), REGISTRY)
     for missing in ("keystoneprojects.c5c3.io", "controlplanes.c5c3.io", "projects.openstack.k-orc.cloud",
                     "secrets in namespace c5c3-clusters", "deploy/rbac"):  # fmt: skip
         assert missing in str(error.value)

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from activities.cluster import CONTROL_PLANE, KEYSTONE_SERVICE, KINDS, KORC_PROJECT, KORC_USER, PUSH_SECRET, SECRET
 from deploy.local.part import Stack
 from tests.watcher.apart import (
     NAMESPACE,
@@ -27,6 +26,7 @@ from tests.watcher.objects import service, until
 from tests.workflows.test_registration import FULL, everything
 from watcher.dispatch import Rates
 from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, KINDS, KORC_PROJECT, KORC_USER, PUSH_SECRET, SECRET
 from workflows.keystoneservice import delivery, sweep
 from workflows.keystoneservice.children import GENERATION, Registration, prefix
 from workflows.scaffold.order import OrderRef

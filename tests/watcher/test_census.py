@@ -11,11 +11,12 @@ from typing import Any
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from activities.cluster import KEYSTONE_PROJECT, KORC_PROJECT
 from tests.conftest import Told
 from tests.watcher.objects import Object, child, order, ref
 from tests.watcher.test_ear import FINALIZER, House
-from watcher.census import NOT_OBSERVED, OTHER, REASONS, Census
+from watcher.census import NOT_OBSERVED, OTHER, Census, reasons_of
+from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
+from workflows.registry import REGISTRY
 from workflows.scaffold.order import OrderRef
 
 KIND = "KeystoneProject"
@@ -49,7 +50,7 @@ def counted(census: Census) -> dict[tuple[bool, str], int]:
 
 
 def test_orders_are_counted_by_how_they_stand_and_the_count_goes_back_down() -> None:
-    census, one = Census(), ref("one")
+    census, one = Census(REGISTRY), ref("one")
     census.put(one, order("one", creationTimestamp=ago(100)))
     census.put(ref("two"), reads(order("two"), "True", "ProjectProvisioned"))
     assert counted(census) == {(False, NOT_OBSERVED): 1, (True, "AllReady"): 1}
@@ -66,7 +67,7 @@ def test_orders_are_counted_by_how_they_stand_and_the_count_goes_back_down() -> 
 
 
 def test_the_age_is_that_of_the_oldest_by_reason_and_ends_with_it() -> None:
-    census = Census()
+    census = Census(REGISTRY)
     census.put(ref("new"), order("new", creationTimestamp=ago(50)))
     census.put(ref("one"), reads(order("one"), "False", "WaitingForProject", since=300))
     census.put(ref("two"), reads(order("two"), "False", "WaitingForProject", since=700))
@@ -78,7 +79,7 @@ def test_the_age_is_that_of_the_oldest_by_reason_and_ends_with_it() -> None:
 
 
 def test_a_deletion_has_an_age_of_its_own_and_one_that_is_held_says_so() -> None:
-    census = Census()
+    census = Census(REGISTRY)
     census.put(ref("one"), deleted(reads(order("one"), "False", "WaitingForProject", since=9000), 60))
     census.put(ref("two"), deleted(reads(order("two"), "False", "ReferencedByRoleAssignments"), 200))
     assert census.oldest_unready() == {}
@@ -87,7 +88,7 @@ def test_a_deletion_has_an_age_of_its_own_and_one_that_is_held_says_so() -> None
 
 
 def test_an_edited_order_counts_as_not_observed_since_it_was_heard_of(monkeypatch: pytest.MonkeyPatch) -> None:
-    census, edited = Census(), reads(order(generation=2), "True", "ProjectProvisioned", since=9000)
+    census, edited = Census(REGISTRY), reads(order(generation=2), "True", "ProjectProvisioned", since=9000)
     census.put(ref(), reads(order(), "True", "ProjectProvisioned", since=9000))
     census.put(ref(), edited)
     now = time.time()
@@ -97,7 +98,7 @@ def test_an_edited_order_counts_as_not_observed_since_it_was_heard_of(monkeypatc
 
 
 def test_whatever_stands_in_a_status_makes_no_label_of_its_own() -> None:
-    census = Census()
+    census = Census(REGISTRY)
     for n in range(50):
         census.put(ref(f"o-{n}"), reads(order(f"o-{n}"), "False", f"MadeUp{n}"))
     census.put(ref("odd"), {**order("odd"), "status": {"conditions": [{"type": "Ready", "status": None}, 7]}})
@@ -108,7 +109,13 @@ def test_every_reason_of_the_documentation_is_a_label() -> None:
     text = (Path(__file__).parents[2] / "docs" / "reasons.md").read_text()
     documented = {found[1] for line in text.splitlines() if (found := re.match(r"\| `(\w+)`", line))}
     assert len(documented) > 30
-    assert documented - REASONS <= {"ProjectReady", "CatalogReady", "AccountReady", "DatabaseReady", "DeliveryReady"}
+    assert documented - reasons_of(REGISTRY) <= {
+        "ProjectReady",
+        "CatalogReady",
+        "AccountReady",
+        "DatabaseReady",
+        "DeliveryReady",
+    }
 
 
 # -- time to Ready ----------------------------------------------------------------------------------------------
@@ -137,7 +144,7 @@ class Took:
 
 
 def test_a_new_orders_first_ready_is_timed_once(told: Told) -> None:
-    census, took = Census(), Took(told)
+    census, took = Census(REGISTRY), Took(told)
     census.put(ref(), order(creationTimestamp=ago(0)))
     census.put(ref(), reads(order(), "False", "WaitingForProject"))
     census.put(ref(), reads(order(), "True", "ProjectProvisioned"))
@@ -148,7 +155,7 @@ def test_a_new_orders_first_ready_is_timed_once(told: Told) -> None:
 
 
 def test_one_that_was_created_while_nobody_listened_is_timed_from_its_creation(told: Told) -> None:
-    census, took = Census(), Took(told)
+    census, took = Census(REGISTRY), Took(told)
     census.put(ref(), order(creationTimestamp=ago(90)))
     census.put(ref(), reads(order(), "True", "ProjectProvisioned"))
     assert took() == pytest.approx((1, 90), abs=3)
@@ -156,7 +163,7 @@ def test_one_that_was_created_while_nobody_listened_is_timed_from_its_creation(t
 
 @pytest.mark.parametrize("known", [("False", "WaitingForProject"), ("True", "ProjectProvisioned")])
 def test_one_of_which_it_is_not_known_whether_it_was_ready_is_not_timed(told: Told, known: tuple[str, str]) -> None:
-    census, took = Census(), Took(told)
+    census, took = Census(REGISTRY), Took(told)
     census.put(ref(), reads(order(creationTimestamp=ago(90)), *known))
     census.put(ref(), reads(order(), "True", "ProjectProvisioned"))
     assert took()[0] == 0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import pytest
@@ -11,6 +12,7 @@ import pytest
 from tests.watcher.objects import Object, child, naming, order, part, plane, ready, says, secret, service
 from watcher import changes
 from workflows.keystoneservice.children import GENERATION
+from workflows.registry import REGISTRY
 
 FACTS: dict[str, Callable[[Object], object]] = {
     "order": changes.order,
@@ -19,7 +21,7 @@ FACTS: dict[str, Callable[[Object], object]] = {
     "user": changes.user,
     "delivery": changes.delivery,
     "secret": changes.secret,
-    "reference": changes.reference,
+    "reference": partial(changes.reference, REGISTRY.unserved[0]),
 }
 MADE: dict[str, Object] = {
     "order": ready(order(labels={"a": "b"}, annotations={"c5c3.io/x": "1"}, finalizers=["f"])),

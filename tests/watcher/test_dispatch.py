@@ -12,7 +12,8 @@ import pytest
 from tests.watcher.objects import Recorder, ref, until
 from watcher.dispatch import Bells, Rates
 from watcher.doorbell import NotTaken
-from watcher.mapping import Index
+from watcher.index import Index
+from workflows.registry import REGISTRY
 
 DOWN = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
 
@@ -20,7 +21,7 @@ DOWN = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
 class Tower:
     def __init__(self, rates: Rates) -> None:
         self.doorbell = Recorder()
-        self.index = Index()
+        self.index = Index(REGISTRY)
         self.bells = Bells(self.doorbell, self.index, rates)
         self.task = asyncio.ensure_future(self.bells.run())
 

@@ -6,7 +6,11 @@ from collections.abc import Hashable, Iterable, Sequence
 
 import pytest
 
-from activities.cluster import (
+from tests.watcher.objects import Object, child, naming, order, plane, ready, ref, says
+from watcher.ear import Ear
+from watcher.index import Index
+from watcher.sources import sources_of
+from workflows.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_APPLICATION_CREDENTIAL,
     KEYSTONE_PROJECT,
@@ -14,9 +18,7 @@ from activities.cluster import (
     KORC_PROJECT,
     Kind,
 )
-from tests.watcher.objects import Object, child, naming, order, plane, ready, ref, says
-from watcher.ear import Ear
-from watcher.mapping import SOURCES, Index
+from workflows.registry import REGISTRY
 from workflows.scaffold.order import OrderRef
 
 DELETING = "2026-11-30T00:00:00Z"
@@ -27,14 +29,14 @@ class House:
     """Ears of several kinds and clusters over one index, as in a running watcher."""
 
     def __init__(self) -> None:
-        self.index = Index()
+        self.index = Index(REGISTRY)
         self.rung: list[OrderRef] = []
         self.minor: list[bool] = []
         self.cold: tuple[Sequence[OrderRef], Sequence[OrderRef]] | None = None
         self._ears: dict[tuple[str, str], Ear] = {}
 
     def ear(self, kind: Kind, cluster: str = "") -> Ear:
-        source = next(source for source in SOURCES if source.kind == kind)
+        source = next(source for source in sources_of(REGISTRY) if source.kind == kind)
         if (kind.kind, cluster) not in self._ears:
             self._ears[kind.kind, cluster] = Ear(source, cluster, self.index, self._ring, self._cold)
         return self._ears[kind.kind, cluster]

@@ -6,7 +6,10 @@ from typing import Any
 
 import pytest
 
-from activities.cluster import (
+from tests.watcher.objects import Object, order, plane, says
+from tests.watcher.test_ear import House
+from watcher.sources import sources_of
+from workflows.api.kinds import (
     CLUSTER_SECRET_STORE,
     CONTROL_PLANE,
     DATABASE,
@@ -17,10 +20,8 @@ from activities.cluster import (
     VAULT_DYNAMIC_SECRET,
     Kind,
 )
-from tests.watcher.objects import Object, order, plane, says
-from tests.watcher.test_ear import House
-from watcher.mapping import SOURCES
 from workflows.mariadbdatabase import children, removal
+from workflows.registry import REGISTRY
 from workflows.scaffold.naming import ownership_labels
 from workflows.scaffold.order import OrderRef
 
@@ -203,7 +204,7 @@ def test_a_plane_that_cannot_be_read_places_nothing(house: House) -> None:
 @pytest.mark.parametrize("listed", ["before", "after", "never"])
 def test_labels_on_a_target_cluster_wake_no_order_of_the_management_cluster(of: OrderRef, listed: str) -> None:
     """Whatever somebody writes there, in whatever namespace, and whether the order is known or not."""
-    house, kind = House(), {each.kind.kind: each.kind for each in SOURCES}[of.kind]
+    house, kind = House(), {each.kind.kind: each.kind for each in sources_of(REGISTRY)}[of.kind]
     theirs = [made(of, where, name="made") for where in ("openstack", "team-a", "theirs")]
     if listed == "before":
         house.ear(kind).listed([order(of.name)])

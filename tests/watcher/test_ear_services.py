@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from activities.cluster import (
+from tests.watcher.objects import Object, child, order, owned, part, plane, ready, ref, says, secret, service
+from tests.watcher.test_ear import DELETING, House
+from watcher.sources import sources_of
+from workflows.api.kinds import (
     CONTROL_PLANE,
     EXTERNAL_SECRET,
     KEYSTONE_PROJECT,
@@ -16,16 +19,13 @@ from activities.cluster import (
     KORC_ROLE_ASSIGNMENT,
     KORC_SERVICE,
     KORC_USER,
-    ORDER_KINDS,
     PUSH_SECRET,
     SECRET,
     Kind,
 )
-from tests.watcher.objects import Object, child, order, owned, part, plane, ready, ref, says, secret, service
-from tests.watcher.test_ear import DELETING, House
-from watcher.mapping import SOURCES
 from workflows.keystoneservice import delivery, sweep
 from workflows.keystoneservice.children import FINALIZER, GENERATION, prefix, role_slug
+from workflows.registry import REGISTRY
 
 KORC = (
     KORC_SERVICE, KORC_ENDPOINT, KORC_USER, KORC_DOMAIN, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT,
@@ -58,15 +58,15 @@ def said(kind: Kind, found: Object, status: str) -> Object:
 
 
 def test_each_kind_is_one_stream_and_each_kind_of_order_is_heard() -> None:
-    kinds = [source.kind for source in SOURCES]
+    kinds = [source.kind for source in sources_of(REGISTRY)]
     assert len(kinds) == len(set(kinds))
-    assert {source.kind for source in SOURCES if source.is_order} == set(ORDER_KINDS.values())
+    assert {source.kind for source in sources_of(REGISTRY) if source.is_order} == set(REGISTRY.resources.values())
     children = {*sweep.BESIDE_THE_PLANE, *sweep.BESIDE_THE_ORDER, sweep.SECRETS}
     assert children <= {kind.kind for kind in kinds}
 
 
 def test_no_registration_and_nothing_of_one_is_looked_for_on_target_clusters(house: House) -> None:
-    away = {source.kind for source in SOURCES if source.on_targets}
+    away = {source.kind for source in sources_of(REGISTRY) if source.on_targets}
     assert not away & {KEYSTONE_SERVICE, *KORC, *DELIVERY}
     # Secrets are, for databases are delivered there: a registration's labels on one are anybody's writing.
     house.ear(SECRET, "edge-1").heard("ADDED", part("made", of=service()))
@@ -75,7 +75,7 @@ def test_no_registration_and_nothing_of_one_is_looked_for_on_target_clusters(hou
 
 
 def test_of_secrets_only_the_metadata_is_heard() -> None:
-    assert [source.kind for source in SOURCES if source.metadata_only] == [SECRET]
+    assert [source.kind for source in sources_of(REGISTRY) if source.metadata_only] == [SECRET]
 
 
 # -- whose it is --------------------------------------------------------------------------------------------------

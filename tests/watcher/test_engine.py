@@ -11,7 +11,6 @@ from collections.abc import AsyncIterator
 import pytest
 from aiohttp import web
 
-from activities.cluster import Kind
 from tests.watcher.objects import (
     Object,
     Recorder,
@@ -33,8 +32,10 @@ from watcher.dispatch import Rates
 from watcher.doorbell import NotTaken
 from watcher.engine import Engine
 from watcher.health import Health
-from watcher.mapping import SOURCES
+from watcher.sources import sources_of
 from watcher.stream import Pace
+from workflows.api.kinds import Kind
+from workflows.registry import REGISTRY
 from workflows.scaffold.order import OrderRef
 
 PACE = Pace(silence=0.6, lived_long=0.3, watch=30, first_pause=0.05, longest_pause=0.2, unserved_pause=0.3)
@@ -68,7 +69,7 @@ async def rig() -> AsyncIterator[Rig]:
     """Not started yet: tests say first what the servers hold."""
     async with serving() as (server, cluster):
         doorbell = Recorder()
-        yield Rig(server, Engine(cluster, doorbell, "c5c3-clusters", rates=RATES, pace=PACE), doorbell)
+        yield Rig(server, Engine(cluster, doorbell, "c5c3-clusters", REGISTRY, rates=RATES, pace=PACE), doorbell)
 
 
 async def test_a_cold_start_rings_every_order_and_every_run_whose_order_is_gone(rig: Rig) -> None:
@@ -175,7 +176,7 @@ async def test_a_cluster_that_is_removed_is_left_alone_and_others_go_on(rig: Rig
             streams = len(rig.engine.streams)
             await secrets.say("DELETED", registration("edge-1", target.url))
             await until(lambda: not rig.engine.engaged)
-            assert len(rig.engine.streams) == streams - sum(source.on_targets for source in SOURCES)
+            assert len(rig.engine.streams) == streams - sum(source.on_targets for source in sources_of(REGISTRY))
             assert ref("far", cluster="edge-1") not in rig.engine.index
             await rig.server.of("keystoneprojects").say("ADDED", order("near"))
             await until(lambda: ref("near") in rig.doorbell.rung)

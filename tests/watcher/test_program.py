@@ -20,7 +20,6 @@ import pytest
 import yaml
 from temporalio.testing import WorkflowEnvironment
 
-from activities.cluster import LEASE
 from deploy.local import kube
 from deploy.local.part import Stack
 from tests.watcher.apart import Place, patiently, place_on
@@ -28,6 +27,7 @@ from tests.watcher.test_temporal import state, until_state
 from watcher.leader import NAME
 from watcher.settings import WatcherSettings
 from worker.settings import BadSettings, load
+from workflows.api.kinds import LEASE
 
 ROOT = Path(__file__).parents[2]
 

@@ -11,10 +11,11 @@ from collections.abc import AsyncIterator, Sequence
 import pytest
 from aiohttp import web
 
-from activities.cluster import KEYSTONE_PROJECT, SECRET, Cluster
+from activities.cluster import Cluster
 from tests.watcher.objects import Object, order, until
 from tests.watcher.server import Server, client, ended, gone, refusal, saying, serving, silent
 from watcher.stream import Pace, Stream
+from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
 
 QUICK = Pace(silence=0.5, lived_long=0.3, watch=30, first_pause=0.05, longest_pause=0.2, unserved_pause=0.3)
 

@@ -15,13 +15,13 @@ from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
-from activities.cluster import KEYSTONE_PROJECT
 from deploy.local.part import Stack
 from tests.watcher.apart import Mine, Place, operator, place_on, quiet, watching
 from tests.watcher.forwarder import forwarding
 from tests.watcher.objects import until
 from watcher.doorbell import TemporalDoorbell
-from watcher.mapping import Plane
+from watcher.index import Plane
+from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.scaffold.order import OrderRef
 
 pytestmark = pytest.mark.api

@@ -8,12 +8,14 @@ from __future__ import annotations
 import asyncio
 import os
 from pathlib import Path
+from typing import Any, cast
 
 from temporalio import activity
 
 from tests.worker.toy import Toy
 from worker import __main__ as program
 from worker import assembly
+from workflows.registry import REGISTRY
 
 
 @activity.defn
@@ -32,8 +34,8 @@ async def touch() -> None:
 
 
 if __name__ == "__main__":
-    assembly.WORKFLOWS = (Toy,)
-    assembly.activities_over = lambda clusters, openbao: [touch]
+    REGISTRY.workflows = cast(Any, (Toy,))
+    assembly.activities_over = lambda *_, **__: [touch]
     if os.environ.get("TOY_STUBBORN"):
         program._AFTER_GRACE_SECONDS = -24  # 26 seconds are the shortest grace that can be set
     program.main()

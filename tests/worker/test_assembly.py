@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 from typing import Any
 
 from temporalio import activity, workflow
@@ -11,27 +10,26 @@ from activities.cluster import Cluster
 from activities.clusters import Clusters
 from activities.openbao import OpenBao
 from worker import assembly
-from workflows.scaffold.steps import Steps
+from workflows.registry import REGISTRY
+from workflows.scaffold import steps
+from workflows.scaffold.verdict import Outcome
 
 
 def test_every_step_that_workflows_name_is_there_with_the_same_types() -> None:
     """Temporal finds a step by its name alone, so nothing else would tell that one is missing or takes other things."""
-    signatures = {}
-    for _, method in inspect.getmembers(Steps, inspect.isfunction):
-        signatures[activity._Definition.must_from_callable(method).name] = method
-    there = {
-        activity._Definition.must_from_callable(step).name: step
-        for step in assembly.activities_over(_nowhere(), OpenBao())
+    wanted: dict[str, type] = {
+        each.name: each.result for each in vars(steps).values() if isinstance(each, steps.Activity)
     }
-    assert there.keys() == signatures.keys()
-    for name, step in there.items():
-        mine, wanted = (inspect.get_annotations(f, eval_str=True) for f in (inspect.unwrap(step), signatures[name]))
-        assert list(mine.values()) == list(wanted.values()), name
+    for kind in REGISTRY:
+        wanted |= {step.name: Outcome for step in kind.steps} | {kind.removal: steps.Removal}
+        wanted |= {kind.rotation: type(None)} if kind.rotation else {}
+    there = map(activity._Definition.must_from_callable, assembly.activities_over(_nowhere(), OpenBao(), REGISTRY))
+    assert {str(each.name): each.ret_type for each in there} == wanted
 
 
 def test_both_workflow_types_of_a_kind_hear_the_same() -> None:
     heard = []
-    for kind in assembly.WORKFLOWS:
+    for kind in REGISTRY.workflows:
         definition = workflow._Definition.must_from_class(kind)
         assert definition.failure_exception_types == [workflow.NondeterminismError]
         heard.append((set(definition.signals), set(definition.updates), set(definition.queries)))

@@ -17,6 +17,7 @@ from deploy.local.part import Stack
 from worker import checks
 from worker.checks import REFERENCE_LEASE, CannotStart, check_cluster
 from worker.settings import WorkerSettings
+from workflows.registry import REGISTRY
 
 pytestmark = pytest.mark.api
 
@@ -36,7 +37,7 @@ async def cluster_of(kubeconfig: Path) -> AsyncIterator[Cluster]:
 async def refusal(kubeconfig: Path, settings: WorkerSettings | None = None) -> str:
     async with cluster_of(kubeconfig) as cluster:
         with pytest.raises(CannotStart) as error:
-            await check_cluster(cluster, settings or WorkerSettings(kubeconfig=kubeconfig), patience=1)
+            await check_cluster(cluster, settings or WorkerSettings(kubeconfig=kubeconfig), REGISTRY, patience=1)
     assert "\n" not in str(error.value)
     return str(error.value)
 
@@ -80,7 +81,7 @@ class Lease:
 
 async def test_the_operators_own_rights_are_enough(api_stack: Stack) -> None:
     async with cluster_of(kube.kubeconfig(api_stack, "management", "operator")) as cluster:
-        await check_cluster(cluster, WorkerSettings())
+        await check_cluster(cluster, WorkerSettings(), REGISTRY)
 
 
 async def test_refuses_while_the_reference_operator_renews_its_lease(api_stack: Stack, lease: Lease) -> None:
@@ -88,7 +89,7 @@ async def test_refuses_while_the_reference_operator_renews_its_lease(api_stack: 
     async with lease.held():
         said = await refusal(operator)
         async with cluster_of(operator) as cluster:
-            await check_cluster(cluster, WorkerSettings(serve_beside_reference=True))
+            await check_cluster(cluster, WorkerSettings(serve_beside_reference=True), REGISTRY)
     assert said.startswith(
         "the reference operator is running: c5c3-operator-0_1 renews the Lease c5c3-system/c5c3.openstack.c5c3.io"
     )
@@ -102,7 +103,7 @@ async def test_the_reference_operator_is_looked_for_where_it_is_and_not_where_we
     async with lease.held():
         said = await refusal(operator, WorkerSettings(operator_namespace="elsewhere"))
         async with cluster_of(operator) as cluster:
-            await check_cluster(cluster, WorkerSettings(reference_namespace="elsewhere"))
+            await check_cluster(cluster, WorkerSettings(reference_namespace="elsewhere"), REGISTRY)
     assert f"renews the Lease {NAMESPACE}/{REFERENCE_LEASE}" in said
 
 
@@ -110,14 +111,14 @@ async def test_a_lease_that_nobody_renews_is_a_dead_operators(api_stack: Stack, 
     """However recent its time: it is watched, not compared with a clock."""
     await lease.renew()
     async with cluster_of(kube.kubeconfig(api_stack, "management", "operator")) as cluster:
-        await check_cluster(cluster, WorkerSettings())
+        await check_cluster(cluster, WorkerSettings(), REGISTRY)
 
 
 async def test_a_released_lease_is_nobodys(api_stack: Stack, lease: Lease, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(checks, "_RENEWED_WITHIN", 600.0)
     await lease.renew(holder="")
     async with cluster_of(kube.kubeconfig(api_stack, "management", "operator")) as cluster:
-        await asyncio.wait_for(check_cluster(cluster, WorkerSettings()), 10)
+        await asyncio.wait_for(check_cluster(cluster, WorkerSettings(), REGISTRY), 10)
 
 
 async def test_kinds_that_are_not_served(api_stack: Stack) -> None:

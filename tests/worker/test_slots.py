@@ -15,7 +15,6 @@ from temporalio import activity, workflow
 from temporalio.testing import WorkflowEnvironment
 
 from activities import slots
-from activities.cluster import KEYSTONE_PROJECT
 from activities.errors import ClusterError, OpenBaoError
 from activities.openbao import OpenBao
 from tests.activities.test_silence import mute
@@ -23,6 +22,7 @@ from tests.bao_by_hand import LOGIN, serving
 from tests.watcher.server import client
 from worker import assembly
 from worker.settings import WorkerSettings
+from workflows.api.kinds import KEYSTONE_PROJECT
 
 SLOTS, SHARE, ORDERS = 8, 2, 12
 

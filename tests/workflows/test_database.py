@@ -12,6 +12,7 @@ from workflows.api.korc import KorcObject
 from workflows.api.mariadbdatabase import Bao, MariaDBDatabaseSpec, Store
 from workflows.mariadbdatabase import children, delivery, gates, provision, reasons, removal, schema
 from workflows.mariadbdatabase.children import Ordered
+from workflows.mariadbdatabase.kind import KIND
 from workflows.scaffold import gates as shared
 from workflows.scaffold.child import Seen, fingerprint, key
 from workflows.scaffold.order import OrderRef
@@ -247,7 +248,7 @@ def test_planes_that_issue_no_credentials(spec: Object, word: str) -> None:
     assert gate is not None
     assert (gate.reason, gate.again) == (reasons.DYNAMIC_UNAVAILABLE, 600)
     assert word in gate.message
-    assert [(v.type, v.reason) for v in gates.refused(gate)] == [
+    assert [(v.type, v.reason) for v in KIND.refused({}, gate)] == [
         ("DatabaseReady", gate.reason),
         ("DeliveryReady", gate.reason),
     ]
@@ -269,7 +270,7 @@ def test_planes_that_do() -> None:
 def test_a_name_that_no_label_carries_reads_as_an_invalid_one() -> None:
     gate = shared.order_name(order("a" * 64))
     assert gate is not None
-    assert [v.reason for v in gates.refused(gate)] == ["DatabaseNameInvalid", "DeliveryError"]
+    assert [v.reason for v in KIND.refused({}, gate)] == ["DatabaseNameInvalid", "DeliveryError"]
 
 
 # -- provision ---------------------------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@ from tests.workflows.test_registration import order
 from tests.workflows.things import NOW, plane
 from workflows.api.controlplane import ControlPlane
 from workflows.keystoneservice import gates
+from workflows.keystoneservice.kind import KIND
 from workflows.scaffold import gates as shared
 from workflows.scaffold.conditions import changes
 from workflows.scaffold.verdict import Verdict
@@ -62,24 +63,24 @@ def test_a_refusal_names_the_plane_the_namespace_and_the_field() -> None:
 def test_a_gate_speaks_on_declared_blocks_only() -> None:
     gate = shared.admin_credential(plane(ready=False))
     assert gate is not None
-    both = gates.refused(BOTH, gate)
+    both = KIND.refused(BOTH, gate)
     assert [(v.type, v.status, v.reason, v.again) for v in both] == [
         ("CatalogReady", False, "WaitingForAdminCredential", 10),
         ("AccountReady", False, "WaitingForAdminCredential", 10),
     ]
-    one = gates.refused({"account": BOTH["account"]}, gate)
+    one = KIND.refused({"account": BOTH["account"]}, gate)
     assert [(v.type, v.status, v.reason) for v in one] == [
         ("CatalogReady", True, "CatalogNotDeclared"),
         ("AccountReady", False, "WaitingForAdminCredential"),
     ]
-    assert gates.fields(BOTH) == {}
-    assert gates.fields({"account": BOTH["account"]}) == {"catalog": None}
+    assert KIND.undeclared(BOTH).fields == {}
+    assert KIND.undeclared({"account": BOTH["account"]}).fields == {"catalog": None}
 
 
 def test_a_name_that_is_no_label_value_reads_as_each_blocks_error() -> None:
     gate = shared.order_name(order("x" * 64))
     assert gate is not None
-    assert [v.reason for v in gates.refused(BOTH, gate)] == ["CatalogError", "ServiceAccountError"]
+    assert [v.reason for v in KIND.refused(BOTH, gate)] == ["CatalogError", "ServiceAccountError"]
     assert shared.order_name(order("x" * 63)) is None
 
 

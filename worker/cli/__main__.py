@@ -18,7 +18,6 @@ from typing import Any
 import click
 from temporalio.service import RPCError
 
-from activities.cluster import ORDER_KINDS, Kind
 from activities.clusters import BadKubeconfig
 from activities.errors import ClusterError
 from worker.cli import act, explain, orders, show
@@ -28,6 +27,8 @@ from worker.cli.reach import Reach, settings
 from worker.encryption import CannotOpen
 from worker.settings import BadSettings
 from worker.temporal import TemporalUnusable
+from workflows.registry import REGISTRY
+from workflows.scaffold.kind import OrderKind, Registry
 from workflows.scaffold.order import OrderRef
 
 Command = Callable[..., Awaitable[int]]
@@ -35,9 +36,15 @@ _SETTINGS = ("temporal_address", "temporal_namespace", "task_queue", "operator_n
 """Options that stand above a setting of the same name."""
 
 
-@click.group(context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110})
+@click.group(context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110, "obj": REGISTRY})
 def main() -> None:
     """Orders of an OpenStack control plane: how they are, why, and what would help."""
+
+
+def _registry() -> Registry:
+    """The kinds of this invocation: `main(obj=registry)`, or the product's own."""
+    registry: Registry = click.get_current_context().obj
+    return registry
 
 
 def command(name: str, *more: Callable[[Any], Any]) -> Callable[[Command], click.Command]:
@@ -61,7 +68,7 @@ def _ended(function: Command, given: dict[str, Any]) -> int:
     flags = {name: given.pop(name, None) for name in _SETTINGS}
     kubeconfig, context = given.pop("kubeconfig"), given.pop("context")
     try:
-        reach = Reach(settings(**flags), kubeconfig, context, given.pop("temporal_ui") or "")
+        reach = Reach(_registry(), settings(**flags), kubeconfig, context, given.pop("temporal_ui") or "")
     except BadSettings as error:
         show.complain(str(error))
         return 2
@@ -79,14 +86,16 @@ async def _within(reach: Reach, function: Command, given: dict[str, Any]) -> int
         return await function(reach, **given)
 
 
-class _Kind(click.ParamType[Kind]):
+class _Kind(click.ParamType[OrderKind]):
     """A kind of order, as people spell it."""
 
     name = "KIND"
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Kind:
-        found = orders.kind_named(value)
-        return found or self.fail(f"{value!r} is no kind of order: there are {', '.join(ORDER_KINDS)}", param, ctx)
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> OrderKind:
+        found = orders.kind_named(_registry(), value)
+        return found or self.fail(
+            f"{value!r} is no kind of order: there are {', '.join(_registry().resources)}", param, ctx
+        )
 
 
 class _Place(click.ParamType[OrderRef]):
@@ -136,7 +145,7 @@ _PATIENCE = click.option("--timeout", default=60.0, show_default=True, help="Sec
 async def list_(
     reach: Reach,
     *,
-    kind: Kind | None,
+    kind: OrderKind | None,
     namespace: str | None,
     all_namespaces: bool,
     cluster: str,
@@ -148,7 +157,7 @@ async def list_(
     if namespace and all_namespaces:
         show.complain("--namespace and --all-namespaces exclude each other")
         return 2
-    kinds = [kind] if kind else list(ORDER_KINDS.values())
+    kinds = [kind] if kind else list(reach.registry)
     found = await orders.listed(await reach.clusters(), kinds, namespace, cluster)
     wanted = [
         order
@@ -166,17 +175,17 @@ async def list_(
 
 
 @command("explain", *_ORDER)
-async def explain_(reach: Reach, *, kind: Kind, place: OrderRef, output: str) -> int:
+async def explain_(reach: Reach, *, kind: OrderKind, place: OrderRef, output: str) -> int:
     """Say everything about one order: conditions, children, what it waits for, its last passes, what would help."""
-    found = await explain.explained(reach, place.model_copy(update={"kind": kind.kind}))
+    found = await explain.explained(reach, place.model_copy(update={"kind": kind.name}))
     show.json(found) if output == "json" else explain.shown(show.console(), found)
     return 0 if found.order and not found.unread else 1
 
 
 @command("resync", *_ORDER, _PATIENCE, click.option("--no-wait", is_flag=True, help="Ask for a pass, await none."))
-async def resync(reach: Reach, *, kind: Kind, place: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
+async def resync(reach: Reach, *, kind: OrderKind, place: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
     """Have a full pass made over an order now, and show what it found."""
-    ref = place.model_copy(update={"kind": kind.kind})
+    ref = place.model_copy(update={"kind": kind.name})
     found = await act.resynced(reach, ref, None if no_wait else timeout)
     show.json(found) if output == "json" else act.show_pass(show.console(), found)
     return 0

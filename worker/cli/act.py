@@ -18,12 +18,13 @@ from temporalio.client import (
 )
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.cluster import MARIADB_DATABASE, ORDER_KINDS, Object
+from activities.cluster import Object
 from activities.clusters import BadKubeconfig, Unregistered
 from activities.errors import ClusterError, Conflict
 from worker.cli import runs, show
 from worker.cli.orders import age
 from worker.cli.reach import MANAGEMENT, Reach
+from workflows.api.kinds import MARIADB_DATABASE
 from workflows.api.mariadbdatabase import REFRESH
 from workflows.api.meta import Model
 from workflows.keystoneservice.workflow import Rotated
@@ -125,7 +126,7 @@ async def _no_run(reach: Reach, ref: OrderRef) -> str:
     where = ref.cluster or f"the {MANAGEMENT} cluster"
     try:
         cluster = await (await reach.clusters()).get(ref.cluster)
-        live = await cluster.get(ORDER_KINDS[ref.kind], ref.namespace, ref.name)
+        live = await cluster.get(reach.registry[ref.kind].resource, ref.namespace, ref.name)
     except (BadKubeconfig, Unregistered, ClusterError) as error:
         return f"{none}; whether there is such an order on {where} could not be seen: {error}"
     if live is None:

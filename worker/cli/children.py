@@ -6,40 +6,28 @@ Of Secrets only metadata is ever asked for, and of claims only who holds them.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from activities.cluster import (
-    CERTIFICATE,
-    DATABASE,
-    EXTERNAL_SECRET,
-    KINDS,
-    LEASE,
-    MARIADB,
-    PUSH_SECRET,
-    SECRET,
-    SERVICE_ACCOUNT,
-    Cluster,
-    Kind,
-    Object,
-)
+from activities.cluster import Cluster, Object
 from activities.errors import ClusterError, NotServed
 from worker.cli.reach import MANAGEMENT
+from workflows.api.kinds import (
+    DATABASE,
+    EXTERNAL_SECRET,
+    LEASE,
+    PUSH_SECRET,
+    SECRET,
+    Kind,
+)
 from workflows.api.korc import GROUP, KorcObject
 from workflows.api.meta import Meta, Model, find
-from workflows.keystoneproject import children as project
-from workflows.keystoneservice import children as service
-from workflows.mariadbdatabase import children as database
 from workflows.scaffold import korc
+from workflows.scaffold.kind import Beside, OrderKind
 from workflows.scaffold.naming import LABEL_LIMIT
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.ownership import Marks
-
-LABELLED = tuple(kind for kind in KINDS.values() if kind not in (MARIADB, CERTIFICATE, SERVICE_ACCOUNT))
-"""The kinds whose objects belong to one order; the others are shared."""
-_DELIVERED = (PUSH_SECRET, EXTERNAL_SECRET, SECRET)
-"""Kinds that lie beside the order, and may be known by their owner alone."""
 
 
 class Child(Model):
@@ -65,33 +53,31 @@ class Place:
     labelled: bool = True
 
 
-def marks_of(ref: OrderRef, uid: str) -> Marks:
-    """By what the order's children are known. Without a uid, which no object lacks, by their labels alone."""
-    if ref.kind == "KeystoneService":
-        return service.marks(ref, uid)
-    return database.marks(ref, uid) if ref.kind == "MariaDBDatabase" else project.marks(ref)
+def resources(kinds: Iterable[OrderKind], *places: Beside) -> tuple[Kind, ...]:
+    """The kinds of the children that these kinds of order have in these places."""
+    return tuple(dict.fromkeys(each.resource for kind in kinds for each in kind.children if each.beside in places))
 
 
-async def found(places: Sequence[Place], ref: OrderRef, uid: str) -> tuple[list[Child], list[str]]:
+async def found(order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: str) -> tuple[list[Child], list[str]]:
     """The children there, and what could not be read, in words."""
-    marks = marks_of(ref, uid)
+    marks = order.marks(ref, uid)
     looks = [(place, kind) for place in places for kind in place.kinds]
     answers = await asyncio.gather(*(_look(place, kind, marks) for place, kind in looks))
     children: dict[tuple[str, str, str, str], Child] = {}
     for (place, kind), (items, _) in zip(looks, answers, strict=True):
         for item in items:
             meta = Meta.model_validate(item["metadata"])
-            if marks.own(meta) or _consumed(kind, meta, ref):
+            if marks.own(meta) or _consumed(order, kind, meta, ref):
                 child = child_of(kind, place.cluster.name or MANAGEMENT, item)
                 children[child.kind, child.cluster, child.namespace, child.name] = child
     unread = list(dict.fromkeys(error for _, error in answers if error))
     return sorted(children.values(), key=lambda each: (each.cluster, each.kind, each.name)), unread
 
 
-def _consumed(kind: Kind, meta: Meta, ref: OrderRef) -> bool:
+def _consumed(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) -> bool:
     """What External Secrets delivers carries the order's name, and nothing else when an older version asked for it."""
     beside = meta.namespace == ref.namespace and meta.name == f"{ref.name}-credentials"
-    return kind is SECRET and ref.kind == "KeystoneService" and beside
+    return kind is SECRET and EXTERNAL_SECRET in resources([order], Beside.ORDER) and beside
 
 
 async def _look(place: Place, kind: Kind, marks: Marks) -> tuple[list[Object], str]:
@@ -107,16 +93,21 @@ async def _look(place: Place, kind: Kind, marks: Marks) -> tuple[list[Object], s
         return [], str(error)
 
 
-def places(management: Cluster, home: Cluster, keystone: Cluster, ref: OrderRef, planes: Sequence[str]) -> list[Place]:
+def places(
+    order: OrderKind, management: Cluster, home: Cluster, keystone: Cluster, ref: OrderRef, planes: Sequence[str]
+) -> list[Place]:
     """Where an order's children may be: beside its plane, beside Keystone, and beside the order itself.
 
     planes  the plane's namespace, then its Keystone's; none means that it is not known, and all are gone through
     """
-    beside = [Place(cluster=management, namespace=name, kinds=LABELLED) for name in dict.fromkeys(planes)]
-    beside = beside or [Place(cluster=management, namespace=None, kinds=LABELLED)]
+    labelled = (*resources([order], *Beside), LEASE)
+    beside = [Place(cluster=management, namespace=name, kinds=labelled) for name in dict.fromkeys(planes)]
+    beside = beside or [Place(cluster=management, namespace=None, kinds=labelled)]
     if keystone is not management:
-        beside += [Place(cluster=keystone, namespace=name, kinds=(DATABASE,)) for name in planes[-1:]]
-    kinds = _DELIVERED if home is management else (SECRET,)
+        beside += [
+            Place(cluster=keystone, namespace=name, kinds=resources([order], Beside.KEYSTONE)) for name in planes[-1:]
+        ]
+    kinds = resources([order], Beside.ORDER)
     return [*beside, Place(cluster=home, namespace=ref.namespace, kinds=kinds, labelled=False)]
 
 
@@ -149,5 +140,9 @@ def _standing(kind: Kind, child: KorcObject, raw: Object) -> tuple[str, str]:
         return ("ready", "") if korc.up_to_date(child) else ("waiting", korc.words(child))
     ready = find(child.status.conditions, "Ready")
     if ready is None:
-        return ("waiting", "no word of its controller yet") if kind in (*_DELIVERED[:2], DATABASE) else ("there", "")
+        return (
+            ("waiting", "no word of its controller yet")
+            if kind in (PUSH_SECRET, EXTERNAL_SECRET, DATABASE)
+            else ("there", "")
+        )
     return ("ready", "") if ready.status == "True" else ("waiting", ready.message or ready.reason)

@@ -11,7 +11,7 @@ from datetime import datetime
 from rich.console import Console
 from temporalio.service import RPCError
 
-from activities.cluster import CONTROL_PLANE, ORDER_KINDS, Cluster, Object
+from activities.cluster import Cluster, Object
 from activities.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.errors import ClusterError
 from worker.cli import children, orders, runs, show
@@ -23,7 +23,9 @@ from worker.cli.runs import Run, Step
 from worker.encryption import CannotOpen
 from worker.temporal import TemporalUnusable
 from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Model
+from workflows.scaffold.kind import Beside, OrderKind
 from workflows.scaffold.order import OrderRef, plane_of
 
 
@@ -61,7 +63,7 @@ async def explained(reach: Reach, ref: OrderRef) -> Explained:
         home = await clusters.get(ref.cluster)
         served = await orders.served_in(clusters, ref.cluster)
         if served == (None,) or ref.namespace in served:
-            raw = await home.get(ORDER_KINDS[ref.kind], ref.namespace, ref.name)
+            raw = await home.get(reach.registry[ref.kind].resource, ref.namespace, ref.name)
         else:
             named = ", ".join(map(str, served))
             unread.append(f"{ref.key}: cluster {ref.cluster} is registered for orders in {named} alone")
@@ -69,8 +71,10 @@ async def explained(reach: Reach, ref: OrderRef) -> Explained:
         if not ref.cluster:
             raise
         unread.append(str(error))
-    (found, unreadable), run = await asyncio.gather(_children(clusters, home, ref, raw), _run(reach, ref, unread))
-    order = orders.order_of(ORDER_KINDS[ref.kind], ref.cluster or MANAGEMENT, raw) if raw else None
+    (found, unreadable), run = await asyncio.gather(
+        _children(reach.registry[ref.kind], clusters, home, ref, raw), _run(reach, ref, unread)
+    )
+    order = orders.order_of(reach.registry[ref.kind].resource, ref.cluster or MANAGEMENT, raw) if raw else None
     return Explained(
         workflow_id=ref.workflow_id,
         order=order,
@@ -102,7 +106,7 @@ def _conditions(kind: str, raw: Object) -> tuple[Said, ...]:
 
 
 async def _children(
-    clusters: Clusters, home: Cluster | None, ref: OrderRef, raw: Object | None
+    kind: OrderKind, clusters: Clusters, home: Cluster | None, ref: OrderRef, raw: Object | None
 ) -> tuple[list[Child], list[str]]:
     management = clusters.management
     unread: list[str] = []
@@ -115,12 +119,13 @@ async def _children(
             if live is not None:
                 plane = ControlPlane.model_validate(live)
                 planes.append(plane.keystone_namespace)
-                keystone = await clusters.get(plane.keystone_cluster) if ref.kind == "MariaDBDatabase" else management
+                if children.resources([kind], Beside.KEYSTONE):
+                    keystone = await clusters.get(plane.keystone_cluster)
         except (Unregistered, BadKubeconfig, ClusterError) as error:
             unread.append(str(error))
     uid = raw["metadata"]["uid"] if raw else ""
     looked, unreadable = await children.found(
-        children.places(management, home or management, keystone, ref, planes), ref, uid
+        kind, children.places(kind, management, home or management, keystone, ref, planes), ref, uid
     )
     return looked, [*unread, *unreadable]
 

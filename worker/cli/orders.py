@@ -12,15 +12,15 @@ from typing import Any
 
 from pydantic import Field
 
-from activities.cluster import KEYSTONE_SERVICE, ORDER_KINDS, Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.clusters import BadKubeconfig, Clusters, Unregistered, namespaces_of
 from activities.errors import ClusterError
 from worker.cli.reach import MANAGEMENT
+from workflows.api.kinds import Kind
 from workflows.api.meta import Condition, Meta, Model, find
+from workflows.scaffold.kind import OrderKind, Registry
 from workflows.scaffold.order import OrderRef, finalizer, plane_of
 
-AT_HOME = (KEYSTONE_SERVICE,)
-"""The kinds that are ordered on the management cluster alone."""
 _NOBODY_YET = "no status yet: nobody has looked at it (`c5c3-orders doctor` says whether watcher and worker run)"
 
 
@@ -62,7 +62,7 @@ class Listed(Model):
     unread: tuple[Unread, ...] = ()
 
 
-async def listed(clusters: Clusters, kinds: Sequence[Kind], namespace: str | None, cluster: str) -> Listed:
+async def listed(clusters: Clusters, kinds: Sequence[OrderKind], namespace: str | None, cluster: str) -> Listed:
     """Orders of these kinds.
 
     namespace  None for all
@@ -85,16 +85,16 @@ async def served_in(clusters: Clusters, name: str) -> tuple[str | None, ...]:
     return tuple(limits) if limits else (None,)
 
 
-async def _of_cluster(clusters: Clusters, name: str, kinds: Sequence[Kind], namespace: str | None) -> Listed:
+async def _of_cluster(clusters: Clusters, name: str, kinds: Sequence[OrderKind], namespace: str | None) -> Listed:
     try:
         cluster = await clusters.get("" if name == MANAGEMENT else name)
         served = await served_in(clusters, cluster.name)
     except (Unregistered, BadKubeconfig, ClusterError) as error:
         return Listed(unread=(Unread(cluster=name, what="the cluster", error=str(error)),))
-    kinds = [kind for kind in kinds if not (cluster.name and kind in AT_HOME)]
+    kinds = [kind for kind in kinds if kind.on_targets or not cluster.name]
     if namespace is not None:
         served = (namespace,) if served == (None,) or namespace in served else ()
-    looks = [(kind, each) for kind in kinds for each in served]
+    looks = [(kind.resource, each) for kind in kinds for each in served]
     found = await asyncio.gather(*(_of_kind(cluster, name, *look) for look in looks))
     unread = [each for one in found for each in one.unread]
     if len(unread) == len(looks) > 1 and all("no answer" in each.error for each in unread):
@@ -149,10 +149,10 @@ def conditions_of(raw: Object) -> tuple[Condition, ...]:
     return tuple(Condition.model_validate(each) for each in found)
 
 
-def kind_named(text: str) -> Kind | None:
+def kind_named(registry: Registry, text: str) -> OrderKind | None:
     """The kind of order that a person means: `KeystoneProject`, `keystoneproject`, `keystoneprojects.c5c3.io`."""
     plain = text.lower().removesuffix(".c5c3.io")
-    return next((kind for kind in ORDER_KINDS.values() if plain in (kind.kind.lower(), kind.plural)), None)
+    return next((kind for kind in registry if plain in (kind.name.lower(), kind.resource.plural)), None)
 
 
 def age(since: datetime | None, now: datetime | None = None) -> str:

@@ -24,6 +24,7 @@ from worker import temporal
 from worker.cli import kubeconfig as kubeconfigs
 from worker.encryption import Keyless
 from worker.settings import WorkerSettings, load
+from workflows.scaffold.kind import Registry
 
 MANAGEMENT = "management"
 """What the management cluster is called where a target cluster would be named."""
@@ -44,7 +45,10 @@ class Reach:
     ui  where the Temporal UI is, or empty
     """
 
-    def __init__(self, settings: PeopleSettings, kubeconfig: Path | None, context: str | None, ui: str = "") -> None:
+    def __init__(
+        self, registry: Registry, settings: PeopleSettings, kubeconfig: Path | None, context: str | None, ui: str = ""
+    ) -> None:
+        self.registry = registry
         self.settings = settings
         self.ui = ui.rstrip("/")
         self._kubeconfig, self._context = kubeconfig, context

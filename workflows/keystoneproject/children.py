@@ -8,9 +8,11 @@ from __future__ import annotations
 from typing import Any
 
 from workflows.api.controlplane import ControlPlane
+from workflows.api.keystoneproject import KeystoneProjectStatus
 from workflows.scaffold.naming import child_prefix, claim_name, ownership_labels
 from workflows.scaffold.order import OrderRef, finalizer
 from workflows.scaffold.ownership import Marks
+from workflows.scaffold.steps import OrderSeen
 
 SEGMENT = "project"
 FINALIZER = finalizer("KeystoneProject")
@@ -38,6 +40,12 @@ def marks(order: OrderRef) -> Marks:
 def claim(plane: ControlPlane, name: str) -> str:
     """The Lease that stands for this project name in the plane's admin domain."""
     return claim_name(plane.key, "Project", plane.admin_domain, name)
+
+
+def reported_claim(order: OrderSeen) -> str:
+    """The Lease for the project in the order's status; empty if the status has no project."""
+    made = KeystoneProjectStatus.model_validate(order.status)
+    return claim_name(order.plane_key, "Project", made.domain_name, made.project_name) if made.project_id else ""
 
 
 def project(order: OrderRef, plane: ControlPlane, name: str) -> dict[str, Any]:

@@ -5,13 +5,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from workflows.api.controlplane import ControlPlane
-from workflows.api.keystoneproject import KeystoneProjectStatus
+from workflows.api.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
 from workflows.keystoneproject import children, reasons
 from workflows.scaffold import gated, korc
-from workflows.scaffold.child import Seen, Standing
+from workflows.scaffold.child import Body, Seen, Standing
 from workflows.scaffold.naming import keystone_name_key
 from workflows.scaffold.order import OrderRef
+from workflows.scaffold.steps import Task
 from workflows.scaffold.verdict import REFRESH_SECONDS, Decision, Verdict, false
 
 RESERVED_SERVICES = ("glance", "placement", "barbican", "neutron", "cinder", "nova")
@@ -24,6 +27,27 @@ _REASONS = {
     Standing.FAILED: reasons.FAILED,
     Standing.WAITING: reasons.WAITING,
 }
+
+
+def reads(task: Task, seen: Seen) -> Iterator[Body]:
+    """The managed Project, and then its probe if there may be one."""
+    project = children.project(task.ref, task.admitted_plane, _name(task))
+    yield project
+    if not seen.has_read(project):
+        return
+    live = seen.of(project)
+    undecided = live is None or (korc.terminal(live) is not None and not live.status.id)
+    # A new order has a Project only if an earlier attempt was interrupted, and that may have left a probe.
+    if undecided if task.order.status.get("conditions") else live is not None:
+        yield children.probe(task.ref, task.admitted_plane, _name(task))
+
+
+def judge_step(task: Task, seen: Seen) -> Decision:
+    return judge(task.ref, _name(task), task.admitted_plane, seen)
+
+
+def _name(task: Task) -> str:
+    return KeystoneProjectSpec.model_validate(task.order.spec).effective_name(task.ref.name)
 
 
 def judge(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decision:

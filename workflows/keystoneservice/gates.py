@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from workflows.api.controlplane import ControlPlane
 from workflows.keystoneservice import reasons
 from workflows.scaffold import gates
 from workflows.scaffold.order import OrderRef
-from workflows.scaffold.verdict import WAIT_SECONDS, Verdict
+from workflows.scaffold.verdict import WAIT_SECONDS, Outcome, Verdict
 
 BLOCKS = {
-    "catalog": (reasons.CATALOG_READY, reasons.CATALOG_NOT_DECLARED, reasons.CATALOG_ERROR),
-    "account": (reasons.ACCOUNT_READY, reasons.ACCOUNT_NOT_DECLARED, reasons.ACCOUNT_ERROR),
+    "catalog": (reasons.CATALOG_READY, reasons.CATALOG_NOT_DECLARED),
+    "account": (reasons.ACCOUNT_READY, reasons.ACCOUNT_NOT_DECLARED),
 }
-"""Each block of the spec, its condition, and that condition's reasons while it is undeclared and when it errs."""
+"""Each block of the spec, its condition, and that condition's reason while it is undeclared."""
 
 
 def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.Gate | None:
@@ -31,17 +32,8 @@ def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gate
     )
 
 
-def refused(spec: dict[str, Any], gate: gates.Gate) -> tuple[Verdict, ...]:
-    """A gate's answer on every declared block; one that is not declared keeps its True."""
-    said = gate.model_dump(exclude={"type", "reason"})
-    return tuple(
-        Verdict(type=type_, reason=gate.reason or error, **said) if spec.get(block) else undeclared(block)
-        for block, (type_, _, error) in BLOCKS.items()
-    )
-
-
 def undeclared(block: str) -> Verdict:
-    type_, reason, _ = BLOCKS[block]
+    type_, reason = BLOCKS[block]
     return Verdict(type=type_, status=True, reason=reason, message=f"The order declares no {block}.")
 
 
@@ -57,13 +49,13 @@ def swept(status: dict[str, Any], generation: int, block: str) -> bool:
     conditions = status.get("conditions") or []
     if any(each.get("reason") in _GATED for each in conditions):
         return False
-    type_, _, _ = BLOCKS[block]
+    type_, _ = BLOCKS[block]
     return any(
         each.get("type") == type_ and each.get("status") == "True" and each.get("observedGeneration") == generation
         for each in conditions
     )
 
 
-def fields(spec: dict[str, Any]) -> dict[str, Any]:
-    """A block that is not declared has no status (row S03)."""
-    return {block: None for block in BLOCKS if not spec.get(block)}
+def left_out(block: str, spec: Mapping[str, Any]) -> Outcome | None:
+    """The outcome of a block that the spec does not declare: True, and no status field. None if it is declared."""
+    return None if spec.get(block) else Outcome(verdicts=(undeclared(block),), fields={block: None})

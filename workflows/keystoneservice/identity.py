@@ -6,15 +6,17 @@ as a swept block's do, and what is declared now is made after them, behind its o
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
-from workflows.api.keystoneservice import Account, Catalog, KeystoneServiceSpec
+from workflows.api.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus, KeystoneServiceSpec
 from workflows.api.korc import KorcObject
 from workflows.api.meta import Model
 from workflows.keystoneservice import children
 from workflows.keystoneservice.children import Registration
 from workflows.scaffold.child import Body, Seen
 from workflows.scaffold.naming import claim_name, keystone_name_key
+from workflows.scaffold.steps import Task
 
 Claims = frozenset[str] | None
 """Which the order holds of the claims that tell. None before they were read: what may stand for another identity does.
@@ -52,6 +54,24 @@ def telling(block: str, reg: Registration, spec: KeystoneServiceSpec, seen: Seen
     else:
         former = _former_claims(reg, spec.account, seen) if spec.account else ()
     return (*claimed(block, reg, spec), *former)
+
+
+def reported_ids(status: Mapping[str, Any]) -> dict[str, str]:
+    """The Keystone ids in an order's status, by the kind of their child."""
+    catalog = CatalogStatus.model_validate(status.get("catalog") or {})
+    account = AccountStatus.model_validate(status.get("account") or {})
+    return {"Service": catalog.service_id, "User": account.user_id, "Project": account.project_id}
+
+
+def may_have_domain(task: Task, seen: Seen) -> bool:
+    """True if a deleted order may ever have named a domain, or a child refers to the order's own Domain import.
+
+    The API server counts the deletion as a generation, so an order that was never edited is at generation 2.
+    """
+    if task.order.generation > 2 or (task.order.spec.get("account") or {}).get("domainName"):
+        return True
+    own = children.domain_name(task.ref)
+    return any(resource_of(each.spec).get("domainRef") == own for each in seen.children.values())
 
 
 def _replaced_catalog(reg: Registration, catalog: Catalog, seen: Seen, claims: Claims) -> Replaced:

@@ -1,9 +1,4 @@
-"""One KeystoneService, served for as long as it exists. One pass fits one screen.
-
-admit (gates, finalizer) -> two blocks side by side: provision_catalog (probe, service, endpoints); provision_account
-(probes, project, user, password, roles), then publish_account (OpenBao, the service's Secret) -> report; it waits.
-The first pass over a new order, and one over an order that is Ready and stays so, is its admit alone.
-"""
+"""The workflow that serves one KeystoneService, and its update `rotate`. Its steps are declared in `kind.py`."""
 
 from __future__ import annotations
 
@@ -12,15 +7,16 @@ from typing import Any
 from temporalio import workflow
 from temporalio.exceptions import ApplicationError
 
-from workflows.scaffold import passes
-from workflows.scaffold.run import Moved, Run, Trouble
+from workflows.scaffold.passes import Serving
+from workflows.scaffold.run import Moved, Trouble
 
 with workflow.unsafe.imports_passed_through():
     from workflows.api.meta import Model
     from workflows.keystoneservice import gates, reasons
+    from workflows.keystoneservice.kind import KIND
     from workflows.scaffold import steps
     from workflows.scaffold.carry import Carry
-    from workflows.scaffold.concurrency import side_by_side
+    from workflows.scaffold.kind import Step
     from workflows.scaffold.verdict import Outcome
 
 
@@ -37,13 +33,11 @@ class Rotated(Model):
     waits_on: str = ""
 
 
-@workflow.defn(name="KeystoneService", failure_exception_types=[workflow.NondeterminismError])
-class KeystoneService(Run):
+@workflow.defn(failure_exception_types=[workflow.NondeterminismError])
+class KeystoneService(Serving):
     """Registers what the order declares and keeps it so."""
 
-    kind = "KeystoneService"
-    condition_types = reasons.CONDITIONS
-    phase = "serving"
+    kind = KIND
 
     @workflow.init
     def __init__(self, carry: Carry | None = None) -> None:
@@ -54,48 +48,25 @@ class KeystoneService(Run):
 
     @workflow.run
     async def run(self, carry: Carry | None = None) -> None:
-        await self.passes(self.one_pass)
+        await self.passes()
 
-    async def one_pass(self) -> None:
-        admitted = await passes.admitted(self, "KeystoneServiceTeardown")
+    async def outcome(self, admitted: steps.Admitted) -> Outcome:
+        """Also keeps the plane, the refusal and the password generation for `rotate`."""
         self._plane = admitted.plane
         self._refused = next((f"{v.reason}: {v.message}" for v in admitted.refused if not v.status), "")
-        if admitted.refused:
-            outcome = Outcome(verdicts=admitted.refused, fields=gates.fields(self.order.spec))
-        elif admitted.found is not None:
-            outcome = admitted.found
-        else:
-            task = steps.Task(ref=self.ref, order=self.order, plane=admitted.plane)
-            catalog, account = await side_by_side(self._catalog(task), self._account(task))
-            outcome = catalog.beside(account)
+        outcome = await super().outcome(admitted)
         known = outcome.fields.get("account") or self.order.status.get("account") or {}
         self._generation = known.get("passwordGeneration") or 0
-        await self.report(outcome, note=self.order.paused)
+        return outcome
 
-    async def _catalog(self, task: steps.Task) -> Outcome:
-        try:
-            if _left_out(task, "catalog"):
-                return Outcome(verdicts=(gates.undeclared("catalog"),), fields={"catalog": None})
-            return await self.step(steps.Steps.provision_catalog, task, f"provision the catalog of {self.ref.key}")
-        except Trouble as trouble:
-            return self.trouble_verdict(reasons.CATALOG_READY, reasons.CATALOG_ERROR, trouble)
-
-    async def _account(self, task: steps.Task) -> Outcome:
-        fields: dict[str, Any] = {}
-        try:
-            if _left_out(task, "account"):
-                return Outcome(verdicts=(gates.undeclared("account"),), fields={"account": None})
-            outcome = await self.step(steps.Steps.provision_account, task, f"provision the account of {self.ref.key}")
-            if not task.order.spec.get("account") or not all(verdict.status for verdict in outcome.verdicts):
-                return outcome
-            fields = outcome.fields
-            published = await self.step(
-                steps.Steps.publish_account, task.knowing(fields), f"publish the account of {self.ref.key}"
-            )
-            return Outcome(verdicts=published.verdicts, fields=fields)
-        except Trouble as trouble:
-            failed = self.trouble_verdict(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, trouble)
-            return failed.model_copy(update={"fields": {**failed.fields, **fields}})
+    async def execute(self, step: Step, task: steps.Task) -> Outcome:
+        """Histories without the patch have no activity for an undeclared block whose children are gone."""
+        order = task.order
+        undeclared = step.condition.undeclared(order.spec)
+        swept = undeclared and all(gates.swept(order.status, order.generation, block) for block in undeclared.fields)
+        if undeclared and swept and not workflow.patched("every-block-is-looked-at"):
+            return undeclared
+        return await super().execute(step, task)
 
     # -- rotation -----------------------------------------------------------------------------------------------
 
@@ -110,7 +81,9 @@ class KeystoneService(Run):
         task = steps.Task(ref=self.ref, order=self.order, plane=self._plane)
         try:
             await self.step(
-                steps.Steps.nudge_account, steps.Nudge(task=task, generation=before), f"rotate {self.ref.key}"
+                steps.Activity(KIND.rotation, type(None)),
+                steps.Nudge(task=task, generation=before),
+                f"rotate {self.ref.key}",
             )
         except (Trouble, Moved) as error:
             raise ApplicationError(f"not rotated: {error}", type="NotRotated") from None
@@ -143,9 +116,3 @@ class KeystoneService(Run):
         if self._plane is None or not self._generation:
             return f"the account of {self.ref.key} has no user yet; see its AccountReady condition"
         return None
-
-
-def _left_out(task: steps.Task, block: str) -> bool:
-    """Runs that began before a pass looked at every block left out one that is not declared once it was swept."""
-    swept = not task.order.spec.get(block) and gates.swept(task.order.status, task.order.generation, block)
-    return swept and not workflow.patched("every-block-is-looked-at")

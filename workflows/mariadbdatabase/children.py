@@ -18,6 +18,7 @@ from workflows.scaffold.inherited import Inherited
 from workflows.scaffold.naming import child_prefix, claim_name, ownership_labels
 from workflows.scaffold.order import OrderRef, finalizer
 from workflows.scaffold.ownership import Marks, owners
+from workflows.scaffold.steps import OrderSeen
 
 SEGMENT = "database"
 FINALIZER = finalizer("MariaDBDatabase")
@@ -129,6 +130,13 @@ def claim(want: Ordered) -> str:
     """The Lease that stands for this schema."""
     plane = want.plane
     return claim_of(plane.key, plane.keystone_cluster, plane.keystone_namespace, want.mariadb, want.schema_name)
+
+
+def reported_claim(ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> str:
+    """The Lease for the order's schema; empty until the status has a role."""
+    if plane is None or not order.status.get("roleName"):
+        return ""
+    return claim(Ordered(order=ref, uid=order.uid, spec=MariaDBDatabaseSpec.model_validate(order.spec), plane=plane))
 
 
 def claim_of(plane_key: str, cluster: str, namespace: str, mariadb: str, schema_name: str) -> str:

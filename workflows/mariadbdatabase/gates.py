@@ -5,7 +5,7 @@ from __future__ import annotations
 from workflows.api.controlplane import ControlPlane
 from workflows.mariadbdatabase import reasons
 from workflows.scaffold import gates
-from workflows.scaffold.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict
+from workflows.scaffold.verdict import REFRESH_SECONDS, WAIT_SECONDS
 
 ONBOARDING = "setup-database-tenant.sh (here: python -m deploy.openbao setup-database-tenant)"
 
@@ -26,13 +26,6 @@ def dynamic(plane: ControlPlane) -> gates.Gate | None:
             again=WAIT_SECONDS,
         )
     return None
-
-
-def refused(gate: gates.Gate) -> tuple[Verdict, ...]:
-    """A gate's answer on both conditions. One without a reason of its own says that the name cannot be served."""
-    said = gate.model_dump(exclude={"type", "reason"})
-    errors = {reasons.DATABASE_READY: reasons.NAME_INVALID, reasons.DELIVERY_READY: reasons.DELIVERY_ERROR}
-    return tuple(Verdict(type=type_, reason=gate.reason or error, **said) for type_, error in errors.items())
 
 
 def _why(plane: ControlPlane) -> str:

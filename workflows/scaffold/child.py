@@ -7,6 +7,7 @@ something that exists already is `workflows.scaffold.gated`'s.
 from __future__ import annotations
 
 import hashlib
+from base64 import b64decode
 from collections.abc import Mapping
 from datetime import datetime
 from enum import Enum
@@ -30,21 +31,30 @@ class Seen(Model):
 
     children  by `key`
     claims    who holds a claim, by the Lease's name, as far as it was asked
+    absent    keys of the objects that were read by name and did not exist
     unserved  kinds that the API server does not serve, of those that an order can do without
     uid       the order's
     ids       which resources in Keystone the order's status names, by the kind of their child
+    references  the orders that this one refers to, by the `noun` of each reference
     """
 
     children: dict[str, KorcObject] = Field(default_factory=dict)
     claims: dict[str, str] = Field(default_factory=dict)
+    absent: frozenset[str] = frozenset()
     unserved: frozenset[str] = frozenset()
     uid: str = ""
     ids: dict[str, str] = Field(default_factory=dict)
+    references: dict[str, list[dict[str, Any]]] = Field(default_factory=dict)
     now: datetime
 
     def of(self, body: Body) -> KorcObject | None:
         meta = body["metadata"]
         return self.children.get(key(body["kind"], meta["namespace"], meta["name"]))
+
+    def has_read(self, body: Body) -> bool:
+        """True if the object was read, whether or not it exists."""
+        meta = body["metadata"]
+        return self.of(body) is not None or key(body["kind"], meta["namespace"], meta["name"]) in self.absent
 
 
 class Standing(Enum):
@@ -266,8 +276,9 @@ def undeclared(child: KorcObject, wanted: Body) -> str:
     # Others may own it as well, and an apply would leave their references there.
     if not all(any(includes(live, owner) for live in meta.owner_references) for owner in _owners(wanted)):
         return "metadata.ownerReferences"
-    live = {"metadata": said, "spec": child.spec}
-    return difference(live, {"metadata": declared, "spec": wanted.get("spec") or {}})
+    live = {"metadata": said, "spec": child.spec, "data": child.data}
+    data = {name: fingerprint(b64decode(value)) for name, value in (wanted.get("data") or {}).items()}
+    return difference(live, {"metadata": declared, "spec": wanted.get("spec") or {}, "data": data})
 
 
 def _owners(wanted: Body) -> list[Body]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any, ClassVar, NoReturn, TypeVar
 
@@ -21,6 +21,7 @@ from temporalio.workflow import ActivityCancellationType
 with workflow.unsafe.imports_passed_through():
     from workflows.scaffold import conditions, search, steps
     from workflows.scaffold.carry import Carry, Described
+    from workflows.scaffold.kind import OrderKind
     from workflows.scaffold.naming import fairness_key, shortened
     from workflows.scaffold.order import OrderRef
     from workflows.scaffold.times import doubled
@@ -58,10 +59,10 @@ class Over(Exception):
 class Run:
     """One order's run: the handlers people and the watcher use, and the loop around a kind's pass."""
 
-    kind: ClassVar[str]
-    condition_types: ClassVar[tuple[str, ...]]
+    kind: ClassVar[OrderKind]
     phase: ClassVar[str]
 
+    @workflow.init
     def __init__(self, carry: Carry | None = None) -> None:
         before = carry or Carry()
         self.ref = OrderRef.parse(workflow.info().workflow_id)
@@ -70,6 +71,7 @@ class Run:
         self._left: tuple[str, ...] = ()
         self._note = ""
         self._next_look: float | None = None
+        self._due_at: datetime | None = None
         self._rung = False
         self._rings = 0
         self._passes_begun = 0
@@ -135,16 +137,20 @@ class Run:
 
     # -- the loop -----------------------------------------------------------------------------------------------
 
-    async def passes(self, one_pass: Callable[[], Awaitable[None]]) -> None:
+    async def one_pass(self) -> None:
+        """One reconciliation. It hands its result to `report` and `leave`."""
+        raise NotImplementedError
+
+    async def passes(self) -> None:
         """Passes and waits until the order is over. `one_pass` says by `report` and `leave` what it found."""
         while True:
             self._rung = False
             self._passes_begun += 1
-            self._note, self._left = "", ()
+            self._note, self._left, self._due_at = "", (), None
             begun = workflow.now()
             wait: float | None = None
             try:
-                await one_pass()
+                await self.one_pass()
                 self._moves = 0
                 if not any(verdict.trouble for verdict in self._verdicts):
                     self._troubles, self._troubled_since = 0, None
@@ -175,19 +181,19 @@ class Run:
                 await self.hand_over(workflow.info().workflow_type)
             await self._wait(wait)
 
-    async def step(
-        self, method: Callable[[steps.Steps, Any], Awaitable[Answer]], argument: Any, summary: str
-    ) -> Answer:
+    async def step(self, activity: steps.Activity[Answer], argument: object, summary: str) -> Answer:
         """Runs one activity. Raises `Moved` or `Trouble`; this is the one place that catches `ActivityError`."""
         try:
-            return await workflow.execute_activity_method(
-                method,
+            result: Answer = await workflow.execute_activity(
+                activity.name,
                 argument,
+                result_type=activity.result,
                 start_to_close_timeout=steps.START_TO_CLOSE,
                 retry_policy=steps.RETRY,
                 summary=shortened(summary),
                 priority=self._fair(),
             )
+            return result
         except ActivityError as error:
             cause = error.cause
             if isinstance(cause, ApplicationError):
@@ -209,10 +215,11 @@ class Run:
         have written the old ones, and need `workflow.patched` like it.
         """
         self._verdicts, self._note = outcome.verdicts, note
+        self._due_at = min((verdict.until for verdict in outcome.verdicts if verdict.until), default=None)
         patch = conditions.changes(
             self.order.status,
             self.order.generation,
-            self.condition_types,
+            self.kind.condition_types,
             outcome.verdicts,
             outcome.fields,
             note,
@@ -224,7 +231,7 @@ class Run:
         report = steps.Report(
             ref=self.ref, uid=self.order.uid, resource_version=self.order.resource_version, status=patch
         )
-        if not await self.step(steps.Steps.report, report, f"report {_headline(outcome.verdicts, note)}"):
+        if not await self.step(steps.REPORT, report, f"report {_headline(outcome.verdicts, note)}"):
             raise Moved
         self.bereft = None
 
@@ -319,7 +326,7 @@ class Run:
         """How long a pass took, its steps and their waiting for a worker included. A replay measures nothing."""
         workflow.metric_meter().create_histogram_timedelta(
             "c5c3_pass_duration", "Duration of a whole pass over an order", "s"
-        ).record(workflow.now() - begun, {"kind": self.kind, "result": result})
+        ).record(workflow.now() - begun, {"kind": self.kind.name, "result": result})
 
     def _plan(self, pause: float | None) -> None:
         """When the order is looked at again if nobody rings; None means never."""
@@ -334,18 +341,21 @@ class Run:
         if self._rung:
             return
         if self._next_look is None:
-            await workflow.wait_condition(lambda: self._rung)
+            await self._signal_or_date()
             return
         blind = pause is not None or any(verdict.trouble for verdict in self._verdicts)
         await self._settle(self._next_look, self._refresh(), blind)
 
-    def _refresh(self) -> float | None:
-        """Seconds until the periodic reconciliation or the nearest expiry of a condition, whichever comes first."""
-        # The lower bound prevents a busy loop while a worker's clock is behind the server's.
-        dates = [max((v.until - workflow.now()).total_seconds(), FIRST_PAUSE) for v in self._verdicts if v.until]
-        return min(filter(None, (self._period(), *dates)), default=None)
+    async def _signal_or_date(self) -> None:
+        """Waits for a signal. If a step has returned a date, one durable timer ends the wait then."""
+        left = None
+        if self._due_at is not None:
+            left = (self._due_at - workflow.now()).total_seconds()
+            left = left if left > 0 else FIRST_PAUSE  # a worker whose clock is slow returns the same date again
+        with contextlib.suppress(TimeoutError):
+            await workflow.wait_condition(lambda: self._rung, timeout=left, timeout_summary="until the next date")
 
-    def _period(self) -> float | None:
+    def _refresh(self) -> float | None:
         """Seconds until a whole pass is due in any case: no plane event need reach an order on a target cluster, and
         what an order waits for may need a step again that its looks do not ask about, like its role in OpenBao.
 
@@ -371,8 +381,8 @@ class Run:
             blind=blind,
             words=self._waiting_for(),
         )
-        looking = workflow.start_activity_method(
-            steps.Steps.settle,
+        looking: workflow.ActivityHandle[None] = workflow.start_activity(
+            steps.POLL.name,
             wait,
             start_to_close_timeout=steps.LOOK_START_TO_CLOSE,
             retry_policy=steps.LOOK_RETRY,
@@ -380,12 +390,13 @@ class Run:
             summary=shortened(wait.words),
             priority=self._fair(),
         )
-        bell = asyncio.create_task(workflow.wait_condition(lambda: self._rung))
+        bell = asyncio.create_task(self._signal_or_date())
         await workflow.wait([looking, bell], return_when=asyncio.FIRST_COMPLETED)
+        due = bell.done()
         for task in (looking, bell):
             task.cancel()
         looked, _ = await asyncio.gather(looking, bell, return_exceptions=True)
-        if isinstance(looked, ActivityError) and not self._rung:
+        if isinstance(looked, ActivityError) and not (self._rung or due):
             # A look is tried for ever; one that failed for good must not make us pass at full speed.
             workflow.logger.warning("the looks ended: %s", looked.cause or looked)
             with contextlib.suppress(asyncio.TimeoutError):
@@ -418,7 +429,7 @@ class Run:
             (v.reason for v in self._verdicts if not v.status), "" if self.phase == "serving" else "Deleting"
         )
         wanted: Mapping[Any, str] = {
-            search.KIND: self.kind,
+            search.KIND: self.kind.name,
             search.NAMESPACE: self.ref.namespace,
             search.CLUSTER: self.ref.cluster or search.MANAGEMENT,
             search.PLANE: shortened(self.order.plane_key) or "unknown",
@@ -434,6 +445,8 @@ class Run:
         if self._note:
             lines.append(f"- **Ready** False: {shortened(self._note, 500)}")
         lines.append(f"- next look {f'in {self._next_look:g} s' if self._next_look is not None else 'when it is rung'}")
+        if self._due_at is not None:
+            lines.append(f"- next date {self._due_at:%Y-%m-%dT%H:%M:%SZ}")
         workflow.set_current_details("\n".join([f"`{self.ref.key}` is {self.phase}", "", *lines]))
 
 

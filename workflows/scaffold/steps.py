@@ -1,17 +1,14 @@
-"""Every activity: its name, what it takes and answers, how long it may take and how often it is tried.
-
-The methods are signatures; `activities/` implements them under the same names. Nothing secret is in any of them.
-"""
+"""The inputs and results of activities, their time limits and their retries. None of them carries a secret."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
-from typing import Any, Self
+from typing import Any, Generic, Self, TypeVar
 
 from pydantic import Field
-from temporalio import activity
 from temporalio.common import RetryPolicy
 
 from workflows.api.controlplane import ControlPlane
@@ -100,8 +97,7 @@ class Admitted(Model):
     """The answer of `admit` and `examine`.
 
     refused  verdicts of the gate that holds the order
-    found    how the order stands, when its steps have nothing left to do in this pass: it was Ready and still is, or it
-             is new and they were all taken in its admission
+    found    the outcome of the read-only check, if the order was Ready and still is; no step has to run then
     trouble  what could not be found out although the order itself could be read
     begun    this admission put the finalizer on
     unknown  the order is not served under this name: its cluster is not registered, or has an older registration
@@ -131,6 +127,13 @@ class Task(Model):
     order: OrderSeen
     plane: ControlPlane | None = None
     gone: bool = False
+
+    @property
+    def admitted_plane(self) -> ControlPlane:
+        """The plane, which only a removal can lack."""
+        if self.plane is None:
+            raise ValueError("a step runs only after the gate that reads the plane")
+        return self.plane
 
     def knowing(self, fields: Mapping[str, Any]) -> Self:
         """The same of an order whose status says this as well: what a step found, for the next one."""
@@ -184,83 +187,20 @@ class Wait(Model):
     words: str = ""
 
 
-class Steps:
-    """The activities, as workflows name them."""
+Result = TypeVar("Result")
 
-    @activity.defn(name="admit")
-    async def admit(self, ref: OrderRef) -> Admitted:
-        """Reads the order and its plane, asks the gates, puts the finalizer on, looks whether all is as it was.
 
-        A new order, which gets its finalizer here, goes straight on: through the kind's steps to its first status.
-        """
-        raise NotImplementedError
+@dataclass(frozen=True)
+class Activity(Generic[Result]):
+    """An activity type and the type of its result."""
 
-    @activity.defn(name="examine")
-    async def examine(self, ref: OrderRef) -> Admitted:
-        """Reads an order that is being deleted, and its plane. No gate is asked: deletion is decided before them."""
-        raise NotImplementedError
+    name: str
+    result: type[Result]
 
-    @activity.defn(name="report")
-    async def report(self, report: Report) -> bool:
-        """Writes the status; False when the order has moved since it was read."""
-        raise NotImplementedError
 
-    @activity.defn(name="release")
-    async def release(self, task: Task) -> None:
-        """Takes our finalizer, and no other, off the order."""
-        raise NotImplementedError
-
-    @activity.defn(name="settle")
-    async def settle(self, wait: Wait) -> None:
-        """Looks, without writing, until something is other than reported; then a pass is due."""
-        raise NotImplementedError
-
-    @activity.defn(name="provision_project")
-    async def provision_project(self, task: Task) -> Outcome:
-        """Probes, then projects the managed K-ORC Project, and reads what became of it."""
-        raise NotImplementedError
-
-    @activity.defn(name="remove_project")
-    async def remove_project(self, task: Task) -> Removal:
-        """Deletes the order's children, managed before probe, unless references hold it."""
-        raise NotImplementedError
-
-    @activity.defn(name="provision_catalog")
-    async def provision_catalog(self, task: Task) -> Outcome:
-        """Probes for the service, then projects it and its endpoints, and reads what became of them."""
-        raise NotImplementedError
-
-    @activity.defn(name="provision_account")
-    async def provision_account(self, task: Task) -> Outcome:
-        """Probes for project and user, projects them, the password and the roles, and reads what became of them."""
-        raise NotImplementedError
-
-    @activity.defn(name="publish_account")
-    async def publish_account(self, task: Task) -> Outcome:
-        """Mirrors the account's password to OpenBao and sees it delivered to the Secret that the service reads."""
-        raise NotImplementedError
-
-    @activity.defn(name="nudge_account")
-    async def nudge_account(self, nudge: Nudge) -> None:
-        """Empties the managed User's password-generation annotation, which asks for the next password."""
-        raise NotImplementedError
-
-    @activity.defn(name="remove_registration")
-    async def remove_registration(self, task: Task) -> Removal:
-        """Deletes the order's children, dependents first."""
-        raise NotImplementedError
-
-    @activity.defn(name="provision_database")
-    async def provision_database(self, task: Task) -> Outcome:
-        """Sees to schema, OpenBao role and credential, up to the Secret that External Secrets writes."""
-        raise NotImplementedError
-
-    @activity.defn(name="deliver_database")
-    async def deliver_database(self, task: Task) -> Outcome:
-        """Writes the credential and the database's address into the Secret beside the order."""
-        raise NotImplementedError
-
-    @activity.defn(name="remove_database")
-    async def remove_database(self, task: Task) -> Removal:
-        """Revokes the order's leases, deletes its role, and then its children in order."""
-        raise NotImplementedError
+# The activities that all kinds share; `activities.orders` implements them.
+ADMIT = Activity("admit", Admitted)
+EXAMINE = Activity("examine", Admitted)
+REPORT = Activity("report", bool)
+RELEASE = Activity("release", type(None))
+POLL = Activity("settle", type(None))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import datetime
 from enum import Enum
 from typing import Any
@@ -43,14 +44,22 @@ class Verdict(Model):
 
 
 class Outcome(Model):
-    """What a step found: its verdicts, and the status fields it knows now. Fields it does not name are kept."""
+    """The result of one or more steps.
+
+    fields  the status fields to set; all others keep their values
+    """
 
     verdicts: tuple[Verdict, ...]
     fields: dict[str, Any] = Field(default_factory=dict)
 
-    def beside(self, other: Outcome) -> Outcome:
-        """What two blocks of one pass found."""
-        return Outcome(verdicts=(*self.verdicts, *other.verdicts), fields={**self.fields, **other.fields})
+    @classmethod
+    def merged(cls, outcomes: Iterable[Outcome]) -> Outcome:
+        """All of them as one. A later verdict or field replaces an earlier one."""
+        every = list(outcomes)
+        return cls(
+            verdicts=tuple({verdict.type: verdict for each in every for verdict in each.verdicts}.values()),
+            fields={name: value for each in every for name, value in each.fields.items()},
+        )
 
 
 class Act(Enum):

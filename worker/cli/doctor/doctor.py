@@ -9,7 +9,6 @@ from rich.console import Console
 from temporalio.client import Client
 from temporalio.service import RPCError
 
-from activities.cluster import ORDER_KINDS
 from activities.clusters import BadKubeconfig
 from activities.errors import ClusterError
 from worker.cli import orders, show
@@ -53,15 +52,15 @@ async def _clusters(reach: Reach, account: str, stuck_after: float) -> tuple[Lis
     except (BadKubeconfig, ClusterError) as error:
         return None, [fail("management", str(error), "see --kubeconfig and --context, and that the API server answers")]
     areas = await asyncio.gather(
-        asked("management", management.checks(clusters.management, reach.settings)),
+        asked("management", management.checks(clusters.management, reach.settings, reach.registry)),
         asked("rights", rights.checks(clusters.management, reach.settings.operator_namespace, account, who)),
-        asked("targets", targets.checks(clusters)),
+        asked("targets", targets.checks(clusters, reach.registry)),
         asked("planes", planes.checks(clusters)),
-        asked("orders", leftovers.children(clusters)),
+        asked("orders", leftovers.children(clusters, reach.registry)),
         versions.of_kubernetes(clusters.management),
         versions.of_workloads(clusters.management),
     )
-    found = await orders.listed(clusters, list(ORDER_KINDS.values()), None, "all")
+    found = await orders.listed(clusters, list(reach.registry), None, "all")
     every = [*areas]
     with suppress(ClusterError):  # reported among the target clusters
         registered = [each.name for each in await clusters.registrations()]

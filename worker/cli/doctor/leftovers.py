@@ -10,14 +10,16 @@ from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
-from activities.cluster import DATABASE, LEASE, ORDER_KINDS, Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.errors import ClusterError, NotServed
-from worker.cli.children import LABELLED
+from worker.cli.children import resources
 from worker.cli.doctor.check import ASK, Check, fail, ok, warn
 from worker.cli.doctor.planes import planes_of
-from worker.cli.orders import AT_HOME, Order, age
+from worker.cli.orders import Order, age
+from workflows.api.kinds import LEASE, Kind
 from workflows.api.korc import GROUP
+from workflows.scaffold.kind import Beside, OrderKind, Registry
 from workflows.scaffold.naming import order_named, ownership_labels
 from workflows.scaffold.order import OrderRef
 
@@ -26,14 +28,15 @@ Place = tuple[Cluster, str | None, tuple[Kind, ...]]
 """A cluster, a namespace there or None for all, and the kinds that children of orders may be of."""
 
 
-async def children(clusters: Clusters) -> list[Check]:
+async def children(clusters: Clusters, registry: Registry) -> list[Check]:
     """Children, in all namespaces of the management cluster and beside a Keystone elsewhere, whose order is gone."""
-    places: list[Place] = [(clusters.management, None, LABELLED), *await _beside_keystones(clusters)]
+    places: list[Place] = [(clusters.management, None, (*resources(registry, *Beside), LEASE))]
+    places += await _beside_keystones(clusters, resources(registry, Beside.KEYSTONE))
     looks = [
         (cluster, kind, order, namespace)
         for cluster, namespace, kinds in places
         for kind in kinds
-        for order in ORDER_KINDS.values()
+        for order in registry
     ]
     listed = await asyncio.gather(*(_labelled(*look) for look in looks))
     hidden: dict[str, dict[str, None]] = {}
@@ -48,7 +51,9 @@ async def children(clusters: Clusters) -> list[Check]:
         if (ref := _order_of(order, item)) is not None
     ]
     refs = {ref for *_, ref in suspects}
-    answers = dict(zip(refs, await asyncio.gather(*(_whether(clusters, ref) for ref in refs)), strict=True))
+    answers = dict(
+        zip(refs, await asyncio.gather(*(_whether(clusters, registry[ref.kind], ref) for ref in refs)), strict=True)
+    )
     found = [warn(AREA, f"you may not list {', '.join(kinds)} in {place}", ASK) for place, kinds in hidden.items()]
     for cluster, kind, item, ref in suspects:
         if (gone := answers[ref]) and await _still(cluster, kind, item):
@@ -56,20 +61,20 @@ async def children(clusters: Clusters) -> list[Check]:
     return found or [ok(AREA, f"no child and no claim is left without its order ({len(suspects)} looked at)")]
 
 
-async def _beside_keystones(clusters: Clusters) -> list[Place]:
+async def _beside_keystones(clusters: Clusters, kinds: tuple[Kind, ...]) -> list[Place]:
     """Where Databases are, of planes that have their Keystone on a target cluster. Elsewhere anybody may label one."""
     found: list[Place] = []
     for plane in await planes_of(clusters):
         if plane.keystone_cluster:
             with suppress(Unregistered, BadKubeconfig, ClusterError):  # said where planes are looked at
                 cluster = await clusters.get(plane.keystone_cluster)
-                found.append((cluster, plane.keystone_namespace, (DATABASE,)))
+                found.append((cluster, plane.keystone_namespace, kinds))
     return found
 
 
-async def _labelled(cluster: Cluster, kind: Kind, order: Kind, namespace: str | None) -> list[Object] | None:
+async def _labelled(cluster: Cluster, kind: Kind, order: OrderKind, namespace: str | None) -> list[Object] | None:
     """None when they may not be listed there."""
-    labels = {f"c5c3.io/{order.kind.lower()}-name": None}
+    labels = {f"c5c3.io/{order.name.lower()}-name": None}
     try:
         listed = await cluster.list(kind, namespace, labels=labels, metadata_only=True)
     except NotServed:
@@ -83,15 +88,15 @@ async def _labelled(cluster: Cluster, kind: Kind, order: Kind, namespace: str | 
     return list(listed["items"])
 
 
-def _order_of(order: Kind, item: Object) -> OrderRef | None:
-    return order_named(order.kind, item["metadata"].get("labels") or {}, at_home=order in AT_HOME)
+def _order_of(order: OrderKind, item: Object) -> OrderRef | None:
+    return order_named(order.name, item["metadata"].get("labels") or {}, at_home=not order.on_targets)
 
 
-async def _whether(clusters: Clusters, ref: OrderRef) -> str:
+async def _whether(clusters: Clusters, order: OrderKind, ref: OrderRef) -> str:
     """Why the order is gone; empty when it is there, or cannot be asked for."""
     try:
         home = await clusters.get(ref.cluster)
-        live = await home.get(ORDER_KINDS[ref.kind], ref.namespace, ref.name)
+        live = await home.get(order.resource, ref.namespace, ref.name)
     except Unregistered:
         if await _renamed(clusters, ref):
             return ""

@@ -7,24 +7,21 @@ from __future__ import annotations
 
 import asyncio
 
-from activities.cluster import (
-    CONTROL_PLANE,
-    KEYSTONE_APPLICATION_CREDENTIAL,
-    KEYSTONE_ROLE_ASSIGNMENT,
-    KINDS,
-    ORDER_KINDS,
-    SECRET_STORE,
-    Cluster,
-    Kind,
-)
+from activities.cluster import Cluster
 from activities.errors import ClusterError, NotServed
 from worker.checks import REFERENCE_LEASE, renewal
 from worker.cli.doctor.check import ASK, Check, asked, fail, ok, warn
 from worker.cli.reach import PeopleSettings
+from workflows.api.kinds import (
+    CONTROL_PLANE,
+    KINDS,
+    SECRET_STORE,
+    Kind,
+)
+from workflows.scaffold.kind import Registry
 from workflows.scaffold.naming import WATCHER_LEASE
 
 AREA = "management"
-OURS = (*ORDER_KINDS.values(), KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL)
 _INSTALL = {
     "c5c3.io": "helm upgrade the chart (crds.install=true), or without Helm: kubectl apply --server-side -f"
     " deploy/crds/ (ControlPlane's comes with its operator)",
@@ -39,10 +36,10 @@ _NOBODY = "c5c3-orders-doctor"
 """A name that no object has: the question is whether it may be asked for."""
 
 
-async def checks(cluster: Cluster, settings: PeopleSettings) -> list[Check]:
+async def checks(cluster: Cluster, settings: PeopleSettings, registry: Registry) -> list[Check]:
     namespace = settings.operator_namespace
     found = await asyncio.gather(
-        asked(AREA, served(AREA, cluster, (*OURS, CONTROL_PLANE, *_OTHERS), namespace)),
+        asked(AREA, served(AREA, cluster, (*registry.definitions(), CONTROL_PLANE, *_OTHERS), namespace)),
         asked(AREA, _watcher(cluster, namespace)),
         asked(AREA, _reference(cluster, settings)),
     )

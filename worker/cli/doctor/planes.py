@@ -12,18 +12,7 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
-from activities.cluster import (
-    CERTIFICATE,
-    CONTROL_PLANE,
-    KORC_DOMAIN,
-    MARIADB,
-    SECRET,
-    SECRET_STORE,
-    STORE_KINDS,
-    Cluster,
-    Kind,
-    Object,
-)
+from activities.cluster import Cluster, Object
 from activities.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.databasejob import bao_of
 from activities.errors import ClusterError
@@ -31,6 +20,16 @@ from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, asked, fail, ok, warn
 from worker.cli.orders import conditions_of
 from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import (
+    CERTIFICATE,
+    CONTROL_PLANE,
+    KORC_DOMAIN,
+    MARIADB,
+    SECRET,
+    SECRET_STORE,
+    STORE_KINDS,
+    Kind,
+)
 from workflows.api.korc import KorcObject
 from workflows.api.meta import find
 from workflows.mariadbdatabase.children import CLIENT

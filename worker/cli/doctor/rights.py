@@ -15,9 +15,10 @@ from typing import Any
 
 import yaml
 
-from activities.cluster import Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.errors import ClusterError
 from worker.cli.doctor.check import Check, fail, ok, warn
+from workflows.api.kinds import Kind
 
 AREA = "rights"
 ACCOUNT = "c5c3-operator"

@@ -9,12 +9,6 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 
-from activities.cluster import (
-    KEYSTONE_APPLICATION_CREDENTIAL,
-    KEYSTONE_PROJECT,
-    KEYSTONE_ROLE_ASSIGNMENT,
-    MARIADB_DATABASE,
-)
 from activities.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.errors import ClusterError
 from worker.cli import orders
@@ -23,20 +17,20 @@ from worker.cli.doctor.check import Check, fail, ok
 from worker.cli.doctor.planes import planes_of
 from worker.cli.orders import Listed, Order
 from workflows.api.controlplane import ControlPlane
+from workflows.scaffold.kind import Registry
 
 AREA = "targets"
-KINDS = (KEYSTONE_PROJECT, MARIADB_DATABASE, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL)
 _WIDEN = "add it to the list under the key namespaces of the Secret {}: changes of Databases there are not heard of"
 
 
-async def checks(clusters: Clusters) -> list[Check]:
+async def checks(clusters: Clusters, registry: Registry) -> list[Check]:
     names = await clusters.registered()
     if not names:
         return [ok(AREA, "no target cluster is registered")]
     planes: list[ControlPlane] = []
     with suppress(ClusterError):  # said where planes are looked at
         planes = await planes_of(clusters)
-    found = await asyncio.gather(*(_one(clusters, name, planes) for name in names))
+    found = await asyncio.gather(*(_one(clusters, registry, name, planes) for name in names))
     return [check for one in found for check in one]
 
 
@@ -62,7 +56,7 @@ def served_once(found: Listed, names: Sequence[str]) -> tuple[Listed, list[Check
     return found.model_copy(update={"orders": orders}), checks
 
 
-async def _one(clusters: Clusters, name: str, planes: list[ControlPlane]) -> list[Check]:
+async def _one(clusters: Clusters, registry: Registry, name: str, planes: list[ControlPlane]) -> list[Check]:
     try:
         cluster = await clusters.get(name)
         served = await orders.served_in(clusters, name)
@@ -77,7 +71,7 @@ async def _one(clusters: Clusters, name: str, planes: list[ControlPlane]) -> lis
         remedy = f"see that its API server is reachable from here; or deregister it: delete the Secret {name}"
         return [fail(AREA, f"{name} does not answer: {error}", remedy)]
     found = [ok(AREA, f"{name} answers, to {who}"), *await versions.of_kubernetes(cluster)]
-    found += await management.served(AREA, cluster, KINDS, served[0] or "default")
+    found += await management.served(AREA, cluster, registry.definitions(on_target=True), served[0] or "default")
     keystones = {plane.keystone_namespace: plane.key for plane in planes if plane.keystone_cluster == name}
     found += [
         fail(AREA, f"{name} is not registered for {namespace}, where {plane} has its Keystone", _WIDEN.format(name))

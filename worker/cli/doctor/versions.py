@@ -15,9 +15,10 @@ from temporalio.api.workflowservice.v1 import GetSystemInfoRequest
 from temporalio.client import Client
 from temporalio.service import RPCError
 
-from activities.cluster import Cluster, Kind, Object
+from activities.cluster import Cluster, Object
 from activities.errors import ClusterError
 from worker.cli.doctor.check import Check, ok, warn
+from workflows.api.kinds import Kind
 
 AREA = "versions"
 WORKLOADS = (Kind("apps", "v1", "deployments", "Deployment"), Kind("apps", "v1", "statefulsets", "StatefulSet"))

@@ -1,0 +1,34 @@
+"""The product's step runner, with each activity as an attribute."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine
+from typing import Any
+
+from activities.clusters import Clusters
+from activities.openbao import OpenBao
+from activities.registry import FUNCTIONS
+from activities.runner import StepRunner
+from workflows.registry import REGISTRY
+from workflows.scaffold.steps import Nudge, Removal, Task
+from workflows.scaffold.verdict import Outcome
+
+_Step = Callable[[Task], Coroutine[Any, Any, Outcome]]
+_Removal = Callable[[Task], Coroutine[Any, Any, Removal]]
+
+
+class Runner(StepRunner):
+    provision_project: _Step
+    provision_catalog: _Step
+    provision_account: _Step
+    publish_account: _Step
+    provision_database: _Step
+    deliver_database: _Step
+    remove_project: _Removal
+    remove_registration: _Removal
+    remove_database: _Removal
+    nudge_account: Callable[[Nudge], Coroutine[Any, Any, None]]
+
+    def __init__(self, clusters: Clusters, openbao: OpenBao | None = None) -> None:
+        super().__init__(clusters, openbao or OpenBao(), REGISTRY, FUNCTIONS)
+        vars(self).update(self.activities)

@@ -1,0 +1,134 @@
+"""The watcher's index: the orders that exist, their planes, and the objects that those planes name."""
+
+from __future__ import annotations
+
+from watcher.census import Census
+from watcher.names import Names
+from watcher.references import References
+from workflows.scaffold.kind import Keeps, Registry
+from workflows.scaffold.order import OrderRef
+
+Plane = tuple[str, str]
+"""Namespace and name of a ControlPlane, which is always on the management cluster."""
+
+Place = tuple[str, str]
+"""A cluster's name and a namespace there."""
+
+Dependency = tuple[str, str, str, str]
+"""Kind, cluster, namespace and name of an object that a plane names."""
+
+
+class Index:
+    """The orders that exist, the plane each names, which are Ready, which children they declare. Whoever hears of one
+    writes it down here first.
+    """
+
+    def __init__(self, registry: Registry) -> None:
+        self.census = Census(registry)
+        self.links = References([reference for kind in registry for reference in kind.references])
+        self.names = Names()
+        self._keystones: dict[Plane, Place] = {}
+        self._references: dict[Plane, frozenset[Dependency]] = {}
+        self._ready: set[OrderRef] = set()
+        self._untold: set[OrderRef] = set()
+        self._keeps: dict[OrderRef, Keeps] = {}
+        self._plane_of: dict[OrderRef, Plane] = {}
+        self._orders_of: dict[Plane, set[OrderRef]] = {}
+
+    def __contains__(self, ref: OrderRef) -> bool:
+        return ref in self._plane_of
+
+    def of_kind(self, kind: str) -> frozenset[OrderRef]:
+        """The orders of a kind, each by the name under which it is served."""
+        return frozenset(self.names.served(ref) for ref in self._plane_of if ref.kind == kind)
+
+    def plane(self, ref: OrderRef) -> Plane | None:
+        """The plane that a known order names."""
+        return self._plane_of.get(ref)
+
+    def is_ready(self, ref: OrderRef) -> bool:
+        """Whether it was Ready when it was last heard of. Of one that is not, its run looks again by itself."""
+        return ref in self._ready
+
+    def is_untold(self, ref: OrderRef) -> bool:
+        """Whether nothing was said of it yet, as it is written now, when it was last heard of."""
+        return ref in self._untold
+
+    def declares(self, ref: OrderRef, name: str) -> bool:
+        """Whether the order declares a child of this name, as far as it is known what it declares."""
+        keeps = self._keeps.get(ref)
+        return keeps is None or keeps(name)
+
+    def put(
+        self,
+        ref: OrderRef,
+        plane: Plane,
+        *,
+        uid: str = "",
+        ready: bool = False,
+        untold: bool = False,
+        keeps: Keeps | None = None,
+    ) -> None:
+        self._strike(ref)
+        if ref.cluster and uid:
+            self.names.put(ref, uid)
+        if ready:
+            self._ready.add(ref)
+        if untold:
+            self._untold.add(ref)
+        if keeps is not None:
+            self._keeps[ref] = keeps
+        self._plane_of[ref] = plane
+        self._orders_of.setdefault(plane, set()).add(ref)
+
+    def with_keystone_on(self, cluster: str) -> frozenset[OrderRef]:
+        """The orders, wherever they are, whose plane has its Keystone on this cluster: their Databases are there."""
+        planes = (plane for plane, (where, _) in self._keystones.items() if where == cluster)
+        return frozenset(ref for plane in planes for ref in self.of_plane(plane))
+
+    def drop(self, ref: OrderRef) -> None:
+        self._strike(ref)
+        self.census.drop(ref)
+        self.links.update(ref, None)
+
+    def _strike(self, ref: OrderRef) -> None:
+        self.names.drop(ref)
+        self._ready.discard(ref)
+        self._untold.discard(ref)
+        self._keeps.pop(ref, None)
+        plane = self._plane_of.pop(ref, None)
+        if plane is not None:
+            self._orders_of[plane].discard(ref)
+            if not self._orders_of[plane]:
+                del self._orders_of[plane]
+
+    def drop_cluster(self, cluster: str) -> list[OrderRef]:
+        """Forgets the cluster's orders; returns those that are served under another name of it from now on."""
+        freed = self.names.deregister(cluster)
+        for ref in [ref for ref in self._plane_of if ref.cluster == cluster]:
+            self.drop(ref)
+        return freed
+
+    def place(self, plane: Plane, keystone: Place | None) -> None:
+        """Writes down where a plane has its Keystone, or that there is no such plane any more."""
+        self._keystones.pop(plane, None)
+        if keystone is not None:
+            self._keystones[plane] = keystone
+
+    def refer(self, plane: Plane, references: frozenset[Dependency]) -> None:
+        """Writes down what a plane names."""
+        self._references[plane] = references
+        if not references:
+            del self._references[plane]
+
+    def built_from(self, reference: Dependency) -> frozenset[OrderRef]:
+        """The orders of all planes that name the object."""
+        planes = (plane for plane, references in self._references.items() if reference in references)
+        return frozenset(ref for plane in planes for ref in self.of_plane(plane))
+
+    def has_keystone(self, cluster: str, namespace: str) -> bool:
+        """Whether some plane has its Keystone, and so the database that its orders share, in this namespace."""
+        return (cluster, namespace) in self._keystones.values()
+
+    def of_plane(self, plane: Plane) -> frozenset[OrderRef]:
+        return frozenset(self._orders_of.get(plane, ()))

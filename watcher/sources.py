@@ -1,0 +1,91 @@
+"""The watcher's event sources, derived from the registry. Each watched kind is one stream on each cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import partial
+
+from activities.cluster import Object
+from watcher import changes, mapping
+from watcher.mapping import Mapping, Source
+from workflows.api import kinds
+from workflows.api.kinds import Kind
+from workflows.api.korc import GROUP
+from workflows.scaffold.child import Seen
+from workflows.scaffold.kind import Beside, Children, Keeps, OrderKind, Registry
+from workflows.scaffold.order import OrderRef
+from workflows.scaffold.steps import OrderSeen, Task
+
+_SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]] = {
+    kinds.KORC_USER: (changes.user, changes.well),
+    kinds.PUSH_SECRET: (changes.delivery, changes.delivered),
+    kinds.EXTERNAL_SECRET: (changes.delivery, changes.delivered),
+    kinds.VAULT_DYNAMIC_SECRET: (changes.served, changes.standing),
+    kinds.SECRET: (changes.secret, changes.standing),
+}
+"""The fields that count as a change, and the test for a healthy child, of kinds that differ from the default."""
+
+
+def sources_of(registry: Registry) -> tuple[Source, ...]:
+    """Orders, planes, secret stores, children, and the unserved kinds that hold deletions."""
+    children = dict.fromkeys(each.resource for kind in registry for each in kind.children)
+    return (
+        *map(_orders, registry),
+        Source(kinds.CONTROL_PLANE, changes.plane, looked_up=mapping.by_plane, kept=lambda _: True),
+        *(
+            Source(store, changes.declared, looked_up=mapping.by_reference(store), kept=lambda _: True)
+            for store in kinds.STORE_KINDS.values()
+        ),
+        *(_children(registry, resource) for resource in children),
+        *(
+            Source(each.source, partial(changes.reference, each), mapping.by_name_in_spec(each), on_targets=True)
+            for each in registry.unserved
+        ),
+    )
+
+
+def _orders(kind: OrderKind) -> Source:
+    names, keeps = mapping.itself(kind.resource), partial(_keeps, kind)
+    return Source(kind.resource, changes.order, names, on_targets=kind.on_targets, is_order=True, keeps=keeps)
+
+
+def _keeps(kind: OrderKind, ref: OrderRef, found: Object) -> Keeps | None:
+    """The names that a reconciliation would not delete: declared children, and names that no child can have."""
+    if kind.keeps is None:
+        return None
+    order = OrderSeen(spec=found.get("spec") or {}, status=found.get("status") or {})
+    declared, marks = kind.keeps(Task(ref=ref, order=order), Seen(now=datetime.now(UTC))), kind.marks(ref, "")
+    prefix, others = marks.prefix, tuple(each.partition("/")[2] for each in marks.also)
+    return lambda name: declared(name) or not (name.startswith(prefix) or name in others)
+
+
+def _children(registry: Registry, resource: Kind) -> Source:
+    declared = [(kind, each) for kind in registry for each in kind.children if each.resource == resource]
+    default = (changes.child, changes.well) if resource.group == GROUP else (changes.served, changes.delivered)
+    facts, healthy = _SPECIAL.get(resource, default)
+    keystone = any(each.beside is Beside.KEYSTONE for _, each in declared)
+    source = Source(
+        resource,
+        facts,
+        mapping.either(*(one for kind, each in declared for one in _mappings(kind, each))),
+        near=mapping.beside_keystone if keystone else mapping.beside_plane_or_order,
+        on_targets=keystone or any(kind.on_targets and each.beside is Beside.ORDER for kind, each in declared),
+        born_silent=True,
+        is_child=True,
+        minor=healthy,
+    )
+    if resource is not kinds.SECRET:
+        return source
+    by_name = mapping.by_secret_name([kind.name for kind in registry if kind.delivers])
+    return replace(source, looked_up=by_name, kept=mapping.has_consumer_name, metadata_only=True)
+
+
+def _mappings(kind: OrderKind, children: Children) -> Iterator[Mapping]:
+    """On a target cluster tenants can write any label, so labels count there only beside Keystone."""
+    labels = mapping.by_labels(kind.resource, at_home=not kind.on_targets)
+    yield labels if children.beside is Beside.KEYSTONE else mapping.at_home(labels)
+    if children.beside is Beside.ORDER:
+        owner = mapping.by_owner(kind.resource)
+        yield owner if kind.on_targets else mapping.at_home(owner)
