@@ -19,6 +19,7 @@ from workflows.api.kinds import EXTERNAL_SECRET, MARIADB, SECRET
 from workflows.api.korc import KorcObject
 from workflows.mariadbdatabase import children, delivery, reasons
 from workflows.scaffold.child import Seen, fingerprint, the
+from workflows.scaffold.delivery import delivered_name
 from workflows.scaffold.verdict import Decision
 
 _log = logging.getLogger(__name__)
@@ -44,7 +45,7 @@ async def deliver_database(shared: Job) -> Decision:
     except (Unregistered, BadKubeconfig) as error:
         return unavailable(reasons.DELIVERY_READY, job.plane, error)
     live, (credential, refreshed, told) = await asyncio.gather(
-        job.home.get(SECRET, job.task.ref.namespace, children.delivered_name(job.task.ref)),
+        job.home.get(SECRET, job.task.ref.namespace, delivered_name(job.task.ref)),
         _credential(job, known),
     )
     place = {"host": to.host, "port": str(to.port), "database": want.schema_name}
@@ -67,7 +68,7 @@ async def deliver_database(shared: Job) -> Decision:
     encoded = {key: b64encode(value).decode() for key, value in data.items()}
     uid = live["metadata"]["uid"] if live else None
     after = await apply_onto(job.home, SECRET, {**children.delivered(want), "data": encoded}, uid)
-    _log.info("credential delivered", extra={**job.log, "child": f"Secret {children.delivered_name(want.order)}"})
+    _log.info("credential delivered", extra={**job.log, "child": f"Secret {delivered_name(want.order)}"})
     parcel = parcel.model_copy(update={"live": child(after), "ours": _ours(after)})
     if _another_user(child(live), parcel):
         parcel = parcel.model_copy(update={"refreshed": await _refreshed(job, pen, refreshed)})

@@ -21,6 +21,7 @@ from workflows.mariadbdatabase import children, removal
 from workflows.mariadbdatabase.removal import Schema
 from workflows.mariadbdatabase.schema import clearing, dropping
 from workflows.scaffold.child import Seen
+from workflows.scaffold.delivery import delivered_name
 from workflows.scaffold.removal import Removing
 
 _log = logging.getLogger(__name__)
@@ -261,7 +262,7 @@ async def _sweep(job: DatabaseJob, pen: Pen, kind: str, schema: Schema) -> None:
     """Issues the deletes of the order's children of this kind."""
     async with job.projection({removal.DELIVERED: job.home}) as projection:
         if kind == removal.DELIVERED:
-            name, where = children.delivered_name(job.task.ref), job.task.ref.namespace
+            name, where = delivered_name(job.task.ref), job.task.ref.namespace
             await projection.get({"kind": kind, "metadata": {"name": name, "namespace": where}})
         else:
             await projection.list(job.task.order.plane_namespace, (kind,))

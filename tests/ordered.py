@@ -34,6 +34,7 @@ from workflows.api.kinds import (
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase import children, delivery, reasons
 from workflows.scaffold import conditions
+from workflows.scaffold.delivery import delivered_name
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import Admitted, OrderSeen, Removal, Report, State, Task
 from workflows.scaffold.verdict import Outcome
@@ -193,7 +194,7 @@ class Ordering:
         return {type_: each["reason"] for type_, each in (await self.conditions(ref)).items()}
 
     async def secret(self, ref: OrderRef) -> Object | None:
-        return await self.world.home(ref.cluster).get(SECRET, ref.namespace, children.delivered_name(ref))
+        return await self.world.home(ref.cluster).get(SECRET, ref.namespace, delivered_name(ref))
 
     async def delivered(self, ref: OrderRef) -> dict[str, str]:
         data = ((await self.secret(ref)) or {}).get("data") or {}

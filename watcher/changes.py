@@ -123,7 +123,8 @@ def written(found: Object) -> object:
 
 def reference(declared: Reference, found: Object) -> object:
     """An object that refers to an order: its uid and its target. It holds the target while it is terminating, too."""
-    return [_meta(found).get("uid"), declared.source_key(found.get("spec") or {})]
+    spec = found.get("spec")
+    return [_meta(found).get("uid"), declared.source_key(spec if isinstance(spec, dict) else {})]
 
 
 def registration(found: Object) -> object:

@@ -37,6 +37,7 @@ from workflows.api.kinds import (
 )
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase import children, reasons
+from workflows.scaffold.delivery import delivered_name
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.steps import State
 
@@ -452,7 +453,7 @@ async def test_an_authority_comes_with_tls_and_goes_without_it(ordering: Orderin
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert writes(asked) == []
     assert sorted(one.resource for one in asked) == sorted((*READS, "secrets")), "and the authority"
-    await ordering.admin.patch(SECRET, ref.namespace, children.delivered_name(ref), {"data": {"theirs": "a2VwdA=="}})
+    await ordering.admin.patch(SECRET, ref.namespace, delivered_name(ref), {"data": {"theirs": "a2VwdA=="}})
     await tls("disabled")
     await ordering.one_pass(ref)
     data = await ordering.delivered(ref)

@@ -15,6 +15,7 @@ from workflows.mariadbdatabase.children import Ordered
 from workflows.mariadbdatabase.kind import KIND
 from workflows.scaffold import gates as shared
 from workflows.scaffold.child import Seen, fingerprint, key
+from workflows.scaffold.delivery import delivered_name
 from workflows.scaffold.order import OrderRef
 from workflows.scaffold.removal import Removing
 from workflows.scaffold.verdict import Act, Decision, Verdict
@@ -85,7 +86,7 @@ def test_names_follow_the_order_and_the_cluster_it_lives_on() -> None:
     assert want.role_name == "order.openstack.reports-db-2d0ebd20-database"
     assert children.credentials_name(want.order) == "reports-db-2d0ebd20-database-credentials"
     assert children.database(want)["metadata"]["name"] == "reports-db-2d0ebd20-database-database"
-    assert children.delivered_name(want.order) == "reports-db-credentials"
+    assert delivered_name(want.order) == "reports-db-credentials"
     assert want.schema_name == "reports_db"
     assert want.spec.effective_policy == "Retain"
     edge = children.prefix(order(cluster="edge-1"))

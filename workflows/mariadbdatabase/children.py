@@ -14,10 +14,11 @@ from workflows.api.mariadbdatabase import DELETE, Bao, MariaDBDatabaseSpec
 from workflows.api.meta import Model
 from workflows.mariadbdatabase import schema
 from workflows.mariadbdatabase.schema import Role
+from workflows.scaffold.delivery import delivered_secret, delivering_marks
 from workflows.scaffold.inherited import Inherited
 from workflows.scaffold.naming import child_prefix, claim_name, ownership_labels
 from workflows.scaffold.order import OrderRef, finalizer
-from workflows.scaffold.ownership import Marks, owners
+from workflows.scaffold.ownership import Marks
 from workflows.scaffold.steps import OrderSeen
 
 SEGMENT = "database"
@@ -93,11 +94,6 @@ def credentials_name(order: OrderRef) -> str:
     return f"{prefix(order)}credentials"
 
 
-def delivered_name(order: OrderRef) -> str:
-    """The Secret beside the order: what people are told to read, so it carries no hash."""
-    return f"{order.name}-credentials"
-
-
 def role_name(order: OrderRef, plane_namespace: str) -> str:
     """The dot after the plane's namespace is what OpenBao's policy holds that namespace to."""
     return f"order.{plane_namespace}.{prefix(order).removesuffix('-')}"
@@ -119,11 +115,7 @@ def creds_path(role: str) -> str:
 
 
 def marks(order: OrderRef, uid: str) -> Marks:
-    """By what the order's children are known. The Secret beside it lacks a label."""
-    return Marks(
-        labels=ownership_labels(order), prefix=prefix(order), also=(f"Secret/{delivered_name(order)}",), owner=uid,
-        beside=_beside_the_order(order),
-    )  # fmt: skip
+    return delivering_marks(SEGMENT, order, uid)
 
 
 def claim(want: Ordered) -> str:
@@ -247,22 +239,7 @@ def credentials(want: Ordered) -> Body:
 
 
 def delivered(want: Ordered) -> Body:
-    """The Secret beside the order, without what is in it.
-
-    Name and namespace label it for people; the cluster's label it lacks is what tells a child beside the plane apart.
-    """
-    order = want.order
-    meta = {
-        "name": delivered_name(order),
-        "namespace": order.namespace,
-        "labels": _beside_the_order(order),
-        "ownerReferences": owners("MariaDBDatabase", order.namespace, order.name, want.uid, want.namespace_uid),
-    }
-    return want.inherited.onto({"kind": "Secret", "metadata": meta, "type": "Opaque"})
-
-
-def _beside_the_order(order: OrderRef) -> dict[str, str]:
-    return {key: value for key, value in ownership_labels(order).items() if not key.endswith("-cluster")}
+    return delivered_secret(want.order, want.uid, want.namespace_uid, want.inherited)
 
 
 def _beside_the_plane(want: Ordered) -> Body:

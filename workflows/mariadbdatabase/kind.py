@@ -7,6 +7,7 @@ Steps and removal call OpenBao or handle a password, so they are functions: `act
 from workflows.api import kinds
 from workflows.api.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.mariadbdatabase import children, delivery, gates, reasons
+from workflows.scaffold.delivery import delivered_name
 from workflows.scaffold.kind import Beside, Call, Children, ConditionType, OrderKind, Step
 from workflows.scaffold.steps import OPENBAO
 
@@ -36,7 +37,7 @@ KIND = OrderKind(
         Children(kinds.VAULT_DYNAMIC_SECRET),
         Children(kinds.SECRET),
         Children(kinds.DATABASE, Beside.KEYSTONE),
-        Children(kinds.SECRET, Beside.ORDER, name=children.delivered_name),
+        Children(kinds.SECRET, Beside.ORDER, name=delivered_name),
     ),
     marks=children.marks,
     claim=children.reported_claim,

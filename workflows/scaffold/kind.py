@@ -130,7 +130,8 @@ class Reference:
 
     def source_key(self, spec: Spec) -> tuple[str, ...]:
         """Equals the `target_key` of the orders that this spec refers to."""
-        return tuple(str((spec.get(field) or {}).get("name") or "") for field in self.fields)
+        refs = (spec.get(field) for field in self.fields)
+        return tuple(str(ref.get("name") or "") if isinstance(ref, Mapping) else "" for ref in refs)
 
     def target_key(self, name: str, spec: Spec) -> tuple[str, ...]:
         return (name,) if len(self.fields) == 1 else self.source_key(spec)

@@ -1,0 +1,1 @@
+"""Declarations of kinds, and a kind that exists only here."""
