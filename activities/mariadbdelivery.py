@@ -31,24 +31,28 @@ _SAYS_SECONDS = 3.0
 async def deliver_database(shared: Job) -> Decision:
     """Writes the credential and the database's address into the Secret beside the order."""
     job = DatabaseJob.of(shared)
-    pen, known = job.pen, next(iter(job.earlier), None)
-    want = job.want
+    known = next(iter(job.earlier), None)
     try:
-        server = await _server(job, known)
+        to = delivery.address(job.want, await _server(job, known))
+        if isinstance(to, Decision):
+            return to
+        parcel, data = await _read(job, to, known)
     except (Unregistered, BadKubeconfig) as error:
         return unavailable(reasons.DELIVERY_READY, job.plane, error)
-    to = delivery.address(want, server)
-    if isinstance(to, Decision):
-        return to
-    try:
-        ca_raw, where = await _ca(job)
-    except (Unregistered, BadKubeconfig) as error:
-        return unavailable(reasons.DELIVERY_READY, job.plane, error)
+    decision = delivery.judge_delivery(job.want, to, parcel)
+    if not decision.do or job.pen is None:
+        return decision
+    return delivery.judge_delivery(job.want, to, await _write(job, job.pen, parcel, data))
+
+
+async def _read(job: DatabaseJob, to: delivery.Address, known: Seen | None) -> tuple[delivery.Parcel, dict[str, bytes]]:
+    """The fingerprints for the decision, and the values for the write."""
+    ca_raw, where = await _ca(job)
     live, (credential, refreshed, told) = await asyncio.gather(
         job.home.get(SECRET, job.task.ref.namespace, delivered_name(job.task.ref)),
         _credential(job, known),
     )
-    place = {"host": to.host, "port": str(to.port), "database": want.schema_name}
+    place = {"host": to.host, "port": str(to.port), "database": job.want.schema_name}
     data = {key: value.encode() for key, value in place.items()} | told
     ca = None
     if where is not None:
@@ -61,22 +65,24 @@ async def deliver_database(shared: Job) -> Decision:
     parcel = delivery.Parcel(
         credential=credential, refreshed=refreshed, ca=ca, live=child(live), ours=_ours(live), wanted=wanted
     )
-    decision = delivery.judge_delivery(want, to, parcel)
-    if not decision.do or pen is None:
-        return decision
+    return parcel, data
+
+
+async def _write(job: DatabaseJob, pen: Pen, parcel: delivery.Parcel, data: dict[str, bytes]) -> delivery.Parcel:
+    want, live = job.want, parcel.live
     await pen.lift()
     encoded = {key: b64encode(value).decode() for key, value in data.items()}
-    uid = live["metadata"]["uid"] if live else None
+    uid = live.metadata.uid if live else None
     after = await apply_onto(job.home, SECRET, {**children.delivered(want), "data": encoded}, uid)
     _log.info("credential delivered", extra={**job.log, "child": f"Secret {delivered_name(want.order)}"})
     parcel = parcel.model_copy(update={"live": child(after), "ours": _ours(after)})
-    if _another_user(child(live), parcel):
-        parcel = parcel.model_copy(update={"refreshed": await _refreshed(job, pen, refreshed)})
+    if _another_user(live, parcel):
+        parcel = parcel.model_copy(update={"refreshed": await _refreshed(job, pen, parcel.refreshed)})
         # Once for each user that follows another: by this line the cadence of the refreshes can be seen.
         username = data["username"].decode(errors="replace")
         more = {**job.log, "username": username, "refreshTime": parcel.refreshed}
         _log.info("delivered a refreshed database credential", extra=more)
-    return delivery.judge_delivery(want, to, parcel)
+    return parcel
 
 
 async def _refreshed(job: DatabaseJob, pen: Pen, read: str) -> str:

@@ -211,28 +211,31 @@ class Orders:
             _log.info(text, ref.cluster, served, extra={"order": ref.workflow_id, "cluster": ref.cluster})
             return Admitted(state=State.GONE, unknown=True), None, home
         state = State.DELETING if raw["metadata"].get("deletionTimestamp") else State.PRESENT
+        read = Admitted(state=state, order=order)
         if gated and state is State.DELETING:
-            return Admitted(state=state, order=order), raw, home
+            return read, raw, home
         if gated and (gate := gates.cluster_name(ref) or gates.order_name(ref)):
-            return Admitted(state=state, order=order, refused=kind.refused(order.spec, gate)), raw, home
+            return read.model_copy(update={"refused": kind.refused(order.spec, gate)}), raw, home
         try:
-            plane = await self._plane(order)
+            read = read.model_copy(update={"plane": await self._plane(order)})
         except ClusterError as error:
             if another_attempt(error):
                 raise
-            return Admitted(state=state, order=order, trouble=str(error)), raw, home
-        refused = kind.consent(ref, order.plane_key, plane) if gated else None
-        if plane is not None and refused is None:
-            # Only past that gate: who is not assigned must not learn from a pause that the plane exists.
-            if plane.paused and not order.paused:
-                paused = f"The annotation {PAUSED} on ControlPlane {plane.key} stops every write for this order."
-                order = order.model_copy(update={"paused": paused})
-            refused = kind.gate(plane) if gated else None
-        if gated and refused is None and kind.delivers:
-            uid = await self._namespaces.uid(home, ref.namespace, order.uid)
-            order = order.model_copy(update={"namespace_uid": uid})
-        verdicts = kind.refused(order.spec, refused) if refused else ()
-        return Admitted(state=state, order=order, plane=plane, refused=verdicts), raw, home
+            return read.model_copy(update={"trouble": str(error)}), raw, home
+        return await self._gated(ref, read, home) if gated else _with_plane_pause(read), raw, home
+
+    async def _gated(self, ref: OrderRef, read: Admitted, home: Cluster) -> Admitted:
+        """Adds the refusal of the first gate, or else the namespace's uid for owner references."""
+        kind = self._kinds[ref.kind]
+        gate = kind.consent(ref, read.order.plane_key, read.plane)
+        if gate is None and read.plane is not None:
+            # Only with consent: a pause would reveal to other tenants that the plane exists.
+            gate = kind.gate(read.plane)
+            read = _with_plane_pause(read)
+        if gate is not None:
+            return read.model_copy(update={"refused": kind.refused(read.order.spec, gate)})
+        uid = await self._namespaces.uid(home, ref.namespace, read.order.uid) if kind.delivers else ""
+        return read.model_copy(update={"order": read.order.model_copy(update={"namespace_uid": uid})})
 
     def _owes_finalizer(self, ref: OrderRef, admitted: Admitted) -> bool:
         """The finalizer comes before every child, and only where there can be one; a paused order gets none."""
@@ -251,6 +254,13 @@ class Orders:
         namespace, _, name = order.plane_key.partition("/")
         raw = await self._clusters.management.get(CONTROL_PLANE, namespace, name) if name else None
         return ControlPlane.model_validate(raw).lean() if raw else None
+
+
+def _with_plane_pause(read: Admitted) -> Admitted:
+    if read.plane is None or not read.plane.paused or read.order.paused:
+        return read
+    paused = f"The annotation {PAUSED} on ControlPlane {read.plane.key} stops every write for this order."
+    return read.model_copy(update={"order": read.order.model_copy(update={"paused": paused})})
 
 
 def _says(status: Object) -> str:

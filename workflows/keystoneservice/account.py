@@ -7,16 +7,16 @@ order in which things depend on each other.
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from workflows.api.keystoneservice import Account, AccountStatus
-from workflows.api.korc import GROUP, KorcObject
+from workflows.api.korc import KorcObject
 from workflows.api.meta import Model
 from workflows.keystoneservice import children, delivery, reasons
-from workflows.keystoneservice.blocks import blocking, held, replaced, said, writes
+from workflows.keystoneservice.blocks import applies, blocking, held, left_out, replaced, said, writes
 from workflows.keystoneservice.children import Registration
-from workflows.keystoneservice.gates import undeclared
 from workflows.keystoneservice.identity import bound_to, resource_of
+from workflows.keystoneservice.roles import judge_roles
 from workflows.scaffold import gated, korc, resource
 from workflows.scaffold.child import Body, Found, Seen, Standing, judge_child, key, the, write
 from workflows.scaffold.naming import keystone_name_key
@@ -31,8 +31,6 @@ _REASONS = {
     Standing.FAILED: reasons.ACCOUNT_FAILED,
     Standing.WAITING: reasons.WAITING_FOR_ACCOUNT,
 }
-ASSIGNMENT = "RoleAssignment"
-"""The kind that an account without roles can do without: K-ORC has come to serve it late."""
 _DELAYED = (
     " A new password is due. It is made after that, because it could not be delivered now; the old one stays valid."
 )
@@ -45,6 +43,7 @@ class Password(Model):
 
     generation: int
     mark: str
+    delayed: bool = False
 
 
 def refusal(reg: Registration, account: Account, user: KorcObject | None, *, unknown: bool) -> Decision | None:
@@ -118,66 +117,103 @@ def judge_account(
     swept  what the spec does not declare any more
     was    what children stand for that are swept because it is declared no more, in words
     """
-    sweeping = held(swept, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT)
     if account is None:
-        gone = {"account": None}
-        return (
-            sweeping.model_copy(update={"fields": gone})
-            if sweeping
-            else Decision(verdict=undeclared("account"), fields=gone)
-        )
+        return left_out("account", held(swept, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT))
     if was:
         fields = {"account": _shown(AccountStatus(secret_name=delivery.consumer_name(reg.order)))}
         return replaced(swept, was, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, fields)
-    reg, marks = bound(reg, account, seen), children.marks(reg.order, reg.uid)
-    own_domain = children.domain(reg, account)
-    domain = judge_child(own_domain, marks, seen) if own_domain else Found(standing=Standing.READY)
+    reg = bound(reg, account, seen)
+    domain = _judge_domain(reg, account, seen)
     if domain.standing is Standing.REFUSED:
-        # Whatever refers to it would land in the stranger's domain.
-        verdict = false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message)
-        return Decision(verdict=verdict, do=swept.do)
+        # Project and user would be created in the foreign domain.
+        return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message), do=swept.do)
+    wanted = _wanted_password(reg, account, seen, sweeping=bool(swept.left))
+    states = _states(reg, account, wanted, domain, seen)
+    decision = (
+        _blocked(reg, states, wanted, seen.now)
+        or held(swept, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT)
+        or _provisioned(reg, account)
+    )
+    do = (*writes([domain, states.secret, states.project, states.user, *states.roles]), *swept.do)
+    if states.applied.ready or seen.of(children.user(reg, account, 1, None)) is None:
+        do = (*do, *_superseded(reg, wanted, seen))
+    return decision.model_copy(update={"do": do, "fields": {"account": _status(reg, account, wanted, live, seen)}})
+
+
+class _States(NamedTuple):
+    """The states of an account's children. `applied` is ready once Keystone has the wanted password."""
+
+    domain: Found
+    project: Found
+    user: Found
+    secret: Found
+    applied: Found
+    roles: list[Found]
+
+
+def _states(reg: Registration, account: Account, wanted: Password, domain: Found, seen: Seen) -> _States:
     project = _once(domain, _judge_project(reg, account, seen), children.project(reg, account), seen)
-    ours = _own(seen.of(children.user(reg, account, 1, None)), marks)
-    wanted, delayed = password(ours, seen, reg), False
-    if ours is not None and wanted.generation > generation_of(ours):
-        # What blocks the account blocks its publishing, and the service would be left with a password that is over.
-        roles = _judge_roles(reg, account, seen)
-        delayed = sweeping is not None or not all(found.ready for _, found in roles)
-        wanted = password(ours, seen, reg, held=delayed)
-    user = _judge_user(reg, account, wanted, seen)
-    if _claims(user) and (_claims(project) or _gate([project])):
-        # One after the other: of two orders that want the same two, each could get one.
-        user = user.model_copy(update={"do": ()})
+    user = _claims_after(project, _judge_user(reg, account, wanted, seen))
+    ours = _own_user(reg, account, seen)
     applied = _judge_applied(reg, wanted, ours, seen.now)
     secret = Found(standing=Standing.READY)
-    due = any(each.act is Act.APPLY for each in user.do)
-    if due or (ours is not None and not applied.ready):
-        # No user before its project's gate is passed, and none before there is a password to refer to.
-        passed = project.standing not in _GATED
-        secret = _judge_secret(reg, account, wanted, ours, seen) if passed else secret
-        user = user if not due or (passed and secret.ready) else user.model_copy(update={"do": ()})
-        user = _once(project, user, children.user(reg, account, 1, None), seen)
-    # Nothing is bound to a user, or in a project, of which it is not known yet whose it is.
+    if not _gate([project]) and (applies(user) or (ours is not None and not applied.ready)):
+        secret = _judge_secret(reg, account, wanted, ours, seen)
+    user = _once(project, _written_after(project, secret, user), children.user(reg, account, 1, None), seen)
+    # No role is bound until user and project are known to be the order's.
     undecided = _claims(project) or _claims(user) or _gate([project, user])
-    roles = [] if undecided else _judge_roles(reg, account, seen)
-    fields = {"account": _status(reg, account, wanted, live, seen)}
-    do = (*writes([domain, secret, project, user, *(found for _, found in roles)]), *swept.do)
-    if applied.ready or seen.of(children.user(reg, account, 1, None)) is None:
-        do = (*do, *_superseded(reg, wanted, seen))
-    chain = _with_domain([project, user, secret, applied], domain, seen.now)
-    blocker = _first(chain) or blocking([found for _, found in roles])
-    if blocker is None and sweeping is not None:
-        return sweeping.model_copy(update={"do": do, "fields": fields})
+    return _States(domain, project, user, secret, applied, [] if undecided else judge_roles(reg, account, seen))
+
+
+def _judge_domain(reg: Registration, account: Account, seen: Seen) -> Found:
+    wanted = children.domain(reg, account)
+    return judge_child(wanted, children.marks(reg.order, reg.uid), seen) if wanted else Found(standing=Standing.READY)
+
+
+def _wanted_password(reg: Registration, account: Account, seen: Seen, *, sweeping: bool) -> Password:
+    """A rotation waits while the account is blocked, because the new password could not be delivered."""
+    user = _own_user(reg, account, seen)
+    wanted = password(user, seen, reg)
+    rotates = user is not None and wanted.generation > generation_of(user)
+    if rotates and (sweeping or blocking(judge_roles(reg, account, seen))):
+        return password(user, seen, reg, held=True).model_copy(update={"delayed": True})
+    return wanted
+
+
+def _claims_after(project: Found, user: Found) -> Found:
+    """The user is claimed after the project. Otherwise two orders that want both could each get one."""
+    waits = _claims(user) and (_claims(project) or _gate([project]))
+    return user.model_copy(update={"do": ()}) if waits else user
+
+
+def _written_after(project: Found, secret: Found, user: Found) -> Found:
+    """The User is written after its project has passed the probe and its password exists."""
+    waits = applies(user) and (_gate([project]) or not secret.ready)
+    return user.model_copy(update={"do": ()}) if waits else user
+
+
+def _blocked(reg: Registration, states: _States, wanted: Password, now: datetime) -> Decision | None:
+    chain = _with_domain([states.project, states.user, states.secret, states.applied], states.domain, now)
+    blocker = _first(chain) or blocking(states.roles)
     if blocker is None:
-        name, where = account.effective_user(reg.order.name), account.effective_domain(reg.plane)
-        message = f"User {name!r} of domain {where!r} can log in."
-        verdict = Verdict(type=reasons.ACCOUNT_READY, status=True, reason=reasons.ACCOUNT_PROVISIONED, message=message)
-        return Decision(verdict=verdict, do=do, fields=fields)
-    waited_on = [project, user] if blocker in chain else [found for _, found in roles if not found.ready]
+        return None
+    waited_on = [states.project, states.user] if blocker in chain else [each for each in states.roles if not each.ready]
     waited_on = [blocker] if blocker.standing is Standing.PROBING else waited_on
     reason, message, stays = said(reg.plane, blocker, _REASONS, waited_on)
-    message += _DELAYED if delayed else ""
-    return Decision(verdict=false(reasons.ACCOUNT_READY, reason, message), do=do, fields=fields, stays=stays)
+    message += _DELAYED if wanted.delayed else ""
+    return Decision(verdict=false(reasons.ACCOUNT_READY, reason, message), stays=stays)
+
+
+def _provisioned(reg: Registration, account: Account) -> Decision:
+    name, domain = account.effective_user(reg.order.name), account.effective_domain(reg.plane)
+    message = f"User {name!r} of domain {domain!r} can log in."
+    return Decision(
+        verdict=Verdict(type=reasons.ACCOUNT_READY, status=True, reason=reasons.ACCOUNT_PROVISIONED, message=message)
+    )
+
+
+def _own_user(reg: Registration, account: Account, seen: Seen) -> KorcObject | None:
+    return _own(seen.of(children.user(reg, account, 1, None)), children.marks(reg.order, reg.uid))
 
 
 def bound(reg: Registration, account: Account, seen: Seen) -> Registration:
@@ -197,7 +233,7 @@ def _once(other: Found, found: Found, body: Body, seen: Seen) -> Found:
     """What refers to another child is made once that is Available. K-ORC would wait by itself, and could come to make
     it at the very moment in which it is taken back as something that K-ORC never made.
     """
-    if other.ready or seen.of(body) is not None or not any(each.act is Act.APPLY for each in found.do):
+    if other.ready or seen.of(body) is not None or not applies(found):
         return found
     message = f"{the(body)} has yet to be created: {other.message}"
     return found.model_copy(update={"do": (), "message": message, "child": other.child})
@@ -315,70 +351,6 @@ def _judge_applied(reg: Registration, wanted: Password, live: KorcObject | None,
     return Found(standing=Standing.WAITING, message=message, child=live)
 
 
-def _judge_roles(reg: Registration, account: Account, seen: Seen) -> list[tuple[str, Found]]:
-    """For each role its import and its assignment, with the role's name in what is said of them (row A15)."""
-    marks, found = children.marks(reg.order, reg.uid), list[tuple[str, Found]]()
-    if account.roles and ASSIGNMENT in seen.unserved:
-        message = (
-            f"{', '.join(map(repr, account.roles))} cannot be bound: the management cluster does not serve {ASSIGNMENT}"
-            f" ({GROUP}/v1alpha1). Install a K-ORC that has it, with its CustomResourceDefinition, or declare no roles."
-        )
-        return [(account.roles[0], Found(standing=Standing.REFUSED, message=message))]
-    whose = {"userID": children.user(reg, account, 1, None), "projectID": children.project(reg, account)}
-    for role in children.roles(account):
-        imported, assigned = children.role_import(reg, role), children.assignment(reg, role)
-        asked = judge_child(imported, marks, seen)
-        if (lost := _lost(asked, imported, assigned, marks, seen)) is not None:
-            found.append((role, lost.model_copy(update={"message": f"Role {role!r}: {lost.message}"})))
-            continue
-        judged = [asked]
-        # Nobody knows what a stranger's import stands for.
-        if asked.standing is not Standing.REFUSED:
-            judged.append(
-                _respelled(role, assigned, marks, seen)
-                or judge_child(assigned, marks, seen, {**whose, "roleID": imported})
-            )
-        for each in judged:
-            hint = ""
-            if each is asked and each.child is not None and korc.stalled(each.child, seen.now):
-                hint = " (it has been looked for for minutes and may not exist in Keystone)"
-            found.append((role, each.model_copy(update={"message": f"Role {role!r}: {each.message}{hint}"})))
-    return found
-
-
-def _respelled(role: str, assigned: Body, marks: Marks, seen: Seen) -> Found | None:
-    """An assignment that binds the very role as it was spelled before. It is swept, and K-ORC takes the role from the
-    user then, whoever else binds it: so the declared one is made after it is gone.
-    """
-    namespace, name = assigned["metadata"]["namespace"], assigned["metadata"]["name"]
-    for each, other in seen.children.items():
-        if not each.startswith(f"{ASSIGNMENT}/") or other.metadata.name == name or not marks.own(other.metadata):
-            continue
-        binds = other.spec.get("resource") or {}
-        imported = seen.children.get(key("Role", namespace, str(binds.get("roleRef"))))
-        asked = resource_of(imported.spec).get("name") if imported else None
-        if asked and keystone_name_key(str(asked)) == keystone_name_key(role):
-            message = f"{ASSIGNMENT} {namespace}/{other.metadata.name} binds it as {asked!r} and is taken back first."
-            do = (write(Act.DELETE, assigned),) if seen.of(assigned) else ()
-            return Found(standing=Standing.WAITING, message=message, do=do, child=other)
-    return None
-
-
-def _lost(found: Found, imported: Body, assigned: Body, marks: Marks, seen: Seen) -> Found | None:
-    """A role that was deleted in Keystone after its import had found it: K-ORC does not look again, so the import is
-    made anew and waits. Its assignment goes first, and comes back after it: K-ORC holds a Role that one refers to."""
-    bound = seen.of(assigned)
-    if found.child is None or (bound is not None and not marks.own(bound.metadata)):
-        return None
-    if found.child.deleting and bound is None:
-        return found
-    if found.standing is not Standing.FAILED or not korc.vanished(found.child):
-        return None
-    first = imported if bound is None else assigned
-    do = () if bound is not None and bound.deleting else (write(Act.DELETE, first),)
-    return found.model_copy(update={"message": f"{found.message} (it is about to be looked for anew)", "do": do})
-
-
 def _superseded(reg: Registration, wanted: Password, seen: Seen) -> tuple[Write, ...]:
     """The Secrets of all generations but the wanted one, once that is applied, or while there is no User.
 
@@ -415,7 +387,7 @@ def _with_domain(chain: list[Found], domain: Found, now: datetime) -> list[Found
 def _status(reg: Registration, account: Account, wanted: Password, live: AccountStatus, seen: Seen) -> dict[str, Any]:
     """Rebuilt each time. The time of a rotation is its Secret's, so that it is the same whoever writes it down."""
     marks = children.marks(reg.order, reg.uid)
-    user = _own(seen.of(children.user(reg, account, 1, None)), marks)
+    user = _own_user(reg, account, seen)
     project = _own(seen.of(children.project(reg, account)), marks)
     rotated = live.last_password_rotation
     if wanted.generation > 1 and live.password_generation != wanted.generation:

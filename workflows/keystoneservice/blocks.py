@@ -6,10 +6,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from workflows.api.controlplane import ControlPlane
+from workflows.keystoneservice.gates import undeclared
 from workflows.scaffold import korc
 from workflows.scaffold.child import Found, Standing
 from workflows.scaffold.removal import Removing
-from workflows.scaffold.verdict import Decision, Write, false
+from workflows.scaffold.verdict import Act, Decision, Write, false
 
 
 def blocking(found: Sequence[Found]) -> Found | None:
@@ -51,3 +52,12 @@ def replaced(swept: Removing, was: str, type_: str, reason: str, fields: dict[st
     """The block waits until the children are gone that stand for what it declared before."""
     message = f"The order declared {was} before, which goes first: {'; '.join(swept.left) or 'it is being looked at'}"
     return Decision(verdict=false(type_, reason, message), do=swept.do, fields=fields, stays=swept.stays)
+
+
+def left_out(block: str, sweeping: Decision | None) -> Decision:
+    """A block that the spec does not declare has no status field, and is True once its children are gone."""
+    return (sweeping or Decision(verdict=undeclared(block))).model_copy(update={"fields": {block: None}})
+
+
+def applies(found: Found) -> bool:
+    return any(each.act is Act.APPLY for each in found.do)

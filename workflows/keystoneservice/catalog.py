@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from workflows.api.keystoneservice import Catalog, CatalogStatus, EndpointStatus
 from workflows.keystoneservice import children, reasons
-from workflows.keystoneservice.blocks import blocking, held, replaced, said, writes
+from workflows.keystoneservice.blocks import applies, blocking, held, left_out, replaced, said, writes
 from workflows.keystoneservice.children import Registration
-from workflows.keystoneservice.gates import undeclared
 from workflows.scaffold import gated, resource
 from workflows.scaffold.child import Body, Found, Seen, Standing, judge_child
 from workflows.scaffold.removal import Removing
-from workflows.scaffold.verdict import Act, Decision, Verdict, false
+from workflows.scaffold.verdict import Decision, Verdict, false
 
 _REASONS = {
     Standing.REFUSED: reasons.CATALOG_ERROR,
@@ -29,12 +28,7 @@ def judge_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept:
     """
     sweeping = held(swept, reasons.CATALOG_READY, reasons.WAITING_FOR_CATALOG)
     if catalog is None:
-        gone = {"catalog": None}
-        return (
-            sweeping.model_copy(update={"fields": gone})
-            if sweeping
-            else Decision(verdict=undeclared("catalog"), fields=gone)
-        )
+        return left_out("catalog", sweeping)
     if was:
         fields = {"catalog": _status(reg, catalog, seen, ours=False)}
         return replaced(swept, was, reasons.CATALOG_READY, reasons.WAITING_FOR_CATALOG, fields)
@@ -42,7 +36,7 @@ def judge_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept:
     live, marks = seen.of(children.service(reg, catalog)), children.marks(reg.order, reg.uid)
     ours = live is not None and service.standing is not Standing.REFUSED
     # Clients find a service by its type. So it gets endpoints once it is known that the name is free.
-    named = live is not None and (not resource.only_ours("Service", live) or _applies(service))
+    named = live is not None and (not resource.only_ours("Service", live) or applies(service))
     wanted = catalog.endpoints if named and service.standing not in (Standing.REFUSED, Standing.COLLISION) else ()
     joins = {"serviceID": children.service(reg, catalog)}
     endpoints = [judge_child(children.endpoint(reg, each), marks, seen, joins) for each in wanted]
@@ -59,10 +53,6 @@ def judge_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept:
     message = f"Service {name!r} of type {catalog.service_type!r} is in the catalog with {count}."
     verdict = Verdict(type=reasons.CATALOG_READY, status=True, reason=reasons.CATALOG_REGISTERED, message=message)
     return Decision(verdict=verdict, do=do, fields=fields)
-
-
-def _applies(service: Found) -> bool:
-    return any(each.act is Act.APPLY for each in service.do)
 
 
 def _judge_service(reg: Registration, catalog: Catalog, seen: Seen) -> Found:

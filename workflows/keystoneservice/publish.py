@@ -46,11 +46,23 @@ def judge_publish(reg: Registration, generation: int, content: Content | None, s
     if content is None:
         name = f"Secret {reg.plane.namespace}/{delivery.password_name(reg.order, generation)}"
         return _wait(f"{name} has no password to deliver; the update `rotate` makes the next one.")
-    source, deferred = reg.inherited.onto(delivery.source_secret(reg)), _deferred(reg, seen)
-    if deferred:
+    return (
+        _source(reg, content, seen)
+        or _push(reg, content, seen)
+        or _foreign_secret(reg, seen)
+        or _fetch(reg, content, seen)
+        or _delivered(reg, content)
+    )
+
+
+def _source(reg: Registration, content: Content, seen: Seen) -> Decision | None:
+    source = reg.inherited.onto(delivery.source_secret(reg))
+    if _deferred(reg, seen):
         source = Inherited(annotations={delivery.DEFERRED: reg.inherited.digest}).onto(source)
-    if (decision := _unless_declared(reg, source, seen, content.source)) is not None:
-        return decision
+    return _unless_declared(reg, source, seen, content.source)
+
+
+def _push(reg: Registration, content: Content, seen: Seen) -> Decision | None:
     push = delivery.push_secret(reg, content.digest)
     if (decision := _unless_declared(reg, push, seen)) is not None:
         return decision
@@ -63,17 +75,29 @@ def judge_publish(reg: Registration, generation: int, content: Content | None, s
     before = external.metadata.annotations.get(delivery.FORCE_SYNC, "") if external else ""
     if not _fresh(pushed, before, content.digest):
         return _wait(f"{the(push)} has not brought the password to OpenBao yet{_words(pushed)}")
-    consumer = seen.of(delivery.consumer(reg.order))
+    return None
+
+
+def _foreign_secret(reg: Registration, seen: Seen) -> Decision | None:
+    external, consumer = seen.of(delivery.external_secret(reg, "", "")), seen.of(delivery.consumer(reg.order))
     if external is None and consumer is not None and not _fetched(consumer, reg):
         # External Secrets would take it over without a word, drop its keys, and delete it with the ExternalSecret.
         message = refusal("Secret", reg.order.namespace, delivery.consumer_name(reg.order))
         return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, message))
+    return None
+
+
+def _fetch(reg: Registration, content: Content, seen: Seen) -> Decision | None:
+    external, consumer = seen.of(delivery.external_secret(reg, "", "")), seen.of(delivery.consumer(reg.order))
+    push = delivery.push_secret(reg, content.digest)
+    pushed = seen.of(push)
+    assert pushed is not None
     authority = delivery.CACERT in content.source
     fetch = delivery.external_secret(
         reg, content.digest, pushed.status.synced_resource_version, authority=authority
     )  # fmt: skip
     current = consumer is not None and all(consumer.data.get(key) == content.source.get(key) for key in _FETCHED)
-    if not (deferred and current and external is not None and not outdated(external.metadata, fetch)):
+    if not (_deferred(reg, seen) and current and external is not None and not outdated(external.metadata, fetch)):
         fetch = reg.inherited.onto(fetch)
     if (decision := _unless_declared(reg, fetch, seen)) is not None:
         return decision
@@ -82,6 +106,10 @@ def judge_publish(reg: Registration, generation: int, content: Content | None, s
         words = _words(seen.of(fetch))
         waiting = _wait(f"{the(delivery.consumer(reg.order))} {state}: {the(fetch)}{words}")
         return waiting.model_copy(update={"do": _push_again(push, external, consumer, seen)})
+    return None
+
+
+def _delivered(reg: Registration, content: Content) -> Decision:
     message = f"The account can log in with Secret {reg.order.namespace}/{delivery.consumer_name(reg.order)}."
     until = datetime.fromisoformat(content.expires) if content.expires else None
     verdict = Verdict(

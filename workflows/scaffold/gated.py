@@ -73,23 +73,42 @@ class Gated(Model):
 
 def judge_gated(order: OrderRef, gated: Gated, seen: Seen) -> Found:
     """How the child stands: a chain of early returns, in the order of contracts 4.2, 4.13 and 4.14."""
-    child, kind = seen.of(gated.child), gated.child["kind"]
+    child = seen.of(gated.child)
     wanted = resource.declared(gated.child, child, seen.uid, adopt=gated.adopt)
     if child is None:
         rival = _rival(gated, seen) if gated.adopt else None
         return rival or going(wanted, gated.marks, seen) or _before_creation(order, gated, wanted, seen)
-    if (early := standing_before_spec(child, wanted, gated.marks, seen)) is not None:
-        return early
+    return (
+        standing_before_spec(child, wanted, gated.marks, seen)
+        or _name_lost(gated, child, seen)
+        or _outdated(gated, child, wanted, seen)
+        or _stopped(gated, child, wanted, seen)
+        or _reported(gated, child, wanted, seen)
+    )
+
+
+def _name_lost(gated: Gated, child: KorcObject, seen: Seen) -> Found | None:
+    """A foreign resource has the name in Keystone."""
+    kind = gated.child["kind"]
     if not gated.adopt and resource.is_anothers(kind, child, seen.ids):
         return _taken_over(gated, child, seen)
     if korc.conflicts(child) and resource.never_named(kind, child):
         return _refused_name(gated, child, seen)
+    return None
+
+
+def _outdated(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Found | None:
     if not as_declared(child, wanted):
         message = f"{the(wanted)} has yet to be brought up to date."
         do = (write(Act.APPLY, wanted, exact=gated.exact),)
         update = Found(standing=Standing.WAITING, message=message, do=do, child=child)
         # K-ORC looks at nothing but the spec.
         return update if includes(child.spec, wanted["spec"]) else _if_ours(gated, child, seen, update)
+    return None
+
+
+def _stopped(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Found | None:
+    """K-ORC has stopped although another attempt can succeed."""
     if korc.transport_latched(child) or (gated.adopt and korc.conflicts(child) and not child.status.id):
         clear = cleared(child, wanted, seen.now)
         return _if_ours(gated, child, seen, clear) if clear.do else clear
@@ -98,6 +117,11 @@ def judge_gated(order: OrderRef, gated: Gated, seen: Seen) -> Found:
         message = f"{the(wanted)} has lost the id of its resource, which K-ORC is to find again."
         do = (write(Act.UNLATCH, wanted),)
         return _if_ours(gated, child, seen, Found(standing=Standing.WAITING, message=message, do=do, child=child))
+    return None
+
+
+def _reported(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Found:
+    """The state that K-ORC reports. The probe is no longer needed."""
     name = wanted["spec"]["resource"].get("name")
     named = child.status.resource.get("name", name) == name
     there = korc.available(child) and named if gated.blind else korc.up_to_date(child)

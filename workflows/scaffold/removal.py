@@ -190,6 +190,14 @@ def _may_go(
         return Found(standing=Standing.READY)
     if plane is None:
         return _let_go(body, write(Act.DETACH, body))
+    if early := _before_keystone(child, body, seen):
+        return early
+    found = ask(_gate(kind, child, body, marks, plane), child, seen, Found(standing=Standing.READY), since)
+    return _let_go(body, let_go(body)) if found.standing is Standing.COLLISION else found
+
+
+def _before_keystone(child: KorcObject, body: dict[str, Any], seen: Seen) -> Found | None:
+    """The state of a child without an id that K-ORC has not sent to Keystone, or is creating now."""
     progressing = find(child.status.conditions, "Progressing")
     if korc.terminal(child) is None and (progressing is None or progressing.reason != "TransientError"):
         if progressing is not None and progressing.message.startswith("Waiting for "):
@@ -199,8 +207,7 @@ def _may_go(
         if made is None or seen.now - made < CREATE_GRACE:
             message = f"{the(body)} is being created at this moment: {korc.words(child)}"
             return Found(standing=Standing.WAITING, message=message, child=child)
-    found = ask(_gate(kind, child, body, marks, plane), child, seen, Found(standing=Standing.READY), since)
-    return _let_go(body, let_go(body)) if found.standing is Standing.COLLISION else found
+    return None
 
 
 def _keystone_responds(child: KorcObject, body: dict[str, Any], marks: Marks, plane: ControlPlane, seen: Seen) -> Found:

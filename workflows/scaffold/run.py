@@ -148,30 +148,12 @@ class Run:
             self._passes_begun += 1
             self._note, self._left, self._due_at = "", (), None
             begun = workflow.now()
-            wait: float | None = None
             try:
-                await self.one_pass()
-                self._moves = 0
-                if not any(verdict.trouble for verdict in self._verdicts):
-                    self._troubles, self._troubled_since = 0, None
-            except Moved:
-                self._moves += 1
-                # Somebody who writes the order without end must not make us read it without end.
-                wait = doubled(0.2, self._moves, FIRST_PAUSE)
-            except Trouble as trouble:
-                self._moves = 0
-                wait = self._pause()
-                await self._say_trouble(trouble)
+                wait = await self._attempt()
             except Over:
-                if self._rung:
-                    continue
-                self._note = "Nothing is left to do for this order."
-                self._measure(begun, "over")
-                await self._close()
-                if self._rung:  # while the last caller was answered
-                    self._closing = False
-                    continue
-                return
+                if await self._ends(begun):
+                    return
+                continue
             self._measure(begun, "moved" if self._moves else "error" if wait is not None else self._result())
             if not self._moves:
                 self._passes_ended = self._passes_begun
@@ -180,6 +162,34 @@ class Run:
             if self._should_start_anew():
                 await self.hand_over(workflow.info().workflow_type)
             await self._wait(wait)
+
+    async def _attempt(self) -> float | None:
+        """Reconciles once. Returns the back-off in seconds if the order changed meanwhile or a step failed."""
+        try:
+            await self.one_pass()
+        except Moved:
+            self._moves += 1
+            # A client that writes the order continuously must not cause continuous reads.
+            return doubled(0.2, self._moves, FIRST_PAUSE)
+        except Trouble as trouble:
+            self._moves = 0
+            pause = self._pause()
+            await self._say_trouble(trouble)
+            return pause
+        self._moves = 0
+        if not any(verdict.trouble for verdict in self._verdicts):
+            self._troubles, self._troubled_since = 0, None
+        return None
+
+    async def _ends(self, begun: datetime) -> bool:
+        """Prepares the end of the run. False if a signal has arrived, also while the last update was answered."""
+        if self._rung:
+            return False
+        self._note = "Nothing is left to do for this order."
+        self._measure(begun, "over")
+        await self._close()
+        self._closing = not self._rung
+        return self._closing
 
     async def step(self, activity: steps.Activity[Answer], argument: object, summary: str) -> Answer:
         """Runs one activity. Raises `Moved` or `Trouble`; this is the one place that catches `ActivityError`."""
