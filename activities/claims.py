@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from activities.cluster import Cluster
 from activities.errors import Conflict
 from workflows.api.kinds import LEASE
-from workflows.scaffold.naming import EXACT
+from workflows.reconcile.naming import EXACT
 
 
 async def claim(cluster: Cluster, namespace: str, name: str, holder: str, labels: Mapping[str, str]) -> str | None:

@@ -25,7 +25,7 @@ from activities import slots
 from activities.errors import ClusterError, Conflict, NotServed
 from activities.watches import Watches
 from workflows.api.kinds import Kind
-from workflows.scaffold import naming
+from workflows.reconcile import naming
 
 Object = dict[str, Any]
 

@@ -25,7 +25,7 @@ from kubernetes.aio.config import ConfigException, kube_config, load_incluster_c
 from activities.cluster import Cluster, Object
 from activities.keyfile import nameless
 from workflows.api.kinds import SECRET
-from workflows.scaffold.steps import LOOK_START_TO_CLOSE
+from workflows.reconcile.steps import LOOK_START_TO_CLOSE
 
 REGISTRATION_LABEL = {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}
 """Label of a registration Secret (contracts 9.1); its name is the cluster's, its key `kubeconfig`."""

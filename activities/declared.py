@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Hashable, Iterable
 
 from activities import references
-from activities.job import Job
+from activities.context import Job
 from activities.projection import Projection
-from workflows.scaffold.child import Body, Seen, the
-from workflows.scaffold.concurrency import side_by_side
-from workflows.scaffold.kind import Beside, Children
-from workflows.scaffold.removal import judge_removal
-from workflows.scaffold.steps import Task
-from workflows.scaffold.verdict import Decision
+from workflows.reconcile.child import Body, Seen, the
+from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.kind import Beside, Children
+from workflows.reconcile.removal import judge_removal
+from workflows.reconcile.steps import Task
+from workflows.reconcile.verdict import Decision
 
 Reads = Callable[[Task, Seen], Iterable[Body | Children]]
 

@@ -14,7 +14,7 @@ from typing import Any
 from temporalio import activity
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
-from workflows.scaffold.steps import MOVED, OPENBAO, RETRY
+from workflows.reconcile.steps import MOVED, OPENBAO, RETRY
 
 _log = logging.getLogger(__name__)
 

@@ -13,7 +13,7 @@ from opentelemetry import metrics
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
 from activities.errors import Moved
-from workflows.scaffold.kind import ConditionType
+from workflows.reconcile.kind import ConditionType
 
 BUCKETS = (0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
 

@@ -13,25 +13,25 @@ from temporalio.exceptions import ApplicationError
 
 from activities import stores
 from activities.cluster import Object
+from activities.context import Job
 from activities.errors import ClusterError
-from activities.job import Job
+from activities.keystonecontext import Block, Judge, RegistrationJob, with_password
 from activities.projection import Projection
-from activities.registrationjob import Block, Judge, RegistrationJob, with_password
 from workflows.api.kinds import EVENT, KEYSTONE_SERVICE, KORC_USER, SECRET, SECRET_STORE, STORE_KINDS
 from workflows.api.korc import KorcObject
 from workflows.api.meta import find, is_true
-from workflows.keystoneservice import children, delivery, reasons, sweep
+from workflows.keystoneservice import delivery, manifests, reasons, sweep
 from workflows.keystoneservice.account import generation_of, judge_account, refusal
 from workflows.keystoneservice.publish import Content, judge_publish
-from workflows.scaffold.child import Body, fingerprint, key
-from workflows.scaffold.removal import held_pushes
-from workflows.scaffold.verdict import Decision, false
+from workflows.reconcile.child import Body, fingerprint, key
+from workflows.reconcile.removal import held_pushes
+from workflows.reconcile.verdict import Decision, false
 
 _log = logging.getLogger(__name__)
 
 RECORDER = "keystoneservice-controller"
 """Who the kind's event says it is from: the reference's recorder (contracts 9.4)."""
-_PER_ROLE = (children.role_import, children.assignment)
+_PER_ROLE = (manifests.role_import, manifests.assignment)
 _KORCS = tuple(kind for kind in sweep.KINDS["account"] if kind != sweep.SECRETS)
 _UNDECLARED = (*_KORCS, *sweep.BESIDE_THE_ORDER, sweep.SECRETS)
 _SWEPT = (sweep.SECRETS, *_KORCS)
@@ -46,16 +46,16 @@ async def nudge_account(shared: Job, generation: int) -> None:
     """
     job = RegistrationJob.of(shared)
     namespace = job.plane.namespace
-    name = children.user(job.reg, job.account, 1, None)["metadata"]["name"]
+    name = manifests.user(job.reg, job.account, 1, None)["metadata"]["name"]
     raw = await job.management.get(KORC_USER, namespace, name)
     live = KorcObject.model_validate(raw) if raw else None
     if live is None or not job.marks.own(live.metadata):
         raise ApplicationError("the account has no user yet", type="NoUser", non_retryable=True)
-    if generation_of(live) != generation or live.metadata.annotations.get(children.GENERATION) == "":
+    if generation_of(live) != generation or live.metadata.annotations.get(manifests.GENERATION) == "":
         return
     if job.pen is not None:
         await job.pen.lift()
-    mark = {"resourceVersion": live.metadata.resource_version, "annotations": {children.GENERATION: ""}}
+    mark = {"resourceVersion": live.metadata.resource_version, "annotations": {manifests.GENERATION: ""}}
     await job.management.patch(KORC_USER, namespace, name, {"metadata": mark})
     _log.info("asked for the next password", extra=job.log)
 
@@ -99,7 +99,7 @@ async def _refused(job: RegistrationJob) -> Decision | None:
         return None
     if refusal(reg, account, None, unknown=False) is None:
         return await _store(job)
-    name = children.user(reg, account, 1, None)["metadata"]["name"]
+    name = manifests.user(reg, account, 1, None)["metadata"]["name"]
     try:
         raw = await job.management.get(KORC_USER, job.plane.namespace, name)
     except ClusterError:
@@ -137,15 +137,15 @@ async def _read(job: RegistrationJob, projection: Projection) -> tuple[Judge, Bl
     reg, account, namespace = job.reg, job.spec.account, job.plane.namespace
     wanted, probes = list[Body](), dict[str, Body]()
     if account is not None:
-        user, project = children.user(reg, account, 1, None), children.project(reg, account)
+        user, project = manifests.user(reg, account, 1, None), manifests.project(reg, account)
         # Whether an account that names its domain has an import of its own depends on the plane, then and now.
-        own_domain = {"name": children.domain_name(reg.order), "namespace": namespace}
+        own_domain = {"name": manifests.domain_name(reg.order), "namespace": namespace}
         domain = [{"kind": "Domain", "metadata": own_domain}] if account.domain_name else []
-        roles = [body(reg, role) for role in children.roles(account) for body in _PER_ROLE]
+        roles = [body(reg, role) for role in manifests.roles(account) for body in _PER_ROLE]
         wanted = [user, project, *domain, *roles]
-        probes = {user["metadata"]["name"]: children.user_probe(reg, account)}
+        probes = {user["metadata"]["name"]: manifests.user_probe(reg, account)}
         if account.project.create:
-            probes[project["metadata"]["name"]] = children.project_probe(reg, account)
+            probes[project["metadata"]["name"]] = manifests.project_probe(reg, account)
     block = await job.read(projection, "account", wanted, probes)
     lost = frozenset[str]()
     if account is None and block.whole:
@@ -168,7 +168,7 @@ async def _say_deferred(job: RegistrationJob, projection: Projection) -> None:
     account, order = job.spec.account, job.task.ref
     if account is None or not account.scheduled:
         return
-    user = children.user(job.reg, account, 1, None)["metadata"]
+    user = manifests.user(job.reg, account, 1, None)["metadata"]
     if key("User", user["namespace"], user["name"]) not in projection.created:
         return
     now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

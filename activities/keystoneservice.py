@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from activities.job import Job
+from activities.context import Job
+from activities.keystonecontext import Block, Judge, RegistrationJob
 from activities.projection import Projection
-from activities.registrationjob import Block, Judge, RegistrationJob
-from workflows.keystoneservice import children, sweep
+from workflows.keystoneservice import manifests, sweep
 from workflows.keystoneservice.catalog import judge_catalog
-from workflows.scaffold.child import Body
-from workflows.scaffold.verdict import Decision
+from workflows.reconcile.child import Body
+from workflows.reconcile.verdict import Decision
 
 
 async def provision_catalog(shared: Job) -> Decision:
@@ -26,9 +26,9 @@ async def _read(job: RegistrationJob, projection: Projection) -> tuple[Judge, Bl
     reg, catalog = job.reg, job.spec.catalog
     wanted, probes = list[Body](), dict[str, Body]()
     if catalog is not None:
-        service = children.service(reg, catalog)
-        wanted = [service, *(children.endpoint(reg, each) for each in catalog.endpoints)]
-        probes = {service["metadata"]["name"]: children.service_probe(reg, catalog)}
+        service = manifests.service(reg, catalog)
+        wanted = [service, *(manifests.endpoint(reg, each) for each in catalog.endpoints)]
+        probes = {service["metadata"]["name"]: manifests.service_probe(reg, catalog)}
     block = await job.read(projection, "catalog", wanted, probes)
     removal = job.removal(sweep.KINDS["catalog"], block)
     return lambda seen: judge_catalog(reg, catalog, seen, removal(seen), block.replaced(seen).was), block

@@ -12,18 +12,18 @@ from dataclasses import replace
 
 from activities.cluster import Cluster
 from activities.clusters import BadKubeconfig, Unregistered
-from activities.databasejob import DatabaseJob, bao_of, complete, key_of, trusted, unavailable, until, values
+from activities.context import Job
 from activities.errors import ClusterError, OpenBaoError, knowing
-from activities.job import Job
+from activities.mariadbcontext import DatabaseJob, bao_of, complete, key_of, trusted, unavailable, until, values
 from activities.mariadbdelivery import deliver_database
 from activities.openbao import Session
 from activities.projection import Projection
 from workflows.api.kinds import DATABASE, SECRET
-from workflows.mariadbdatabase import children, provision, reasons
-from workflows.mariadbdatabase.children import CLIENT_KEYS
+from workflows.mariadbdatabase import manifests, provision, reasons
+from workflows.mariadbdatabase.manifests import CLIENT_KEYS
 from workflows.mariadbdatabase.schema import Role, checking, claiming, same_role
-from workflows.scaffold.child import Seen, fingerprint
-from workflows.scaffold.verdict import Decision
+from workflows.reconcile.child import Seen, fingerprint
+from workflows.reconcile.verdict import Decision
 
 _log = logging.getLogger(__name__)
 
@@ -61,10 +61,10 @@ async def _keep_delivered(job: DatabaseJob) -> None:
 
 async def _read_server(job: DatabaseJob, projection: Projection, keystone: Cluster) -> None:
     """Reads the MariaDB and the order's Database. Before that is created, all others are read to find a collision."""
-    place, name = job.plane.keystone_namespace, children.database(job.want)["metadata"]["name"]
+    place, name = job.plane.keystone_namespace, manifests.database(job.want)["metadata"]["name"]
     # The worker has no right to get a Database. A list by name costs the same.
     found, _ = await asyncio.gather(
-        keystone.list(DATABASE, place, name=name), projection.get(children.mariadb(job.want))
+        keystone.list(DATABASE, place, name=name), projection.get(manifests.mariadb(job.want))
     )
     for live in found["items"]:
         projection.take("Database", live)
@@ -81,7 +81,7 @@ async def _provision(job: DatabaseJob, projection: Projection) -> Decision:
         return ground
     if job.pen is not None or order.was_ready:  # a waiting order would log in at every poll
         if not all(client.get(key) for key in CLIENT_KEYS):  # it was issued while this step waited
-            client = values(await job.management.get(SECRET, want.plane.namespace, children.CLIENT))
+            client = values(await job.management.get(SECRET, want.plane.namespace, manifests.CLIENT))
         async with trusted(job), job.openbao.session(job.bao, client, until(job.pen)) as bao:
             stored = await bao.read_role(want.role_name)
             if refusal := await _claim_schema(job, projection.seen, bao) or await _write_role(job, bao, stored):
@@ -90,7 +90,7 @@ async def _provision(job: DatabaseJob, projection: Projection) -> Decision:
     elif order.status.get("roleName") != want.role_name:
         return provision.role_due(want)
     if revoked:
-        projection.follow_secret(job.plane.namespace, children.credentials_name(want.order))
+        projection.follow_secret(job.plane.namespace, manifests.credentials_name(want.order))
     with knowing(roleName=want.role_name):
         return await projection.drive(lambda seen: provision.judge_credential(want, seen, revoked))
 
@@ -98,35 +98,35 @@ async def _provision(job: DatabaseJob, projection: Projection) -> Decision:
 async def _read(job: DatabaseJob, projection: Projection) -> tuple[DatabaseJob, dict[str, bytes], bytes]:
     """Reads what is beside the plane, and where OpenBao is; returns that, the client certificate and the user."""
     namespace, want = job.plane.namespace, job.want
-    client = children.client_secret(namespace)["metadata"]
+    client = manifests.client_secret(namespace)["metadata"]
     raw, credential, bao, _ = await asyncio.gather(
         job.management.get(SECRET, namespace, client["name"]),
-        job.management.get(SECRET, namespace, children.credentials_name(want.order)),
+        job.management.get(SECRET, namespace, manifests.credentials_name(want.order)),
         bao_of(job.management, job.plane.store_ref, namespace),
         projection.get(
-            children.certificate(namespace),
-            children.generator(want),
-            children.external_secret(want),
+            manifests.certificate(namespace),
+            manifests.generator(want),
+            manifests.external_secret(want),
         ),
     )
     projection.take("Secret", raw)
     projection.take("Secret", credential)
     user = values(credential).get("username", b"")
     if not provision.fetched(want, projection.seen):
-        await projection.get(children.service_account(namespace))
+        await projection.get(manifests.service_account(namespace))
     if not complete(raw):
         projection.follow_secret(namespace, client["name"])
     if not provision.issued(want, projection.seen):
-        projection.follow_secret(namespace, children.credentials_name(want.order))
+        projection.follow_secret(namespace, manifests.credentials_name(want.order))
     return replace(job, bao=bao), values(raw), user
 
 
 async def _claim_schema(job: DatabaseJob, seen: Seen, bao: Session) -> Decision | None:
     """Claims the schema on the server before a Database is created, because mariadb-operator would adopt any."""
     want = job.want
-    if job.pen is None or seen.of(children.database(want)) is not None:
+    if job.pen is None or seen.of(manifests.database(want)) is not None:
         return None
-    key = await key_of(job, children.claim(want))
+    key = await key_of(job, manifests.claim(want))
     key = want.uid if key is None and want.new else key
     if not key:
         return None
@@ -165,7 +165,7 @@ async def _revoked(job: DatabaseJob, seen: Seen, bao: Session, user: bytes) -> s
     order = job.task.order
     if order.paused or not user or order.status.get("credentialsRefreshedAt") != provision.refresh_time(job.want, seen):
         return ""
-    name = children.checking_role_name(job.task.ref, job.plane.namespace)
+    name = manifests.checking_role_name(job.task.ref, job.plane.namespace)
     try:
         granted = await bao.run(name, checking(user, job.plane.keystone_namespace), _CHECK_SECONDS)
     except OpenBaoError as error:

@@ -10,17 +10,17 @@ from contextlib import suppress
 
 from activities.cluster import FIELD_MANAGER, Object
 from activities.clusters import BadKubeconfig, Unregistered
-from activities.databasejob import DatabaseJob, child, unavailable, values
+from activities.context import Job
 from activities.errors import ClusterError
-from activities.job import Job
-from activities.pen import Pen
+from activities.guard import Pen
+from activities.mariadbcontext import DatabaseJob, child, unavailable, values
 from activities.projection import apply_onto
 from workflows.api.kinds import EXTERNAL_SECRET, MARIADB, SECRET
 from workflows.api.korc import KorcObject
-from workflows.mariadbdatabase import children, delivery, reasons
-from workflows.scaffold.child import Seen, fingerprint, the
-from workflows.scaffold.delivery import delivered_name
-from workflows.scaffold.verdict import Decision
+from workflows.mariadbdatabase import delivery, manifests, reasons
+from workflows.reconcile.child import Seen, fingerprint, the
+from workflows.reconcile.delivery import delivered_name
+from workflows.reconcile.verdict import Decision
 
 _log = logging.getLogger(__name__)
 
@@ -73,7 +73,7 @@ async def _write(job: DatabaseJob, pen: Pen, parcel: delivery.Parcel, data: dict
     await pen.lift()
     encoded = {key: b64encode(value).decode() for key, value in data.items()}
     uid = live.metadata.uid if live else None
-    after = await apply_onto(job.home, SECRET, {**children.delivered(want), "data": encoded}, uid)
+    after = await apply_onto(job.home, SECRET, {**manifests.delivered(want), "data": encoded}, uid)
     _log.info("credential delivered", extra={**job.log, "child": f"Secret {delivered_name(want.order)}"})
     parcel = parcel.model_copy(update={"live": child(after), "ours": _ours(after)})
     if _another_user(live, parcel):
@@ -88,7 +88,7 @@ async def _write(job: DatabaseJob, pen: Pen, parcel: delivery.Parcel, data: dict
 async def _refreshed(job: DatabaseJob, pen: Pen, read: str) -> str:
     """When the credential was fetched. External Secrets says it a moment after it has written what it fetched, and
     by then the news of that has brought us here."""
-    name, namespace = children.credentials_name(job.task.ref), job.plane.namespace
+    name, namespace = manifests.credentials_name(job.task.ref), job.plane.namespace
     until = time.monotonic() + min(_SAYS_SECONDS, pen.left)
     with suppress(ClusterError):  # what there was to do is done
         while read == job.task.order.status.get("credentialsRefreshedAt") and time.monotonic() < until:
@@ -101,11 +101,11 @@ async def _credential(job: DatabaseJob, known: Seen | None) -> tuple[KorcObject 
     """The credential that External Secrets wrote, when it did, and unless it was seen already its values."""
     want = job.want
     if known is not None:
-        external = known.of(children.external_secret(want))
-        return known.of(children.credentials(want)), external.status.refresh_time if external else "", {}
+        external = known.of(manifests.external_secret(want))
+        return known.of(manifests.credentials(want)), external.status.refresh_time if external else "", {}
     secret, fetched = await asyncio.gather(
-        job.management.get(SECRET, want.plane.namespace, children.credentials_name(want.order)),
-        job.management.get(EXTERNAL_SECRET, want.plane.namespace, children.credentials_name(want.order)),
+        job.management.get(SECRET, want.plane.namespace, manifests.credentials_name(want.order)),
+        job.management.get(EXTERNAL_SECRET, want.plane.namespace, manifests.credentials_name(want.order)),
     )
     told = {key: value for key, value in values(secret).items() if key in ("username", "password")}
     return child(secret), _refresh_time(fetched), told
@@ -115,7 +115,7 @@ async def _server(job: DatabaseJob, known: Seen | None) -> KorcObject | None:
     """The MariaDB, for an order that is on its cluster and reaches it by its Service."""
     if job.task.ref.cluster != job.plane.keystone_cluster:
         return None
-    body = children.mariadb(job.want)
+    body = manifests.mariadb(job.want)
     if known is not None:
         return known.of(body)
     keystone = await job.clusters.get(job.plane.keystone_cluster)

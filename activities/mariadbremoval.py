@@ -11,18 +11,18 @@ from typing import TypeVar
 from activities import claims
 from activities.cluster import Cluster
 from activities.clusters import BadKubeconfig, Unregistered
-from activities.databasejob import DatabaseJob, child, complete, issuer_of, key_of, trusted, until, values
+from activities.context import Job
 from activities.errors import ClusterError, NotServed, OpenBaoError, UsersStay, holding_nothing
-from activities.job import Job
-from activities.pen import Pen
+from activities.guard import Pen
+from activities.mariadbcontext import DatabaseJob, child, complete, issuer_of, key_of, trusted, until, values
 from workflows.api.kinds import DATABASE, MARIADB, SECRET
 from workflows.api.mariadbdatabase import RETAIN, Bao
-from workflows.mariadbdatabase import children, removal
+from workflows.mariadbdatabase import manifests, removal
 from workflows.mariadbdatabase.removal import Schema
 from workflows.mariadbdatabase.schema import clearing, dropping
-from workflows.scaffold.child import Seen
-from workflows.scaffold.delivery import delivered_name
-from workflows.scaffold.removal import Removing
+from workflows.reconcile.child import Seen
+from workflows.reconcile.delivery import delivered_name
+from workflows.reconcile.removal import Removing
 
 _log = logging.getLogger(__name__)
 
@@ -63,7 +63,7 @@ async def _remove(job: DatabaseJob, pen: Pen) -> Removing:
     async with job.projection(around) as projection:
         await asyncio.gather(
             *(_if_served(job, projection.follow(kind, job.plane.namespace)) for kind in removal.BESIDE_THE_PLANE),
-            projection.get(children.delivered(job.want)),
+            projection.get(manifests.delivered(job.want)),
         )
         fetched = _judged(job, projection.seen).left
         try:
@@ -75,7 +75,7 @@ async def _remove(job: DatabaseJob, pen: Pen) -> Removing:
         if _judged(job, projection.seen).do:  # once: later passes only wait
             _say(job, bao, withdrawn=withdrawn)
         want = job.want
-        claimed = Claimed(children.claim(want), around[removal.DATABASE], job.plane.keystone_namespace, want.mariadb)
+        claimed = Claimed(manifests.claim(want), around[removal.DATABASE], job.plane.keystone_namespace, want.mariadb)
         schema = await _schema(job, bao if withdrawn else None, pen, claimed)
         removing = await projection.drive(lambda seen: _judged(job, seen, schema=schema))
     if removing.left:
@@ -92,7 +92,7 @@ async def _remaining(job: DatabaseJob) -> Removing:
         await asyncio.gather(
             *(_if_served(job, projection.list(job.plane.namespace, (kind,))) for kind in removal.BESIDE_THE_PLANE),
             _if_served(job, projection.list(job.plane.keystone_namespace, (removal.DATABASE,))),
-            projection.get(children.delivered(job.want)),
+            projection.get(manifests.delivered(job.want)),
         )
         removing = await projection.drive(lambda seen: _judged(job, seen, schema=None))
     return removing.model_copy(update={"left": await _explained(job, removing.left)})
@@ -114,7 +114,7 @@ def _judged(
     *,
     schema: Schema | None = Schema.ITS_OWN,
 ) -> Removing:
-    marks = children.marks(job.task.ref, job.task.order.uid)
+    marks = manifests.marks(job.task.ref, job.task.order.uid)
     return removal.judge_teardown(job.spec, marks, job.task.plane, seen, kinds, schema)
 
 
@@ -134,8 +134,8 @@ async def _withdraw(job: DatabaseJob, bao: Bao | None, pen: Pen, seconds: float 
     False when the certificate is gone by which OpenBao would let us in, or nobody knows where it is.
     """
     namespace = job.task.order.plane_namespace
-    role = children.role_name(job.task.ref, namespace)
-    client = await job.management.get(SECRET, namespace, children.CLIENT)
+    role = manifests.role_name(job.task.ref, namespace)
+    client = await job.management.get(SECRET, namespace, manifests.CLIENT)
     if bao is None or not complete(client):
         return False
     try:
@@ -144,7 +144,7 @@ async def _withdraw(job: DatabaseJob, bao: Bao | None, pen: Pen, seconds: float 
             await session.revoke(role)
             await pen.lift()
             await session.delete_role(role)
-            checking = children.checking_role_name(job.task.ref, namespace)
+            checking = manifests.checking_role_name(job.task.ref, namespace)
             if await session.read_role(checking) is not None:  # left by an interrupted check
                 await session.delete_role(checking)
     except UsersStay:
@@ -157,10 +157,10 @@ async def _withdraw(job: DatabaseJob, bao: Bao | None, pen: Pen, seconds: float 
 
 def _to_be_withdrawn(job: DatabaseJob) -> str:
     """In words that stay the same from one try to the next: each change would be a write."""
-    role = children.role_name(job.task.ref, job.task.order.plane_namespace)
+    role = manifests.role_name(job.task.ref, job.task.order.plane_namespace)
     return (
         f'OpenBao database role "{role}" to be removed, whose users cannot be dropped while the MariaDB does not'
-        f" answer; if it is gone for good, run `bao lease revoke -force -prefix {children.creds_path(role)}`"
+        f" answer; if it is gone for good, run `bao lease revoke -force -prefix {manifests.creds_path(role)}`"
     )
 
 
@@ -182,10 +182,10 @@ async def _schema(job: DatabaseJob, bao: Bao | None, pen: Pen, claimed: Claimed,
         _log.warning("a schema is kept, for OpenBao cannot be asked whose it is", extra=more)
         return Schema.UNKNOWN
     role = dropping(job.schema_name, key, claimed.namespace, with_data=goes)
-    client = values(await job.management.get(SECRET, order.plane_namespace, children.CLIENT))
+    client = values(await job.management.get(SECRET, order.plane_namespace, manifests.CLIENT))
     async with job.openbao.session(bao, client, until(pen, seconds)) as session:
         await pen.lift()
-        name = children.asking_role_name(job.task.ref, order.plane_namespace)
+        name = manifests.asking_role_name(job.task.ref, order.plane_namespace)
         try:
             dropped = await session.run(name, role)
         except OpenBaoError as error:
@@ -200,7 +200,7 @@ async def _schema(job: DatabaseJob, bao: Bao | None, pen: Pen, claimed: Claimed,
 
 
 def _say(job: DatabaseJob, bao: Bao | None, *, withdrawn: bool) -> None:
-    role = children.role_name(job.task.ref, job.task.order.plane_namespace)
+    role = manifests.role_name(job.task.ref, job.task.order.plane_namespace)
     if withdrawn:
         _log.info("leases revoked and role deleted", extra={**job.log, "role": role})
         return
@@ -248,12 +248,12 @@ async def _withdrawn_late(job: DatabaseJob, pen: Pen) -> Bao | None:
 
 async def _claim_left(job: DatabaseJob) -> Claimed | None:
     """The claim of the schema, as its Database tells it."""
-    order, marks = job.task.order, children.marks(job.task.ref, job.task.order.uid)
+    order, marks = job.task.order, manifests.marks(job.task.ref, job.task.order.uid)
     for live in (await job.management.list(DATABASE, order.plane_namespace, labels=marks.labels))["items"]:
         found = child(live)
         if found is not None and marks.sweeps(removal.DATABASE, found.metadata):
             place, server = found.metadata.namespace, (found.spec.get("mariaDbRef") or {}).get("name", "")
-            name = children.claim_of(order.plane_key, "", place, server, job.schema_name)
+            name = manifests.claim_of(order.plane_key, "", place, server, job.schema_name)
             return Claimed(name, job.management, place, server)
     return None
 
@@ -275,7 +275,7 @@ async def _drop_claims(job: DatabaseJob, pen: Pen, claim: str, schema: Schema) -
     claims it now."""
     await pen.lift()
     cluster, order, namespace = job.management, job.task.ref, job.task.order.plane_namespace
-    labels = children.marks(order, "").labels
+    labels = manifests.marks(order, "").labels
     if claim:
         kept = job.spec.effective_policy == RETAIN and bool(job.task.order.status.get("roleName"))
         stays = kept or schema is Schema.UNKNOWN

@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import TypeVar
 
 from activities import slots
-from activities.dialled import Body, Dialled, tls
 from activities.errors import OpenBaoError, UsersStay
+from activities.openbao_connection import Body, Dialled, tls
 from workflows.api.mariadbdatabase import Bao
-from workflows.mariadbdatabase.children import ENGINE, creds_path
+from workflows.mariadbdatabase.manifests import ENGINE, creds_path
 from workflows.mariadbdatabase.schema import TAKEN
 
 TOKEN_FILE = Path("/var/run/secrets/kubernetes.io/serviceaccount/token")

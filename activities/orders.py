@@ -1,6 +1,6 @@
 """The steps that every kind of order shares: admit, examine, report, release, settle.
 
-They read and write orders and read planes; what a reading means is decided in `workflows.scaffold.gates` and by the
+They read and write orders and read planes; what a reading means is decided in `workflows.reconcile.gates` and by the
 kind's own judge.
 """
 
@@ -23,11 +23,11 @@ from activities.runner import StepRunner
 from workflows.api.controlplane import PAUSED, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.mariadbdatabase import REFRESH
-from workflows.scaffold import gates
-from workflows.scaffold.inherited import Inherited
-from workflows.scaffold.order import OrderRef, plane_of
-from workflows.scaffold.steps import Admitted, OrderSeen, Report, State, Task, Wait
-from workflows.scaffold.verdict import Outcome
+from workflows.reconcile import gates
+from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.order import OrderRef, plane_of
+from workflows.reconcile.steps import Admitted, OrderSeen, Report, State, Task, Wait
+from workflows.reconcile.verdict import Outcome
 
 _log = logging.getLogger(__name__)
 

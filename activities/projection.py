@@ -1,6 +1,6 @@
 """An order's children during one step: what is seen of them, and every write to them, for every kind of order.
 
-What a child means is decided in `workflows.scaffold`; which writes come next, by the kind's judge.
+What a child means is decided in `workflows.reconcile`; which writes come next, by the kind's judge.
 """
 
 from __future__ import annotations
@@ -20,17 +20,17 @@ from temporalio.exceptions import ApplicationError
 from activities import claims, slots
 from activities.cluster import INITIAL_EVENTS_END, Cluster, Object
 from activities.errors import ChangedBack, ClusterError, Conflict, NotServed
-from activities.pen import Pen
+from activities.guard import Pen
 from activities.watches import Event
 from workflows.api.kinds import KINDS, Kind
 from workflows.api.korc import GROUP, KorcObject
-from workflows.scaffold.child import Body, Seen, fingerprint, key, the, undeclared
-from workflows.scaffold.concurrency import side_by_side
-from workflows.scaffold.korc import unlatched
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.ownership import Marks
-from workflows.scaffold.steps import TRANSPORT_RETRY_FAILED
-from workflows.scaffold.verdict import Act, Write
+from workflows.reconcile.child import Body, Seen, fingerprint, key, the, undeclared
+from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.korc import unlatched
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.steps import TRANSPORT_RETRY_FAILED
+from workflows.reconcile.verdict import Act, Write
 
 _log = logging.getLogger(__name__)
 

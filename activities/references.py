@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from activities.cluster import Object
+from activities.context import Job
 from activities.errors import NotServed
-from activities.job import Job
 from workflows.api.kinds import Kind
-from workflows.scaffold.kind import Registry
-from workflows.scaffold.verdict import FROZEN_SECONDS, Verdict, false
+from workflows.reconcile.kind import Registry
+from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, false
 
 
 async def targets(job: Job) -> dict[str, list[Object]]:

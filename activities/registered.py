@@ -17,10 +17,10 @@ from activities.clusters import BadKubeconfig, Clusters, Registration, Unregiste
 from activities.errors import ClusterError
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import LEASE
-from workflows.scaffold.kind import Registry
-from workflows.scaffold.naming import order_named
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import OrderSeen
+from workflows.reconcile.kind import Registry
+from workflows.reconcile.naming import order_named
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import OrderSeen
 
 _log = logging.getLogger(__name__)
 

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 from activities import keystoneaccount, keystoneservice, mariadbdatabase, mariadbdelivery, mariadbremoval, removal
-from activities.job import Functions
+from activities.context import Functions
 
 _ALL: tuple[Callable[..., Any], ...] = (
     removal.release_claims,

@@ -11,12 +11,12 @@ from collections.abc import Awaitable
 from datetime import timedelta
 
 from activities import claims, declared, references, stores
+from activities.context import Functions, Job
 from activities.errors import holding_nothing
-from activities.job import Functions, Job
-from workflows.scaffold import gates
-from workflows.scaffold.kind import Call, Delete, Registry
-from workflows.scaffold.removal import Removing, held_pushes, judge_pushed, judge_removal
-from workflows.scaffold.steps import Removal
+from workflows.reconcile import gates
+from workflows.reconcile.kind import Call, Delete, Registry
+from workflows.reconcile.removal import Removing, held_pushes, judge_pushed, judge_removal
+from workflows.reconcile.steps import Removal
 
 _log = logging.getLogger(__name__)
 

@@ -15,15 +15,15 @@ from temporalio import activity
 
 from activities import declared, removal
 from activities.clusters import Clusters
+from activities.context import Functions, Job
 from activities.errors import at_boundary
+from activities.guard import Pen
 from activities.instrument import instrument
-from activities.job import Functions, Job
 from activities.openbao import OpenBao
-from activities.pen import Pen
-from workflows.scaffold.kind import OrderKind, Registry, Step
-from workflows.scaffold.sequence import run_steps
-from workflows.scaffold.steps import Nudge, Removal, Task
-from workflows.scaffold.verdict import Decision, Outcome
+from workflows.reconcile.kind import OrderKind, Registry, Step
+from workflows.reconcile.sequence import run_steps
+from workflows.reconcile.steps import Nudge, Removal, Task
+from workflows.reconcile.verdict import Decision, Outcome
 
 
 @dataclass(frozen=True)

@@ -28,7 +28,7 @@ from tests.product import Product, alone, over
 from tests.world import World, made
 from worker import telemetry
 from worker.settings import ConnectionSettings
-from workflows.scaffold.search import ALL
+from workflows.reconcile.search import ALL
 
 __all__ = ["place", "real_stack", "register", "whole_again"]  # fixtures that are defined elsewhere
 

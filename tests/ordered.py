@@ -32,14 +32,14 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.api.mariadbdatabase import Bao
-from workflows.mariadbdatabase import children, delivery, reasons
-from workflows.scaffold import conditions
-from workflows.scaffold.delivery import delivered_name
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import Admitted, OrderSeen, Removal, Report, State, Task
-from workflows.scaffold.verdict import Outcome
+from workflows.mariadbdatabase import delivery, manifests, reasons
+from workflows.reconcile import conditions
+from workflows.reconcile.delivery import delivered_name
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import Admitted, OrderSeen, Removal, Report, State, Task
+from workflows.reconcile.verdict import Outcome
 
-CLIENT = children.CLIENT
+CLIENT = manifests.CLIENT
 
 
 class Vault(OpenBao):
@@ -61,7 +61,7 @@ class Vault(OpenBao):
     @asynccontextmanager
     async def session(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> AsyncIterator[Any]:
         self.servers.append(bao)
-        assert all(pair.get(key) for key in children.CLIENT_KEYS)
+        assert all(pair.get(key) for key in manifests.CLIENT_KEYS)
         self._call("login")
         try:
             yield self
@@ -210,7 +210,7 @@ class Ordering:
         ]
 
     async def database(self, ref: OrderRef) -> Object | None:
-        return await self.admin.get(DATABASE, self.world.plane_ns, f"{children.prefix(ref)}database")
+        return await self.admin.get(DATABASE, self.world.plane_ns, f"{manifests.prefix(ref)}database")
 
     # -- the product's steps --------------------------------------------------------------------------------------
 
@@ -300,7 +300,7 @@ class Ordering:
         if await self.admin.get(CERTIFICATE, namespace, CLIENT) is None:
             return
         if await self.admin.get(SECRET, namespace, CLIENT) is None:
-            data = dict.fromkeys(keys or children.CLIENT_KEYS, "cGVt")
+            data = dict.fromkeys(keys or manifests.CLIENT_KEYS, "cGVt")
             made_for = {"cert-manager.io/certificate-name": CLIENT}
             meta = {"name": CLIENT, "namespace": namespace, "annotations": made_for}
             await self.admin.create(SECRET, {"metadata": meta, "data": data})

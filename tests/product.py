@@ -21,7 +21,7 @@ from deploy.local import stack as local
 from deploy.local.part import Stack
 from deploy.local.parts import temporal
 from tests.world import World, made, until
-from workflows.scaffold.order import OrderRef
+from workflows.reconcile.order import OrderRef
 
 PROGRAMS = ("worker", "watcher")
 

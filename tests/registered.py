@@ -32,13 +32,13 @@ from workflows.api.kinds import (
     SECRET,
     SECRET_STORE,
 )
-from workflows.keystoneservice import children, delivery, reasons
+from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.kind import KIND
-from workflows.scaffold import conditions
-from workflows.scaffold.concurrency import side_by_side
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import Admitted, Removal, Report, State, Task, Wait
-from workflows.scaffold.verdict import Outcome, Verdict
+from workflows.reconcile import conditions
+from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import Admitted, Removal, Report, State, Task, Wait
+from workflows.reconcile.verdict import Outcome, Verdict
 
 CATALOG: Object = {
     "serviceType": "image",
@@ -132,7 +132,7 @@ class Registered:
     # -- looking ------------------------------------------------------------------------------------------------
 
     def name(self, ref: OrderRef, suffix: str) -> str:
-        return f"{children.prefix(ref)}{suffix}"
+        return f"{manifests.prefix(ref)}{suffix}"
 
     def hand(self, ref: OrderRef, suffix: str) -> tuple[KorcByHand, str]:
         """K-ORC's hand on a child, and its name."""

@@ -9,9 +9,9 @@ from activities.clusters import Clusters
 from activities.openbao import OpenBao
 from activities.registry import FUNCTIONS
 from activities.runner import StepRunner
+from workflows.reconcile.steps import Nudge, Removal, Task
+from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY
-from workflows.scaffold.steps import Nudge, Removal, Task
-from workflows.scaffold.verdict import Outcome
 
 _Step = Callable[[Task], Coroutine[Any, Any, Outcome]]
 _Removal = Callable[[Task], Coroutine[Any, Any, Removal]]

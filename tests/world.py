@@ -41,12 +41,12 @@ from workflows.api.kinds import (
     SECRET,
     Kind,
 )
-from workflows.keystoneproject import children, reasons
+from workflows.keystoneproject import manifests, reasons
+from workflows.reconcile import conditions
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import Admitted, Removal, Report, State, Task
+from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY
-from workflows.scaffold import conditions
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import Admitted, Removal, Report, State, Task
-from workflows.scaffold.verdict import Outcome
 
 NAMESPACE = Kind("", "v1", "namespaces", "Namespace")
 CRD = Kind("apiextensions.k8s.io", "v1", "customresourcedefinitions", "CustomResourceDefinition")
@@ -343,10 +343,10 @@ class World:
         return removal
 
     def project_of(self, ref: OrderRef) -> str:
-        return children.project_name(ref)
+        return manifests.project_name(ref)
 
     def probe_of(self, ref: OrderRef) -> str:
-        return children.probe_name(ref)
+        return manifests.probe_name(ref)
 
 
 @asynccontextmanager

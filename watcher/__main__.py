@@ -22,16 +22,16 @@ from temporalio.service import RPCError
 from activities.clusters import BadKubeconfig, connect_management
 from watcher import metrics
 from watcher.checks import CannotStart, check_cluster
-from watcher.doorbell import TemporalDoorbell
 from watcher.engine import Engine
 from watcher.health import Health, serve
 from watcher.leader import Leader
 from watcher.settings import WatcherSettings
+from watcher.signals import TemporalDoorbell
 from worker.settings import BadSettings, load
 from worker.telemetry import Telemetry, start
 from worker.temporal import TemporalUnusable, beside, check_search_attributes, connect, follow_credentials
+from workflows.reconcile.kind import Registry
 from workflows.registry import REGISTRY
-from workflows.scaffold.kind import Registry
 
 _log = logging.getLogger("watcher")
 

@@ -11,10 +11,10 @@ import json
 from typing import Any
 
 from activities.cluster import Object
-from workflows.keystoneservice.children import GENERATION
-from workflows.scaffold import korc
-from workflows.scaffold.kind import Reference
-from workflows.scaffold.times import seconds
+from workflows.keystoneservice.manifests import GENERATION
+from workflows.reconcile import korc
+from workflows.reconcile.kind import Reference
+from workflows.reconcile.times import seconds
 
 PLANE_GATES = ("AdminCredentialReady", "DBCredentialsReady")
 """The conditions of a ControlPlane whose flip lets orders through or stops them."""

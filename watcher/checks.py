@@ -15,7 +15,7 @@ from watcher.leader import NAME
 from watcher.settings import WatcherSettings
 from watcher.sources import sources_of
 from workflows.api.kinds import LEASE, SECRET, Kind
-from workflows.scaffold.kind import Registry
+from workflows.reconcile.kind import Registry
 
 _log = logging.getLogger(__name__)
 

@@ -26,18 +26,18 @@ from activities.clusters import (
     namespaces_of,
 )
 from activities.errors import ClusterError
-from watcher.dispatch import Bells, Rates
-from watcher.doorbell import Doorbell, NotTaken
-from watcher.ear import Ear
+from watcher.handler import Ear
 from watcher.index import Index
 from watcher.mapping import Source
 from watcher.metrics import Sight
 from watcher.registrations import Registrations
+from watcher.signals import Doorbell, NotTaken
 from watcher.sources import sources_of
 from watcher.stream import Pace, Stream, cluster_name
+from watcher.workqueue import Bells, Rates
 from workflows.api.kinds import SECRET
-from workflows.scaffold.kind import Registry
-from workflows.scaffold.order import OrderRef
+from workflows.reconcile.kind import Registry
+from workflows.reconcile.order import OrderRef
 
 _log = logging.getLogger(__name__)
 

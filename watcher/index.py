@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from watcher.census import Census
 from watcher.names import Names
 from watcher.references import References
-from workflows.scaffold.kind import Keeps, Registry
-from workflows.scaffold.order import OrderRef
+from watcher.statistics import Census
+from workflows.reconcile.kind import Keeps, Registry
+from workflows.reconcile.order import OrderRef
 
 Plane = tuple[str, str]
 """Namespace and name of a ControlPlane, which is always on the management cluster."""

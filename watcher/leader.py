@@ -17,7 +17,7 @@ from datetime import UTC, datetime
 from activities.cluster import Cluster, Object
 from activities.errors import ClusterError, Conflict
 from workflows.api.kinds import LEASE
-from workflows.scaffold.naming import WATCHER_LEASE
+from workflows.reconcile.naming import WATCHER_LEASE
 
 NAME = WATCHER_LEASE
 

@@ -14,9 +14,9 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.mariadbdatabase.delivery import ca_secret
-from workflows.scaffold.kind import Keeps, Reference
-from workflows.scaffold.naming import order_named
-from workflows.scaffold.order import OrderRef, finalizer
+from workflows.reconcile.kind import Keeps, Reference
+from workflows.reconcile.naming import order_named
+from workflows.reconcile.order import OrderRef, finalizer
 
 Mapping = Callable[[str, Object], Iterable[OrderRef]]
 """From the cluster's name and the object to the orders that it names."""

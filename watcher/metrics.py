@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from opentelemetry import metrics
 from opentelemetry.metrics import CallbackOptions, Observation
 
-from workflows.scaffold.search import MANAGEMENT
+from workflows.reconcile.search import MANAGEMENT
 
 _meter = metrics.get_meter("c5c3.watcher")
 

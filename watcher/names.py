@@ -9,7 +9,7 @@ import logging
 from collections import Counter
 
 from activities.clusters import Registration
-from workflows.scaffold.order import OrderRef
+from workflows.reconcile.order import OrderRef
 
 _log = logging.getLogger(__name__)
 

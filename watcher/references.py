@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from activities.cluster import Object
 from watcher import changes
-from workflows.scaffold.kind import Reference
-from workflows.scaffold.order import OrderRef
+from workflows.reconcile.kind import Reference
+from workflows.reconcile.order import OrderRef
 
 
 class _End(NamedTuple):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pydantic import Field
 
-from watcher.dispatch import Rates
+from watcher.workqueue import Rates
 from worker.settings import ConnectionSettings
 
 

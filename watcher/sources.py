@@ -13,10 +13,10 @@ from watcher.mapping import Mapping, Source
 from workflows.api import kinds
 from workflows.api.kinds import Kind
 from workflows.api.korc import GROUP
-from workflows.scaffold.child import Seen
-from workflows.scaffold.kind import Beside, Children, Keeps, OrderKind, Registry
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import OrderSeen, Task
+from workflows.reconcile.child import Seen
+from workflows.reconcile.kind import Beside, Children, Keeps, OrderKind, Registry
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import OrderSeen, Task
 
 _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]] = {
     kinds.KORC_USER: (changes.user, changes.well),

@@ -17,9 +17,9 @@ from dataclasses import dataclass
 from activities.cluster import SILENT, Cluster, Object
 from activities.errors import ClusterError, NotServed
 from watcher import metrics
-from watcher.ear import Listener
+from watcher.handler import Listener
 from workflows.api.kinds import Kind
-from workflows.scaffold.times import doubled
+from workflows.reconcile.times import doubled
 
 _log = logging.getLogger(__name__)
 

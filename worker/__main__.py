@@ -28,8 +28,8 @@ from activities.openbao import OpenBao
 from worker import assembly, health, telemetry, temporal, versions
 from worker.checks import CannotStart, check_cluster
 from worker.settings import BadSettings, WorkerSettings, load
+from workflows.reconcile.kind import Registry
 from workflows.registry import REGISTRY
-from workflows.scaffold.kind import Registry
 
 _log = logging.getLogger("worker")
 T = TypeVar("T")

@@ -14,7 +14,7 @@ from temporalio.common import VersioningBehavior, WorkerDeploymentVersion
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker, WorkerDeploymentConfig, WorkflowRunner
 
 from activities.clusters import Clusters
-from activities.job import Functions
+from activities.context import Functions
 from activities.openbao import OpenBao
 from activities.orders import Orders
 from activities.registry import FUNCTIONS
@@ -22,7 +22,7 @@ from activities.runner import StepRunner
 from activities.slots import BackendLimits
 from worker.release import version
 from worker.settings import WorkerSettings
-from workflows.scaffold.kind import Registry
+from workflows.reconcile.kind import Registry
 
 
 def activities_over(

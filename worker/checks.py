@@ -22,7 +22,7 @@ from workflows.api.kinds import (
     SECRET,
     Kind,
 )
-from workflows.scaffold.kind import Registry
+from workflows.reconcile.kind import Registry
 
 _log = logging.getLogger(__name__)
 

@@ -28,7 +28,7 @@ from worker.credentials import BadCredentials
 from worker.encryption import NONE, Sealed
 from worker.settings import ConnectionSettings
 from worker.tracing import Tracing
-from workflows.scaffold.search import ALL as SEARCH
+from workflows.reconcile.search import ALL as SEARCH
 
 _log = logging.getLogger(__name__)
 

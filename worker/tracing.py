@@ -21,7 +21,7 @@ from temporalio.converter import PayloadConverter
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
 from worker.tracing_workflow import HEADER, WorkflowTracing
-from workflows.scaffold.order import OrderRef
+from workflows.reconcile.order import OrderRef
 
 _SAME_PASS = timedelta(seconds=60)
 _propagator = TraceContextTextMapPropagator()

@@ -8,7 +8,7 @@ from workflows.keystoneservice.teardown import KeystoneServiceTeardown
 from workflows.keystoneservice.workflow import KeystoneService
 from workflows.mariadbdatabase.teardown import MariaDBDatabaseTeardown
 from workflows.mariadbdatabase.workflow import MariaDBDatabase
-from workflows.scaffold.kind import Reference, Registry
+from workflows.reconcile.kind import Reference, Registry
 
 REGISTRY = Registry(
     KeystoneProject,

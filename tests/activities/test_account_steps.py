@@ -21,9 +21,9 @@ from tests.registered import ACCOUNT, Registered
 from tests.runner import Runner
 from tests.world import retried, run, until
 from workflows.api.kinds import CONTROL_PLANE, EVENT, KINDS, PUSH_SECRET, SECRET, SECRET_STORE
-from workflows.keystoneservice import children, delivery
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import Nudge, Task
+from workflows.keystoneservice import delivery, manifests
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import Nudge, Task
 
 pytestmark = pytest.mark.api
 
@@ -41,7 +41,7 @@ async def ordered(registered: Registered, **account: Any) -> OrderRef:
 async def nudge(registered: Registered, ref: OrderRef, value: str = "") -> Object:
     """What a person does who wants a new password."""
     hand, name = registered.hand(ref, "user")
-    mark = {"metadata": {"annotations": {children.GENERATION: value}}}
+    mark = {"metadata": {"annotations": {manifests.GENERATION: value}}}
     return await registered.admin.patch(hand.kind, registered.world.plane_ns, name, mark)
 
 
@@ -307,7 +307,7 @@ async def test_terminal_errors_are_told_project_then_user_then_role(registered: 
     ref = await ordered(registered, roles=["reader", "member"])
     await user_made(registered, ref)
     for suffix, text in (
-        (f"role-{children.role_slug('member')}", "two roles"),
+        (f"role-{manifests.role_slug('member')}", "two roles"),
         ("user", "no such domain"),
         ("project", "quota"),
     ):
@@ -332,8 +332,8 @@ async def test_the_wait_names_the_real_blocker_and_ready_comes_only_with_every_r
         "user",
         "user",  # which gets its name
         "user",
-        f"role-{children.role_slug('reader')}",
-        f"assign-{children.role_slug('reader')}",
+        f"role-{manifests.role_slug('reader')}",
+        f"assign-{manifests.role_slug('reader')}",
     )
     for step, suffix in enumerate(expected):
         found = await registered.account(ref)
@@ -353,7 +353,7 @@ async def test_the_wait_names_the_real_blocker_and_ready_comes_only_with_every_r
 async def test_roles_that_keystone_takes_for_one_are_bound_once(registered: Registered) -> None:
     ref = await ordered(registered, roles=["reader", "READER", "réader"])
     await user_made(registered, ref)
-    hand, name = registered.hand(ref, f"role-{children.role_slug('reader')}")
+    hand, name = registered.hand(ref, f"role-{manifests.role_slug('reader')}")
     await hand.available(name)
     await applied(registered, ref)
     await registered.account(ref)
@@ -368,7 +368,7 @@ async def test_a_removed_role_is_swept_assignment_first_and_holds_the_block(regi
     await registered.edit(ref, account={**ACCOUNT, "roles": ["reader"]})
     audit = Audit(registered.world.stack)
     await registered.one_pass(ref)
-    slug = children.role_slug("member")
+    slug = manifests.role_slug("member")
     assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
     asked = await audit.asked(registered.world.plane_ns)
     assert not [one for one in asked if one.verb == "delete"], "Keystone has not responded yet"
@@ -466,7 +466,7 @@ async def test_a_password_is_made_once_and_a_nudge_makes_one_new(registered: Reg
         await registered.passes_until_ready(ref)
     assert await delivered(registered, ref) == second
     hand, name = registered.hand(ref, "user")
-    assert (await hand.there(name))["metadata"]["annotations"][children.GENERATION] == "2"
+    assert (await hand.there(name))["metadata"]["annotations"][manifests.GENERATION] == "2"
     assert (await registered.status(ref))["account"]["lastPasswordRotation"] == rotated
 
 
@@ -512,11 +512,11 @@ async def test_a_wrong_mark_is_ignored_and_a_missing_one_written(registered: Reg
         assert [each.partition("/")[0] for each, _ in changed] == ["User"]
         hand, name = registered.hand(ref, "user")
         await registered.admin.patch(
-            hand.kind, registered.world.plane_ns, name, {"metadata": {"annotations": {children.GENERATION: None}}}
+            hand.kind, registered.world.plane_ns, name, {"metadata": {"annotations": {manifests.GENERATION: None}}}
         )
         await registered.one_pass(ref)
         await registered.passes_until_ready(ref)
-        assert (await hand.there(name))["metadata"]["annotations"][children.GENERATION] == "1"
+        assert (await hand.there(name))["metadata"]["annotations"][manifests.GENERATION] == "1"
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 1
 
 
@@ -549,7 +549,7 @@ async def test_the_nudge_of_a_person_at_the_workflow_is_one_generation_however_o
     await retried(registered.through(meddled).nudge_account, ask)
     hand, name = registered.hand(ref, "user")
     live = await hand.there(name)
-    assert live["metadata"]["annotations"][children.GENERATION] == ""
+    assert live["metadata"]["annotations"][manifests.GENERATION] == ""
     assert live["status"]["conditions"][0]["reason"] == "TransientError"
 
 
@@ -639,7 +639,7 @@ async def test_an_assignment_in_a_project_that_is_no_more_is_made_anew(registere
     ref = await ordered(registered)
     async with registered.playing():
         await registered.passes_until_ready(ref)
-        bound, assign = registered.hand(ref, f"assign-{children.role_slug('reader')}")
+        bound, assign = registered.hand(ref, f"assign-{manifests.role_slug('reader')}")
         hand, name = registered.hand(ref, "project")
         first = await bound.there(assign)
         await hand.available(name, "another")

@@ -15,8 +15,8 @@ from tests.meddled import Call, Meddled
 from tests.registered import CATALOG, Registered
 from tests.world import run
 from workflows.api.keystoneservice import Catalog
-from workflows.keystoneservice import children
-from workflows.scaffold.order import OrderRef
+from workflows.keystoneservice import manifests
+from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.api
 
@@ -148,13 +148,13 @@ async def test_an_own_service_settles_the_verdict_and_a_probe_that_was_left_goes
     await done(registered, ref)
     task = await registered.world.task(ref)
     assert task.plane is not None
-    reg = children.Registration(order=ref, uid=task.order.uid, plane=task.plane)
+    reg = manifests.Registration(order=ref, uid=task.order.uid, plane=task.plane)
     entry = Catalog.model_validate(CATALOG)
     hand, probe = registered.hand(ref, "service-probe")
     audit = Audit(registered.world.stack)
     assert (await registered.catalog(ref)).reason == "CatalogRegistered"
     assert writes(await audit.asked(registered.world.plane_ns)) == [], "no probe is asked"
-    await registered.world.clusters.management.create(hand.kind, children.service_probe(reg, entry))
+    await registered.world.clusters.management.create(hand.kind, manifests.service_probe(reg, entry))
     await hand.available(probe, "found")
     assert (await registered.catalog(ref)).reason == "CatalogRegistered"
     await hand.let_go(probe)
@@ -203,7 +203,7 @@ async def test_a_removed_interface_is_swept_and_holds_the_block_until_it_is_gone
     ref = await ordered(registered)
     await done(registered, ref)
     await registered.one_pass(ref)
-    others = children.labels(ref)
+    others = manifests.labels(ref)
     hand, _ = registered.hand(ref, "endpoint-public")
     spec = (await hand.there(registered.name(ref, "endpoint-public")))["spec"]
     strangers = {
@@ -325,7 +325,7 @@ async def test_a_strangers_object_is_refused_never_written_and_outlives_the_orde
     cred = {"secretName": "theirs", "cloudName": "admin"}
     spec = {"cloudCredentialsRef": cred, "managementPolicy": "unmanaged", "import": {"id": "0" * 32}}
     # One label of two is not both.
-    labels = {k: v for k, v in children.labels(ref).items() if k.endswith("-name")}
+    labels = {k: v for k, v in manifests.labels(ref).items() if k.endswith("-name")}
     meta = {"name": name, "namespace": registered.world.plane_ns, "labels": labels}
     theirs = await registered.admin.create(hand.kind, {"metadata": meta, "spec": spec})
     async with registered.korc.playing():

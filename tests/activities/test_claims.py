@@ -18,9 +18,9 @@ from tests.meddled import Call, Meddled
 from tests.runner import Runner
 from tests.world import REGISTRATIONS, World, retried, run
 from workflows.api.kinds import LEASE
-from workflows.keystoneproject import children, reasons
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import Task
+from workflows.keystoneproject import manifests, reasons
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import Task
 
 pytestmark = [pytest.mark.api, pytest.mark.row("P14")]
 
@@ -150,7 +150,7 @@ async def test_a_claim_of_nobodys_is_a_collision_that_names_the_lease(world: Wor
     await world.korc.absent(world.probe_of(ref))
     task = await world.task(ref)
     assert task.plane is not None
-    lease = children.claim(task.plane, ref.name)
+    lease = manifests.claim(task.plane, ref.name)
     await world.admin.create(LEASE, {"metadata": {"name": lease, "namespace": world.plane_ns}, "spec": {}})
     await world.one_pass(ref)
     found = (await world.conditions(ref))["ProjectReady"]

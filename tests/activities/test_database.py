@@ -36,10 +36,10 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.api.mariadbdatabase import Bao
-from workflows.mariadbdatabase import children, reasons
-from workflows.scaffold.delivery import delivered_name
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import State
+from workflows.mariadbdatabase import manifests, reasons
+from workflows.reconcile.delivery import delivered_name
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import State
 
 pytestmark = pytest.mark.api
 
@@ -95,7 +95,7 @@ async def test_planes_that_issue_nothing_are_refused_on_both_conditions(ordering
     assert await both(ordering, ref) == ("DynamicCredentialsUnavailable", "DynamicCredentialsUnavailable")
     assert {v.again for v in admitted.refused} == {600}
     assert await ordering.children() == []
-    assert (await ordering.live(ref))["metadata"]["finalizers"] == [children.FINALIZER]
+    assert (await ordering.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
     assert ordering.vault.calls == []
 
 
@@ -160,7 +160,7 @@ async def test_a_whole_pass_writes_each_thing_once_and_in_order(ordering: Orderi
     await ordering.plane()
     audit = Audit(world.stack)
     ref = await ordering.ready()
-    role = children.role_name(ref, world.plane_ns)
+    role = manifests.role_name(ref, world.plane_ns)
     first = ["login", "read", "run", "write", "read", "close"]
     assert ordering.vault.calls[:6] == first, "the schema is claimed before the role is written"
     assert ordering.vault.roles.keys() == {role}
@@ -187,7 +187,7 @@ async def test_status_says_it_all_and_keeps_it_and_there_are_no_events(ordering:
     told = {key: before[key] for key in before if key not in ("conditions", "observedGeneration")}
     assert told == {
         "databaseName": "reports",
-        "roleName": children.role_name(ref, world.plane_ns),
+        "roleName": manifests.role_name(ref, world.plane_ns),
         "host": f"mariadb.{world.plane_ns}.svc",
         "port": 3306,
         "credentialsRefreshedAt": told["credentialsRefreshedAt"],
@@ -243,7 +243,7 @@ async def test_an_order_that_was_served_before_schemas_were_claimed_is_not_asked
     await ordering.plane()
     ref = await ordering.ready(deletionPolicy="Delete")
     (claim,) = await ordering.world.leases()
-    unkeyed: dict[str, Any] = {"metadata": {"labels": {children.SCHEMA_KEY: None}}}
+    unkeyed: dict[str, Any] = {"metadata": {"labels": {manifests.SCHEMA_KEY: None}}}
     await ordering.admin.patch(LEASE, ordering.world.plane_ns, claim["metadata"]["name"], unkeyed)
     ordering.vault.schemas["reports"] = ""
     audit, calls = Audit(ordering.world.stack), len(ordering.vault.calls)
@@ -385,7 +385,7 @@ async def test_a_strangers_database_of_the_childs_name_is_left_alone(ordering: O
     world = ordering.world
     await ordering.plane()
     ref = await ordering.order()
-    name = f"{children.prefix(ref)}database"
+    name = f"{manifests.prefix(ref)}database"
     spec = {"mariaDbRef": {"name": "other"}, "name": "theirs", "cleanupPolicy": "Skip"}
     theirs = await ordering.admin.create(
         DATABASE, {"metadata": {"name": name, "namespace": world.plane_ns}, "spec": spec}
@@ -413,7 +413,7 @@ async def test_other_databases_are_gone_through_only_for_an_order_that_has_none(
     listed.clear()
     await ordering.one_pass(ref)
     await run(ordering.databases.provision_database, await ordering.task(ref))
-    assert set(listed) == {f"{children.prefix(ref)}database"}
+    assert set(listed) == {f"{manifests.prefix(ref)}database"}
 
 
 @pytest.mark.row("M15")
@@ -495,7 +495,7 @@ async def test_keystone_on_another_cluster_and_in_another_namespace(ordering: Or
     await world.target.create(MARIADB, {"metadata": {"name": "mariadb", "namespace": world.order_ns}, "spec": {}})
     await ready_on(world.target, MARIADB, world.order_ns, "mariadb")
     ref = await ordering.order(cluster=TARGET)
-    name = f"{children.prefix(ref)}database"
+    name = f"{manifests.prefix(ref)}database"
 
     async def made() -> bool:
         return await world.target.get(DATABASE, world.order_ns, name) is not None
@@ -525,7 +525,7 @@ async def test_a_refreshed_credential_is_delivered_and_said_once(
     with caplog.at_level("INFO"):
         ref = await ordering.ready()
         assert text not in caplog.text
-        user = await ordering.issue(children.credentials_name(ref))
+        user = await ordering.issue(manifests.credentials_name(ref))
         await ordering.one_pass(ref)
         await ordering.one_pass(ref)
     assert (await ordering.delivered(ref))["username"] == user
@@ -539,7 +539,7 @@ async def test_a_refreshed_credential_is_delivered_while_a_replica_of_the_server
     await ordering.plane()
     ref = await ordering.ready()
     await ordering.server("False")
-    user = await ordering.issue(children.credentials_name(ref))
+    user = await ordering.issue(manifests.credentials_name(ref))
     await ordering.one_pass(ref)
     assert (await ordering.delivered(ref))["username"] == user
     assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered")
@@ -551,9 +551,9 @@ async def test_a_refreshed_credential_is_delivered_whatever_else_is_wrong(orderi
     """The one that the order has ends within a day, and this may take longer to mend."""
     await ordering.plane()
     ref = await ordering.ready()
-    user = await ordering.issue(children.credentials_name(ref))
+    user = await ordering.issue(manifests.credentials_name(ref))
     if away == "schema":
-        name = f"{children.prefix(ref)}database"
+        name = f"{manifests.prefix(ref)}database"
         await ready_on(ordering.admin, DATABASE, ordering.world.plane_ns, name, "False", "Failed")
     else:
         ordering.vault.refuse["login"] = OpenBaoError("OpenBao answered 403 to POST auth: permission denied", 403)
@@ -567,7 +567,7 @@ async def test_the_time_of_a_refresh_is_that_of_the_user_that_is_delivered(order
     """External Secrets writes the Secret first, and we hear of it before it has said when it did."""
     await ordering.plane()
     ref = await ordering.ready()
-    name, when = children.credentials_name(ref), "2031-01-01T00:00:00Z"
+    name, when = manifests.credentials_name(ref), "2031-01-01T00:00:00Z"
 
     async def later() -> None:
         await asyncio.sleep(0.7)
@@ -614,7 +614,7 @@ async def test_a_client_certificate_of_a_former_authority_is_issued_anew_once(
     ref = await ordering.ready()
 
     async def certificate() -> str:
-        live = await ordering.admin.get(SECRET, world.plane_ns, children.CLIENT)
+        live = await ordering.admin.get(SECRET, world.plane_ns, manifests.CLIENT)
         return str(live["metadata"]["uid"]) if live else ""
 
     async def fail() -> None:
@@ -672,7 +672,7 @@ async def test_a_step_that_fails_once_the_role_may_be_there_tells_its_name(
     """For it is by status.roleName that a person finds the role when nothing else can take it back."""
     await ordering.plane()
     ref = await ordering.order()
-    named = ({"roleName": children.role_name(ref, ordering.world.plane_ns)},)
+    named = ({"roleName": manifests.role_name(ref, ordering.world.plane_ns)},)
 
     async def told() -> tuple[object, ...]:
         with pytest.raises(ApplicationError) as caught:
@@ -709,7 +709,7 @@ async def test_an_openbao_that_fails_in_teardown_holds_everything(ordering: Orde
         await ordering.torn_down(ref)
     assert await ordering.children() == before
     assert await ordering.secret(ref) is not None
-    assert (await ordering.live(ref))["metadata"]["finalizers"] == [children.FINALIZER]
+    assert (await ordering.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
     if call == "revoke":
         assert ordering.vault.roles, "the role stays while its leases are not revoked"
     ordering.vault.refuse.clear()
@@ -728,7 +728,7 @@ async def test_a_deletion_waits_for_the_server_and_names_the_way_out(ordering: O
     await ordering.delete(ref)
     ordering.vault.refuse["revoke"] = UsersStay("connection refused", 400, passing=True)
     (left,) = (await ordering.torn_down(ref)).left
-    role = children.role_name(ref, ordering.world.plane_ns)
+    role = manifests.role_name(ref, ordering.world.plane_ns)
     assert f"bao lease revoke -force -prefix database/mariadb/creds/{role}" in left
     assert await ordering.children() == before
     # Somebody has followed that advice, and deleted the MariaDB, which will never answer again.
@@ -786,9 +786,9 @@ async def test_a_role_is_said_to_be_left_once_whatever_is_there_of_the_order(
     assert held is not None
     hold = {"metadata": {"finalizers": ["example.org/hold"]}}
     await ordering.admin.patch(DATABASE, ordering.world.plane_ns, held["metadata"]["name"], hold)
-    client = await ordering.admin.get(SECRET, ordering.world.plane_ns, children.CLIENT)
+    client = await ordering.admin.get(SECRET, ordering.world.plane_ns, manifests.CLIENT)
     assert client is not None
-    await ordering.admin.delete(SECRET, ordering.world.plane_ns, children.CLIENT, client["metadata"]["uid"])
+    await ordering.admin.delete(SECRET, ordering.world.plane_ns, manifests.CLIENT, client["metadata"]["uid"])
     await ordering.delete(ref)
     with caplog.at_level("WARNING"):
         for _ in range(2):
@@ -797,7 +797,7 @@ async def test_a_role_is_said_to_be_left_once_whatever_is_there_of_the_order(
     await ordering.admin.patch(DATABASE, ordering.world.plane_ns, held["metadata"]["name"], free)
     while await ordering.find(ref) is not None:
         await ordering.torn_down(ref)
-    role = children.role_name(ref, ordering.world.plane_ns)
+    role = manifests.role_name(ref, ordering.world.plane_ns)
     text = f'the OpenBao client certificate is gone; database role "{role}" stays in OpenBao'
     assert [record.message for record in caplog.records].count(text) == 1
     assert ordering.vault.roles.keys() == {role}
@@ -818,7 +818,7 @@ async def test_with_the_plane_gone_openbao_is_looked_for_where_the_reference_has
     assert ordering.vault.servers[-1].server == "https://openbao.shared-services.svc:8200"
     assert "OpenBao gave no answer" in caplog.text
     assert await ordering.secret(ref) is None
-    assert await ordering.admin.get(EXTERNAL_SECRET, ordering.world.plane_ns, children.credentials_name(ref)) is None
+    assert await ordering.admin.get(EXTERNAL_SECRET, ordering.world.plane_ns, manifests.credentials_name(ref)) is None
 
 
 @pytest.mark.row("M26")
@@ -866,7 +866,7 @@ async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(
 async def test_a_name_too_long_for_a_label_is_released_at_once(ordering: Ordering) -> None:
     ref = OrderRef(kind="MariaDBDatabase", cluster="", namespace=ordering.world.order_ns, name="a" * 64)
     await ordering.plane()
-    short = await ordering.order(finalizers=(children.FINALIZER,))
+    short = await ordering.order(finalizers=(manifests.FINALIZER,))
     await ordering.delete(short)
     task = (await ordering.task(short)).model_copy(update={"ref": ref})
     assert not (await run(ordering.databases.remove_database, task)).left
@@ -886,7 +886,7 @@ async def test_a_dropped_user_is_not_ready_until_it_is_replaced(ordering: Orderi
         await ordering.one_pass(ref)
         assert await both(ordering, ref) == ("WaitingForCredentials", "WaitingForCredentials")
     assert [one.split(" ")[1] for one in writes(await audit.asked(ordering.world.plane_ns))] == ["externalsecrets"]
-    user = await ordering.issue(children.credentials_name(ref))
+    user = await ordering.issue(manifests.credentials_name(ref))
     await ordering.passes_until(ref, reasons.DELIVERED)
     assert (await ordering.delivered(ref))["username"] == user
 
@@ -895,7 +895,7 @@ async def test_a_deletion_names_the_mariadb_that_holds_it(ordering: Ordering) ->
     await ordering.plane()
     ref, namespace = await ordering.ready(), ordering.world.plane_ns
     hold = {"metadata": {"finalizers": ["database.k8s.mariadb.com/finalizer"]}}
-    await ordering.admin.patch(DATABASE, namespace, f"{children.prefix(ref)}database", hold)
+    await ordering.admin.patch(DATABASE, namespace, f"{manifests.prefix(ref)}database", hold)
     await ready_on(ordering.admin, MARIADB, namespace, "mariadb", "False", "PodNotReady")
     await ordering.delete(ref)
     removal = await ordering.torn_down(ref)
@@ -906,7 +906,7 @@ async def test_a_deletion_names_the_mariadb_that_holds_it(ordering: Ordering) ->
 async def test_a_deletion_removes_the_role_of_an_interrupted_check(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready()
-    ordering.vault.roles[children.checking_role_name(ref, ordering.world.plane_ns)] = {}
+    ordering.vault.roles[manifests.checking_role_name(ref, ordering.world.plane_ns)] = {}
     await ordering.delete(ref)
     await ordering.taken_down(ref)
     assert ordering.vault.roles == {}

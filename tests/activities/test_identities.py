@@ -12,9 +12,9 @@ from activities import projection
 from activities.cluster import Object
 from tests.registered import ACCOUNT, CATALOG, Registered
 from workflows.api.kinds import KEYSTONE_SERVICE, KORC_USER, LEASE
-from workflows.keystoneservice import children, delivery
-from workflows.scaffold import gated
-from workflows.scaffold.order import OrderRef
+from workflows.keystoneservice import delivery, manifests
+from workflows.reconcile import gated
+from workflows.reconcile.order import OrderRef
 
 pytestmark = [pytest.mark.api, pytest.mark.row("S13")]
 
@@ -139,7 +139,7 @@ async def test_another_domain_is_another_user(registered: Registered) -> None:
         async with registered.playing():
             await registered.passes_until_ready(ref)
         assert await uid(registered, ref, "user") != before
-        handle = children.domain_name(ref) if domain else "cp-domain-default"
+        handle = manifests.domain_name(ref) if domain else "cp-domain-default"
         assert [row[1] for row in registered.korc.keystone.rows if row[0] == "User"] == [(handle, "images")]
 
 
@@ -153,7 +153,7 @@ async def test_a_child_that_somebody_renamed_is_put_right_in_place(registered: R
         if unsettled:  # the claim tells
             await registered.edit(ref, account={"roles": ["reader", "member"]})
         else:  # and of an order that was found so at this generation nothing has to
-            await registered.admin.delete_all(LEASE, registered.world.plane_ns, children.labels(ref))
+            await registered.admin.delete_all(LEASE, registered.world.plane_ns, manifests.labels(ref))
         async with registered.playing():
             await registered.one_pass(ref)
             await registered.passes_until_ready(ref)

@@ -16,9 +16,9 @@ from deploy.local.part import Stack
 from tests.conftest import Told
 from tests.runner import Runner
 from workflows.api.controlplane import ControlPlane
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import OrderSeen, Task
 from workflows.registry import REGISTRY
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import OrderSeen, Task
 
 DURATION = "c5c3_operator_reconcile_duration_seconds"
 ERRORS = "c5c3_operator_reconcile_errors"

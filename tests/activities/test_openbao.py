@@ -20,9 +20,9 @@ import pytest
 from opentelemetry import trace
 from prometheus_client.parser import text_string_to_metric_families
 
-from activities.dialled import tls
 from activities.errors import OpenBaoError, UsersStay
 from activities.openbao import OpenBao
+from activities.openbao_connection import tls
 from deploy.local.authority import authority
 from tests.bao_by_hand import LOGIN, NAME, REVOKE_SELF, ROLE, TOKEN, Server, expired, serving
 from tests.conftest import Told

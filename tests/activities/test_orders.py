@@ -21,12 +21,12 @@ from tests.meddled import Call, Meddled
 from tests.runner import Runner
 from tests.world import CRD, REGISTRATIONS, TARGET, World, definition, run, run_attempt, until
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT
-from workflows.keystoneproject import children, reasons
+from workflows.keystoneproject import manifests, reasons
 from workflows.keystoneproject.kind import KIND
-from workflows.scaffold.kind import Registry
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import State, Task, Wait
-from workflows.scaffold.verdict import Outcome, Verdict
+from workflows.reconcile.kind import Registry
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import State, Task, Wait
+from workflows.reconcile.verdict import Outcome, Verdict
 
 pytestmark = pytest.mark.api
 
@@ -154,7 +154,7 @@ async def test_a_finalizer_never_overwrites_what_another_wrote_meanwhile(world: 
     await run(world.orders.admit, ref)
     meta = (await world.live(ref))["metadata"]
     assert meta["annotations"]["example.org/note"] == "theirs"
-    assert meta["finalizers"] == [children.FINALIZER]
+    assert meta["finalizers"] == [manifests.FINALIZER]
 
 
 # -- status ----------------------------------------------------------------------------------------------------------
@@ -273,7 +273,7 @@ async def test_with_the_control_planes_kind_missing_no_finalizer_is_released(wor
             assert "ControlPlane" in seen.trouble
             assert "CRD" in seen.trouble
             assert seen.refused == ()
-        assert (await world.live(ref))["metadata"]["finalizers"] == [children.FINALIZER]
+        assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
         assert await world.names() == [world.project_of(ref)]
     finally:
         await _restore(world, live)

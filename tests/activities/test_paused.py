@@ -10,8 +10,8 @@ from tests.audit import Audit, writes
 from tests.registered import Registered
 from tests.world import TARGET, World, run
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT
-from workflows.keystoneproject import children, reasons
-from workflows.scaffold.order import OrderRef
+from workflows.keystoneproject import manifests, reasons
+from workflows.reconcile.order import OrderRef
 
 pytestmark = [pytest.mark.api, pytest.mark.row("P16")]
 
@@ -72,7 +72,7 @@ async def test_a_served_order_is_still_looked_at_but_not_repaired_nor_deleted(wo
     await world.delete(ref)
     task = await world.removal(ref)
     assert "c5c3.io/paused" in task.order.paused
-    assert (await world.live(ref))["metadata"]["finalizers"] == [children.FINALIZER]
+    assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
     await pause(world, ref, where, None)
     assert (await world.removal(ref)).order.paused == ""
 

@@ -23,12 +23,12 @@ from tests.meddled import Call, Meddled
 from tests.runner import Runner
 from tests.world import REGISTRATIONS, World, retried, run, until
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, Kind
-from workflows.keystoneproject import children, reasons
-from workflows.scaffold.korc import UNLATCHED_AT
-from workflows.scaffold.naming import ownership_labels
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import TRANSPORT_RETRY_FAILED
-from workflows.scaffold.verdict import Outcome, Verdict
+from workflows.keystoneproject import manifests, reasons
+from workflows.reconcile.korc import UNLATCHED_AT
+from workflows.reconcile.naming import ownership_labels
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import TRANSPORT_RETRY_FAILED
+from workflows.reconcile.verdict import Outcome, Verdict
 
 pytestmark = pytest.mark.api
 POLICY = Kind("admissionregistration.k8s.io", "v1beta1", "mutatingadmissionpolicies", "MutatingAdmissionPolicy")
@@ -345,7 +345,7 @@ async def test_a_project_that_appears_between_look_and_apply_is_not_overwritten(
     plane = task.plane
     assert plane is not None
     theirs = await world.child(world.project_of(ref), FOREIGN)
-    body = children.project(ref, plane, "reporting")
+    body = manifests.project(ref, plane, "reporting")
     with pytest.raises(Conflict):
         await projection.apply_onto(world.clusters.management, KORC_PROJECT, body, None)
     assert await world.korc.get(world.project_of(ref)) == theirs
@@ -357,7 +357,7 @@ async def test_an_apply_lands_on_the_object_that_was_read_or_on_none(world: Worl
     task = await world.task(ref)
     plane = task.plane
     assert plane is not None
-    body = children.project(ref, plane, "reporting")
+    body = manifests.project(ref, plane, "reporting")
     meta = (await projection.apply_onto(world.clusters.management, KORC_PROJECT, body, None))["metadata"]
     await world.admin.delete(KORC_PROJECT, world.plane_ns, meta["name"], meta["uid"])
     again = await world.child(meta["name"], FOREIGN)

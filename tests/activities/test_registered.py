@@ -12,11 +12,11 @@ from activities.clusters import Clusters, Registration, Unregistered
 from activities.errors import ClusterError
 from activities.registered import AnotherName, Registered
 from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, Kind
-from workflows.keystoneproject import children
+from workflows.keystoneproject import manifests
+from workflows.reconcile.naming import claim_name, ownership_labels
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import OrderSeen
 from workflows.registry import REGISTRY
-from workflows.scaffold.naming import claim_name, ownership_labels
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import OrderSeen
 
 CLAIM = claim_name("openstack/cp", "Project", "Default", "reporting")
 SEEN = OrderSeen(
@@ -114,7 +114,7 @@ async def test_what_was_made_under_a_name_that_is_gone_is_the_orders() -> None:
     known = Known({"renamed": Held({"reporting": "u1"})})
     known.claimed(ref("edge-1"))
     found = await names_of(known).with_children(ref("renamed"), SEEN, None)
-    assert children.marks(found) == children.marks(ref("edge-1"))
+    assert manifests.marks(found) == manifests.marks(ref("edge-1"))
     assert found.workflow_id == ref("renamed").workflow_id
     # The claim is the order's under its new name, and still says what the children are called.
     assert known.management.objects[LEASE.plural, CLAIM]["spec"]["holderIdentity"] == ref("renamed").workflow_id

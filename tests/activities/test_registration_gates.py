@@ -19,9 +19,9 @@ from tests.registered import CATALOG, Registered
 from tests.runner import Runner
 from tests.world import REGISTRATIONS, run
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, PUSH_SECRET, Kind
-from workflows.keystoneservice import children
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import State
+from workflows.keystoneservice import manifests
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import State
 
 pytestmark = pytest.mark.api
 
@@ -69,7 +69,7 @@ async def test_a_dangling_plane_is_named_on_declared_blocks_and_heals(registered
     assert f"{registered.world.plane_ns}/cp" in await registered.message(ref, "AccountReady")
     live = await registered.world.live(ref)
     # The finalizer is there before the plane is: whatever comes, a deletion finds every child.
-    assert live["metadata"]["finalizers"] == [children.FINALIZER]
+    assert live["metadata"]["finalizers"] == [manifests.FINALIZER]
     assert not {"catalog", "account"} & set(live["status"])
     assert live["status"]["observedGeneration"] == 1
     assert await registered.children() == []
@@ -190,7 +190,7 @@ async def test_a_definition_that_is_missing_releases_no_finalizer(registered: Re
     examined = await run(orders.examine, ref)
     assert examined.plane is None
     assert "could not find the requested resource" in examined.trouble, "the pass ends here, before any removal"
-    assert (await registered.world.live(ref))["metadata"]["finalizers"] == [children.FINALIZER]
+    assert (await registered.world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
 
 
 # -- names that are no label value ------------------------------------------------------------------------------
@@ -237,7 +237,7 @@ async def test_a_name_that_is_no_label_value_is_said_creates_nothing_and_goes_at
     assert not (await registered.world.live(ref))["metadata"].get("finalizers")
     assert await registered.children() == []
     # One that carries our finalizer all the same, from whoever put it there, is released at once, plane or no plane.
-    body = {"metadata": {"finalizers": [children.FINALIZER]}}
+    body = {"metadata": {"finalizers": [manifests.FINALIZER]}}
     await registered.admin.patch(KEYSTONE_SERVICE, ref.namespace, ref.name, body)
     await registered.world.delete(ref)
     assert (await registered.torn_down(ref)).left == ()
@@ -290,7 +290,7 @@ async def test_a_served_order_that_is_paused_is_looked_at_and_not_repaired_nor_r
     ref = await registered.ready()
     await pause(registered, ref, where)
     hand, user = registered.hand(ref, "user")
-    mark = {"metadata": {"annotations": {children.GENERATION: ""}}}
+    mark = {"metadata": {"annotations": {manifests.GENERATION: ""}}}
     await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
     await registered.edit(ref, catalog={**CATALOG, "endpoints": CATALOG["endpoints"][:1]})
     _, external = await registered.delivery(ref)

@@ -30,8 +30,8 @@ from workflows.api.kinds import (
     SECRET,
     SECRET_STORE,
 )
-from workflows.keystoneservice import children, delivery, sweep
-from workflows.scaffold.order import OrderRef
+from workflows.keystoneservice import delivery, manifests, sweep
+from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.api
 
@@ -97,7 +97,7 @@ async def test_two_same_named_registrations_get_different_children(registered: R
         catalog={**CATALOG, "serviceName": "other"},
         account={"project": {"name": "other", "create": True}, "userName": "other"},
     )
-    assert children.prefix(one) != children.prefix(other)
+    assert manifests.prefix(one) != manifests.prefix(other)
     after = await registered.versions()
     assert {name: after.get(name) for name in before} == before, "the second touched nothing of the first"
     await registered.removed(other)
@@ -118,12 +118,12 @@ async def test_deletion_asks_dependents_first_and_waits_for_the_last(registered:
     deleted = [one.resource for one in await audit.asked(registered.world.plane_ns) if one.verb == "delete"]
     assert deleted == ["roleassignments", "roles", "endpoints", "endpoints", "services", "users", "projects", "secrets"]
     assert any("Service" in each and "K-ORC" in each for each in removal.left)
-    assert (await registered.world.live(ref))["metadata"]["finalizers"] == [children.FINALIZER]
+    assert (await registered.world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
     assert len(await registered.leases()) == 3, "nobody else may create what is still going"
     # One that cannot go keeps the order, and is named.
     hand, user = registered.hand(ref, "user")
     async with registered.eso.playing():
-        for suffix in ("assign-" + children.role_slug("reader"), "role-" + children.role_slug("reader"), "service",
+        for suffix in ("assign-" + manifests.role_slug("reader"), "role-" + manifests.role_slug("reader"), "service",
                        "endpoint-public", "endpoint-internal", "project"):  # fmt: skip
             each, name = registered.hand(ref, suffix)
             await each.let_go(name)
@@ -203,7 +203,7 @@ async def test_with_the_plane_alone_gone_what_was_pushed_is_taken_back(
 async def test_foreign_finalizers_are_never_touched(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready()
-    both = {"metadata": {"finalizers": [children.FINALIZER, "example.org/hold"]}}
+    both = {"metadata": {"finalizers": [manifests.FINALIZER, "example.org/hold"]}}
     await registered.admin.patch(KEYSTONE_SERVICE, ref.namespace, ref.name, both)
     await registered.world.delete(ref)
     async with registered.playing():
@@ -295,7 +295,7 @@ async def test_a_converged_order_is_read_once_and_never_written(registered: Regi
 async def test_every_wait_ends_by_its_own_look_and_no_look_calls_for_a_pass_in_vain(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.order()
-    slug = children.role_slug("reader")
+    slug = manifests.role_slug("reader")
 
     async def answers() -> None:
         absent = ("service-probe", "project-probe", "user-probe")
@@ -414,7 +414,7 @@ async def test_a_worker_that_dies_in_a_rotation_makes_one_generation_of_it(
     at, generation = 0, 1
     async with registered.playing():
         while True:
-            mark = {"metadata": {"annotations": {children.GENERATION: ""}}}
+            mark = {"metadata": {"annotations": {manifests.GENERATION: ""}}}
             await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
             died = await killed_at(registered, ref, at, moment)
             generation += 1
@@ -703,7 +703,7 @@ async def test_a_registration_of_the_reference_is_carried_on_with_no_write_but_t
     # And it rotates, and ends, as one of ours.
     async with registered.playing():
         hand, user = registered.hand(ref, "user")
-        mark = {"metadata": {"annotations": {children.GENERATION: ""}}}
+        mark = {"metadata": {"annotations": {manifests.GENERATION: ""}}}
         await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
         await registered.one_pass(ref)
         await registered.passes_until_ready(ref)
@@ -806,7 +806,7 @@ async def test_no_value_of_a_secret_is_in_any_answer_status_event_or_log(
             await one_pass()
             if turn == 1:
                 hand, user = registered.hand(ref, "user")
-                mark = {"metadata": {"annotations": {children.GENERATION: ""}}}
+                mark = {"metadata": {"annotations": {manifests.GENERATION: ""}}}
                 await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
                 await one_pass()
                 await registered.one_pass(ref)

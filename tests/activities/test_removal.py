@@ -20,10 +20,10 @@ from tests.meddled import Call, Meddled
 from tests.runner import Runner
 from tests.world import REGISTRATIONS, TARGET, World, retried, run, until
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
-from workflows.keystoneproject import children, reasons
-from workflows.scaffold.naming import ownership_labels
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import Removal
+from workflows.keystoneproject import manifests, reasons
+from workflows.reconcile.naming import ownership_labels
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import Removal
 
 pytestmark = pytest.mark.api
 
@@ -138,7 +138,7 @@ async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(
     ref = await world.ready()
     plane = (await world.task(ref)).plane
     assert plane is not None
-    await world.clusters.management.create(KORC_PROJECT, children.probe(ref, plane, ref.name))
+    await world.clusters.management.create(KORC_PROJECT, manifests.probe(ref, plane, ref.name))
     await world.korc.available(world.probe_of(ref))
     await world.delete(ref)
     audit = Audit(world.stack)
@@ -148,7 +148,7 @@ async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(
     assert "K-ORC: " in removal.left[0]
     deleted = [one.name for one in await audit.asked(world.plane_ns) if one.verb == "delete"]
     assert deleted == [world.project_of(ref), world.probe_of(ref)]
-    assert (await world.live(ref))["metadata"]["finalizers"] == [children.FINALIZER]
+    assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
     assert len(await world.leases()) == 1
     # A guard of another controller keeps it, and the words say whose turn it is.
     await world.korc.say(
@@ -245,10 +245,10 @@ async def test_nothing_that_only_looks_like_a_child_is_deleted(world: World) -> 
     other = labels | {"c5c3.io/keystoneproject-namespace": "elsewhere"}
     kept = [
         await world.child("labels-but-not-the-name", {"metadata": {"labels": labels}, "spec": spec}),
-        await world.child(f"{children.prefix(ref)}name-but-not-the-labels", {"spec": spec}),
-        await world.child(f"{children.prefix(ref)}anothers", {"metadata": {"labels": other}, "spec": spec}),
+        await world.child(f"{manifests.prefix(ref)}name-but-not-the-labels", {"spec": spec}),
+        await world.child(f"{manifests.prefix(ref)}anothers", {"metadata": {"labels": other}, "spec": spec}),
     ]
-    leftover = await world.child(f"{children.prefix(ref)}leftover", {"metadata": {"labels": labels}, "spec": spec})
+    leftover = await world.child(f"{manifests.prefix(ref)}leftover", {"metadata": {"labels": labels}, "spec": spec})
     await world.delete(ref)
     async with asyncio.timeout(60):
         while await world.find(ref) is not None:
@@ -384,7 +384,7 @@ async def test_a_probe_older_than_the_failure_decides_nothing(world: World) -> N
     ref = await without_id(world)
     task = await world.task(ref)
     assert task.plane is not None
-    await world.clusters.management.create(KORC_PROJECT, children.probe(ref, task.plane, ref.name))
+    await world.clusters.management.create(KORC_PROJECT, manifests.probe(ref, task.plane, ref.name))
     await world.korc.absent(world.probe_of(ref))
     old = (await world.korc.there(world.probe_of(ref)))["metadata"]["uid"]
     await asyncio.sleep(1.1)
@@ -417,7 +417,7 @@ async def test_a_server_that_does_not_answer_never_looks_like_nothing_left(world
         with pytest.raises(ApplicationError) as caught:
             await run(Runner(Clusters(meddled, REGISTRATIONS)).remove_project, task)
         assert not caught.value.non_retryable
-    assert (await world.live(ref))["metadata"]["finalizers"] == [children.FINALIZER]
+    assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
 
 
 async def test_a_removal_writes_nothing_for_an_order_that_is_another_by_now(world: World) -> None:
@@ -436,7 +436,7 @@ async def test_a_removal_writes_nothing_for_an_order_that_is_another_by_now(worl
     # Nor is the new order's finalizer taken.
     await world.task(ref)
     await run(world.orders.release, task)
-    assert (await world.live(ref))["metadata"]["finalizers"] == [children.FINALIZER]
+    assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
 
 
 async def test_the_children_of_an_order_that_went_unseen_go_unless_another_has_come(world: World) -> None:

@@ -21,9 +21,9 @@ from deploy.local.part import Stack
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KINDS, KORC_PROJECT, LEASE, Kind
 from workflows.api.korc import KorcObject
-from workflows.keystoneproject import children
-from workflows.scaffold import korc
-from workflows.scaffold.order import OrderRef
+from workflows.keystoneproject import manifests
+from workflows.reconcile import korc
+from workflows.reconcile.order import OrderRef
 
 USER = "bench"
 NAMESPACE = "team-a"
@@ -170,7 +170,9 @@ class Desk:
     async def make(self, name: str, labels: Mapping[str, str], sights: Mapping[str, Sight]) -> None:
         """Probe, look, delete the probe, create the Project, look."""
         ref = self.reference(name)
-        await self.gated(children.probe(ref, self.plane, name), children.project(ref, self.plane, name), labels, sights)
+        await self.gated(
+            manifests.probe(ref, self.plane, name), manifests.project(ref, self.plane, name), labels, sights
+        )
 
     async def gated(
         self, probe: Object, child: Object, labels: Mapping[str, str], sights: Mapping[str, Sight]
@@ -235,9 +237,9 @@ class Desk:
         for name in names:
             ref = self.reference(name, namespace)
             found |= {
-                children.project_name(ref),
-                children.probe_name(ref),
-                children.claim(self.plane, name),
+                manifests.project_name(ref),
+                manifests.probe_name(ref),
+                manifests.claim(self.plane, name),
             }
         return found
 

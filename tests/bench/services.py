@@ -23,8 +23,8 @@ from workflows.api.kinds import (
 )
 from workflows.api.korc import KorcObject
 from workflows.api.meta import is_true
-from workflows.keystoneservice import children, delivery
-from workflows.keystoneservice.children import Registration
+from workflows.keystoneservice import delivery, manifests
+from workflows.keystoneservice.manifests import Registration
 
 
 class ServiceDesk(Desk):
@@ -49,9 +49,9 @@ class ServiceDesk(Desk):
     async def _catalog(self, reg: Registration, labels: Mapping[str, str], sights: Mapping[str, Sight]) -> None:
         catalog = self._declared(reg).catalog
         assert catalog is not None
-        probe, service = children.service_probe(reg, catalog), children.service(reg, catalog)
+        probe, service = manifests.service_probe(reg, catalog), manifests.service(reg, catalog)
         await self.gated(probe, service, labels, sights)
-        endpoints = (children.endpoint(reg, each) for each in catalog.endpoints)
+        endpoints = (manifests.endpoint(reg, each) for each in catalog.endpoints)
         await asyncio.gather(*(self.wrote(body, labels, sights, available) for body in endpoints))
 
     async def _account(self, reg: Registration, labels: Mapping[str, str], sights: Mapping[str, Sight]) -> None:
@@ -59,15 +59,15 @@ class ServiceDesk(Desk):
         assert account is not None
         password = secrets.token_urlsafe(32)
         kept = {**delivery.password_secret(reg, 1), "data": delivery.password_data(password)}
-        roles = [children.role_import(reg, role) for role in account.roles]
+        roles = [manifests.role_import(reg, role) for role in account.roles]
         await asyncio.gather(
-            self.gated(children.project_probe(reg, account), children.project(reg, account), labels, sights),
+            self.gated(manifests.project_probe(reg, account), manifests.project(reg, account), labels, sights),
             *(self.wrote(role, labels, sights, available) for role in roles),
             self.wrote(kept, labels, sights, lambda _: True),
         )
-        user = children.user(reg, account, 1, "1")
-        await self.gated(children.user_probe(reg, account), user, labels, sights)
-        bound = (children.assignment(reg, role) for role in account.roles)
+        user = manifests.user(reg, account, 1, "1")
+        await self.gated(manifests.user_probe(reg, account), user, labels, sights)
+        bound = (manifests.assignment(reg, role) for role in account.roles)
         await asyncio.gather(*(self.wrote(body, labels, sights, available) for body in bound))
         await self._deliver(reg, password, labels, sights)
 
@@ -100,9 +100,9 @@ class ServiceDesk(Desk):
             assert catalog is not None
             assert account is not None
             found |= {
-                children.service_claim(reg, catalog),
-                children.user_claim(reg, account),
-                children.project_claim(reg, account),
+                manifests.service_claim(reg, catalog),
+                manifests.user_claim(reg, account),
+                manifests.project_claim(reg, account),
             }
         return found
 

@@ -26,9 +26,9 @@ from worker.cli.__main__ import main
 from worker.cli.doctor.rights import Right, needed_at_home, needed_on_target
 from worker.cli.reach import Reach, settings
 from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
+from workflows.reconcile.naming import order_named, ownership_labels
+from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
-from workflows.scaffold.naming import order_named, ownership_labels
-from workflows.scaffold.order import OrderRef
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 UNTRUE = ("ERROR", "FAILED", "COLLISION", "WAITING", "PROBING", "REFUSED", "NOT", "UNAVAILABLE", "RETRY", "REFERENCED")

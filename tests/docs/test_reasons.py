@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from types import ModuleType
 
 from tests.docs.pages import ROOT, rows
-from workflows.scaffold import conditions, gates, korc, steps
+from workflows.reconcile import conditions, gates, korc, steps
 
 KINDS = {
     "keystoneproject": "KeystoneProject",
@@ -107,7 +107,7 @@ def written() -> Said:
 
 def _shared(tree: ast.Module) -> set[str]:
     """What a module calls the gates that all kinds share."""
-    imports = [each for each in tree.body if isinstance(each, ast.ImportFrom) and each.module == "workflows.scaffold"]
+    imports = [each for each in tree.body if isinstance(each, ast.ImportFrom) and each.module == "workflows.reconcile"]
     return {alias.asname or alias.name for each in imports for alias in each.names if alias.name == "gates"}
 
 

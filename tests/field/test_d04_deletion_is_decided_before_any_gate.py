@@ -10,7 +10,7 @@ from tests.audit import Audit
 from tests.product import Product
 from tests.world import NAMESPACE, until
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT
-from workflows.keystoneproject import children, reasons
+from workflows.keystoneproject import manifests, reasons
 
 pytestmark = pytest.mark.api
 
@@ -39,7 +39,7 @@ async def test_a_plane_whose_credential_is_not_ready_is_patient_until_the_childr
     await until(deleting)
     await until(said)  # as soon as the step no longer stays for K-ORC's answer
     live = await world.live(ref)
-    assert live["metadata"]["finalizers"] == [children.FINALIZER]
+    assert live["metadata"]["finalizers"] == [manifests.FINALIZER]
     ready = (await world.conditions(ref))["Ready"]
     assert world.project_of(ref) in ready["message"]
     await world.korc.let_go(world.project_of(ref))

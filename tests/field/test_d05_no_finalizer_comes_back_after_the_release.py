@@ -11,8 +11,8 @@ from tests.product import Product
 from tests.world import run
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons
-from workflows.scaffold.order import RING
-from workflows.scaffold.steps import State
+from workflows.reconcile.order import RING
+from workflows.reconcile.steps import State
 
 pytestmark = pytest.mark.api
 

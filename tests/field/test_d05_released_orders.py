@@ -10,11 +10,11 @@ from temporalio.testing import WorkflowEnvironment
 from tests.watcher.objects import Recorder, order, ref, until
 from tests.watcher.running import running
 from tests.watcher.server import serving
-from watcher.doorbell import TemporalDoorbell
 from watcher.engine import Engine
 from watcher.index import Plane
+from watcher.signals import TemporalDoorbell
+from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
-from workflows.scaffold.order import OrderRef
 
 DELETING = "2026-11-30T00:00:00Z"
 

@@ -10,12 +10,12 @@ from temporalio.testing import WorkflowEnvironment
 from tests.watcher.objects import order, ref, until
 from tests.watcher.running import running
 from tests.watcher.server import Watching, ended, gone, refusal, saying, serving
-from watcher.dispatch import Rates
-from watcher.doorbell import TemporalDoorbell
 from watcher.engine import Engine
+from watcher.signals import TemporalDoorbell
 from watcher.stream import Pace
+from watcher.workqueue import Rates
+from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
-from workflows.scaffold.order import OrderRef
 
 PACE = Pace(first_pause=0.05, longest_pause=0.2)
 

@@ -12,7 +12,7 @@ from tests.product import Product
 from tests.world import TARGET, until
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons
-from workflows.scaffold.order import OrderRef
+from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.api
 

@@ -25,8 +25,8 @@ from tests.sandbox import sandbox
 from worker import assembly
 from worker.settings import WorkerSettings
 from worker.tracing import Tracing
+from workflows.reconcile.search import ALL
 from workflows.registry import REGISTRY
-from workflows.scaffold.search import ALL
 
 _DYNAMIC = (
     "frontend.WorkflowTimeSkippingEnabled=true",

@@ -10,9 +10,9 @@ from typing import Any
 from activities.runner import Looked, StepRunner
 from tests.flows.world import Dictated, World, found, raised
 from workflows.api.kinds import MARIADB_DATABASE
-from workflows.mariadbdatabase import children, delivery, reasons
-from workflows.scaffold.steps import Removal, Task
-from workflows.scaffold.verdict import Outcome, Verdict
+from workflows.mariadbdatabase import delivery, manifests, reasons
+from workflows.reconcile.steps import Removal, Task
+from workflows.reconcile.verdict import Outcome, Verdict
 
 Finding = Verdict | Exception
 
@@ -33,7 +33,7 @@ class DatabaseWorld(World):
     """One order. `database` and `parcel` are what its steps find next."""
 
     order_kind = MARIADB_DATABASE
-    finalizer = children.FINALIZER
+    finalizer = manifests.FINALIZER
     steps = ("provision_database", "deliver_database", "remove_database")
     gated_by = "DBCredentialsReady"
 

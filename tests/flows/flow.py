@@ -17,9 +17,9 @@ from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
 from tests.flows.world import World
-from workflows.scaffold.carry import Carry, Described
-from workflows.scaffold.order import RESYNC, RING
-from workflows.scaffold.steps import Wait
+from workflows.reconcile.order import RESYNC, RING
+from workflows.reconcile.run_state import Carry, Described
+from workflows.reconcile.steps import Wait
 
 _CLOCK = (
     EventType.EVENT_TYPE_WORKFLOW_EXECUTION_TIME_SKIPPING_TRANSITIONED,

@@ -13,9 +13,9 @@ from activities.errors import at_boundary
 from activities.runner import Looked, StepRunner
 from tests.flows.world import Dictated, World, found
 from workflows.api.kinds import KEYSTONE_SERVICE
-from workflows.keystoneservice import children, gates, reasons
-from workflows.scaffold.steps import Nudge, Removal, Task
-from workflows.scaffold.verdict import Outcome, Verdict
+from workflows.keystoneservice import gates, manifests, reasons
+from workflows.reconcile.steps import Nudge, Removal, Task
+from workflows.reconcile.verdict import Outcome, Verdict
 
 CATALOG = {"serviceType": "image", "serviceName": "images"}
 ACCOUNT = {"project": {"name": "service"}}
@@ -38,7 +38,7 @@ class ServiceWorld(World):
     """One registration. `catalog`, `account` and `published` are what its steps find next."""
 
     order_kind = KEYSTONE_SERVICE
-    finalizer = children.FINALIZER
+    finalizer = manifests.FINALIZER
     steps = ("provision_catalog", "provision_account", "publish_account", "nudge_account", "remove_registration")
 
     def __init__(self, name: str, *blocks: str) -> None:

@@ -16,8 +16,8 @@ from tests.flows.conftest import Serve
 from tests.flows.flow import until
 from tests.flows.world import World, waiting
 from workflows.api.controlplane import PAUSED
-from workflows.scaffold import steps
-from workflows.scaffold.steps import Removal
+from workflows.reconcile import steps
+from workflows.reconcile.steps import Removal
 
 _FORBIDDEN = ClusterError("asking", 403, "Forbidden", "no right")
 

@@ -11,7 +11,7 @@ from tests.flows.conftest import Serve
 from tests.flows.databases import DatabaseWorld, delivered, there, waits
 from tests.flows.flow import until
 from workflows.mariadbdatabase import reasons
-from workflows.scaffold.steps import Removal
+from workflows.reconcile.steps import Removal
 
 
 @pytest.mark.row("M27")

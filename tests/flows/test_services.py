@@ -20,8 +20,8 @@ from tests.flows.world import Stop, World
 from workflows.api.controlplane import PAUSED
 from workflows.keystoneservice import reasons
 from workflows.keystoneservice.workflow import Rotated
-from workflows.scaffold import steps
-from workflows.scaffold.run import MANY_RINGS
+from workflows.reconcile import steps
+from workflows.reconcile.run import MANY_RINGS
 
 FORBIDDEN = ClusterError("applying User", 403, "Forbidden", "no right")
 HELD = waits(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT)

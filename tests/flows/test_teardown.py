@@ -14,19 +14,19 @@ from temporalio.common import RetryPolicy
 from activities import pen as pens
 from activities.cluster import Cluster
 from activities.errors import ClusterError, StepExpired
-from activities.pen import Pen
+from activities.guard import Pen
 from tests.flows.conftest import Serve
 from tests.flows.flow import Flow, until
 from tests.flows.world import Stop, World
 from tests.upgrades.releases import UnguardedTeardown
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.keystoneproject import children, reasons
+from workflows.keystoneproject import manifests, reasons
 from workflows.keystoneproject.workflow import KeystoneProject
-from workflows.scaffold import search, steps
-from workflows.scaffold.carry import Carry
-from workflows.scaffold.steps import Removal, Task
-from workflows.scaffold.verdict import Outcome, Verdict
+from workflows.reconcile import search, steps
+from workflows.reconcile.run_state import Carry
+from workflows.reconcile.steps import Removal, Task
+from workflows.reconcile.verdict import Outcome, Verdict
 
 LEFT = "Project openstack/x to be gone"
 
@@ -135,7 +135,7 @@ async def test_one_that_comes_after_an_order_that_went_so_keeps_its_children(ser
 
 async def test_other_finalizers_stay_and_the_teardown_is_not_done_twice(serve: Serve) -> None:
     world = World("held-by-others")
-    world.touch(finalizers=["example.org/hold", children.FINALIZER, "example.org/other"])
+    world.touch(finalizers=["example.org/hold", manifests.FINALIZER, "example.org/other"])
     async with serve(world) as flow:
         world.delete()
         await flow.ring(carry=Carry())
@@ -208,7 +208,7 @@ async def test_trouble_holds_the_finalizer_and_is_told(serve: Serve) -> None:
         await flow.settled()
         assert "no right to delete it" in world.condition("Ready")["message"]
         assert world.live is not None
-        assert children.FINALIZER in world.live["metadata"]["finalizers"]
+        assert manifests.FINALIZER in world.live["metadata"]["finalizers"]
         world.remove = Removal()
         await flow.pass_time(seconds=15)
         await flow.ended()

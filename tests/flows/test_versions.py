@@ -29,8 +29,8 @@ from worker import assembly, versions
 from worker.encryption import NONE
 from worker.settings import WorkerSettings
 from worker.temporal import data_converter
+from workflows.reconcile.run import MANY_RINGS
 from workflows.registry import REGISTRY
-from workflows.scaffold.run import MANY_RINGS
 
 FIRST = REGISTRY.workflows
 GUARDED = (Guarded, GuardedTeardown)

@@ -11,9 +11,9 @@ from tests.flows.flow import Flow, until
 from tests.flows.world import World, waiting
 from tests.workflows import things
 from workflows.api.kinds import CONTROL_PLANE
-from workflows.keystoneproject.judge import judge
-from workflows.scaffold.carry import Carry
-from workflows.scaffold.child import Seen
+from workflows.keystoneproject.decide import judge
+from workflows.reconcile.child import Seen
+from workflows.reconcile.run_state import Carry
 
 PLANES = CONTROL_PLANE.plural
 FORBIDDEN = ClusterError("applying Project", 403, "Forbidden", "no right to patch projects")

@@ -18,11 +18,11 @@ from activities.errors import ClusterError, Conflict, at_boundary
 from activities.orders import Orders
 from activities.runner import Looked, StepRunner
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, Kind
-from workflows.keystoneproject import children, reasons
+from workflows.keystoneproject import manifests, reasons
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import Removal, Task
+from workflows.reconcile.verdict import Decision, Outcome, Verdict
 from workflows.registry import REGISTRY
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.steps import Removal, Task
-from workflows.scaffold.verdict import Decision, Outcome, Verdict
 
 PLANE_KEY = "openstack/cp"
 
@@ -95,7 +95,7 @@ class World:
     """One order and everything around it. A test changes the attributes; the workflow sees what they say next."""
 
     order_kind: ClassVar[Kind] = KEYSTONE_PROJECT
-    finalizer: ClassVar[str] = children.FINALIZER
+    finalizer: ClassVar[str] = manifests.FINALIZER
     steps: ClassVar[tuple[str, ...]] = ("provision_project", "remove_project")
     """The kind's own, by name."""
 

@@ -9,7 +9,7 @@ import pytest
 from tests.invalid.api import Api, plural_path
 from tests.workflows.test_registration import FULL, everything, registration
 from workflows.keystoneservice import sweep
-from workflows.keystoneservice.children import Body, Registration
+from workflows.keystoneservice.manifests import Body, Registration
 
 ELSEWHERE = {
     "Secret": ("v1", "secrets"),

@@ -15,13 +15,13 @@ from temporalio import workflow
 from workflows.api.controlplane import ControlPlaneRef
 from workflows.api.kinds import SECRET, Kind
 from workflows.api.meta import Model
-from workflows.scaffold.carry import Carry
-from workflows.scaffold.child import Body, Seen, judge_child, judge_declared
-from workflows.scaffold.delivery import delivered_name, delivered_secret, delivering_marks
-from workflows.scaffold.kind import Beside, Children, ConditionType, Delete, OrderKind, Reference, Registry, Step
-from workflows.scaffold.passes import Serving, Teardown
-from workflows.scaffold.steps import Task
-from workflows.scaffold.verdict import Decision, Verdict, false
+from workflows.reconcile.child import Body, Seen, judge_child, judge_declared
+from workflows.reconcile.delivery import delivered_name, delivered_secret, delivering_marks
+from workflows.reconcile.kind import Beside, Children, ConditionType, Delete, OrderKind, Reference, Registry, Step
+from workflows.reconcile.phases import Serving, Teardown
+from workflows.reconcile.run_state import Carry
+from workflows.reconcile.steps import Task
+from workflows.reconcile.verdict import Decision, Verdict, false
 
 RESOURCE = Kind("c5c3.io", "v1alpha1", "examplegroups", "ExampleGroup")
 KORC_GROUP = Kind("openstack.k-orc.cloud", "v1alpha1", "groups", "Group")

@@ -22,13 +22,13 @@ from tests.e2e.stage import Stage, unique
 from tests.kinds.group import KORC_GROUP, REGISTRY, RESOURCE, marks
 from tests.watcher.running import running
 from tests.world import until
-from watcher.dispatch import Rates
-from watcher.doorbell import TemporalDoorbell
 from watcher.engine import Engine
+from watcher.signals import TemporalDoorbell
+from watcher.workqueue import Rates
 from worker import assembly
 from worker.settings import WorkerSettings
 from workflows.api.kinds import SECRET
-from workflows.scaffold.order import OrderRef
+from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.real
 NAMESPACE, QUEUE, NO_TARGETS = "team-a", "example", "default"

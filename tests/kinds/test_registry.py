@@ -10,8 +10,8 @@ import yaml
 
 from activities.registry import FUNCTIONS
 from workflows.api.kinds import Kind
+from workflows.reconcile.kind import Beside, Call, OrderKind
 from workflows.registry import REGISTRY
-from workflows.scaffold.kind import Beside, Call, OrderKind
 
 ROOT = Path(__file__).parents[2]
 each_kind = pytest.mark.parametrize("kind", list(REGISTRY), ids=lambda kind: kind.name)

@@ -9,8 +9,8 @@ from tests.ordered import Ordering
 from tests.runner import Runner
 from tests.world import World
 from workflows.api.kinds import DATABASE, MARIADB_DATABASE
-from workflows.mariadbdatabase import children
-from workflows.scaffold.order import OrderRef
+from workflows.mariadbdatabase import manifests
+from workflows.reconcile.order import OrderRef
 
 SCHEMA = "invoices"
 
@@ -79,7 +79,7 @@ class Databases(Story):
     @event("somebody deletes the Database of {!r}", *Story.orders)
     async def child_is_deleted(self, name: str) -> None:
         """What is in the schema then is theirs to lose: mariadb-operator drops it."""
-        child, there = f"{children.prefix(self.ref(name))}database", self.mariadb.schemas.get(SCHEMA)
+        child, there = f"{manifests.prefix(self.ref(name))}database", self.mariadb.schemas.get(SCHEMA)
         live = await self.admin.get(DATABASE, self.plane, child)
         if live is not None and there is not None and there.maker == order_of(child) and self.mariadb.up:
             await self.admin.delete(DATABASE, self.plane, child, live["metadata"]["uid"])
@@ -96,7 +96,7 @@ class Databases(Story):
 
     async def nothing_is_left(self) -> None:
         await super().nothing_is_left()
-        retained = order_of(f"{children.prefix(self.ref(self.orders[1]))}")
+        retained = order_of(f"{manifests.prefix(self.ref(self.orders[1]))}")
         left = [
             f"schema {name!r}" for name, one in self.mariadb.schemas.items() if one.maker not in (SOMEBODY, retained)
         ]

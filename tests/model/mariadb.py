@@ -16,8 +16,8 @@ from datetime import UTC, datetime
 from typing import Any, cast
 
 from activities.cluster import Cluster, Object
-from activities.dialled import Body, Dialled
 from activities.openbao import OpenBao
+from activities.openbao_connection import Body, Dialled
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, SECRET, VAULT_DYNAMIC_SECRET, Kind
 from workflows.api.mariadbdatabase import Bao
 

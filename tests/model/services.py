@@ -9,8 +9,8 @@ from activities.errors import ClusterError
 from tests.model.story import SOMEBODY, Story, event, ready
 from tests.registered import CATALOG
 from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_SERVICE, PUSH_SECRET
-from workflows.keystoneservice import children
-from workflows.scaffold.order import OrderRef
+from workflows.keystoneservice import manifests
+from workflows.reconcile.order import OrderRef
 
 _BY_HAND: dict[str, dict[str, Any]] = {
     "Project": {"name": "imaging", "domainID": "default", "tags": []},
@@ -84,7 +84,7 @@ class Services(Story):
             live = await self.find(name)
             for kind, (block, field) in _IDS.items() if live and ready(live) else ():
                 row = self.keystone.rows.get((live["status"].get(block) or {}).get(field) or "") if live else None
-                mine = f"{kind} {children.prefix(self.ref(name))}{_SUFFIXES[kind]}"
+                mine = f"{kind} {manifests.prefix(self.ref(name))}{_SUFFIXES[kind]}"
                 assert row is None or row.maker == mine, f"{name!r} is Ready with a {kind} that {row.maker} made"
 
     async def nothing_is_left(self) -> None:

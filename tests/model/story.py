@@ -24,8 +24,8 @@ from tests.registered import Registered
 from tests.world import REGISTRATIONS, World
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE, KINDS, SECRET, Kind
+from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
-from workflows.scaffold.order import OrderRef
 
 SOMEBODY = "somebody"
 """Who makes things by hand."""

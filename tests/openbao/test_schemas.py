@@ -17,9 +17,9 @@ import pymysql
 import pytest
 import pytest_asyncio
 
-from activities.dialled import Dialled, tls
 from activities.errors import OpenBaoError
 from activities.openbao import Session
+from activities.openbao_connection import Dialled, tls
 from deploy.local import stack as stacks
 from deploy.local.authority import issue
 from deploy.local.part import Part, Stack

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from temporalio import workflow
 
-from workflows.scaffold import run
+from workflows.reconcile import run
 
 with workflow.unsafe.imports_passed_through():
     from workflows.keystoneproject.kind import KIND
-    from workflows.scaffold import steps
-    from workflows.scaffold.carry import Carry
-    from workflows.scaffold.verdict import Outcome
+    from workflows.reconcile import steps
+    from workflows.reconcile.run_state import Carry
+    from workflows.reconcile.verdict import Outcome
 
 
 @workflow.defn(name="KeystoneProject", failure_exception_types=[workflow.NondeterminismError])

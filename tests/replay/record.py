@@ -35,11 +35,11 @@ from workflows.keystoneproject import reasons
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.keystoneservice import reasons as service_reasons
 from workflows.mariadbdatabase import reasons as database_reasons
-from workflows.scaffold import steps
-from workflows.scaffold.carry import Carry
-from workflows.scaffold.run import MANY_RINGS
-from workflows.scaffold.steps import Removal
-from workflows.scaffold.verdict import Verdict
+from workflows.reconcile import steps
+from workflows.reconcile.run import MANY_RINGS
+from workflows.reconcile.run_state import Carry
+from workflows.reconcile.steps import Removal
+from workflows.reconcile.verdict import Verdict
 
 FOLDER = Path(__file__).parent / "histories"
 

@@ -27,8 +27,8 @@ from tests.replay.changed import ChangedKeystoneProject
 from tests.sandbox import sandbox
 from worker.tracing import Tracing
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
+from workflows.reconcile.run import MANY_RINGS
 from workflows.registry import REGISTRY
-from workflows.scaffold.run import MANY_RINGS
 
 CHANGED = (ChangedKeystoneProject, KeystoneProjectTeardown)
 STORED = sorted(record.FOLDER.glob("*.json"))

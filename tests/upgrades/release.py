@@ -8,8 +8,8 @@ from tests.upgrades import releases
 from worker import __main__ as program
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.keystoneproject.workflow import KeystoneProject
+from workflows.reconcile.kind import Registry
 from workflows.registry import REGISTRY
-from workflows.scaffold.kind import Registry
 
 CHANGED: dict[str, tuple[type, type]] = {
     "guarded": (releases.Guarded, releases.GuardedTeardown),

@@ -8,8 +8,8 @@ from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.keystoneproject.workflow import KeystoneProject
 
 with workflow.unsafe.imports_passed_through():
-    from workflows.scaffold import steps
-    from workflows.scaffold.carry import Carry
+    from workflows.reconcile import steps
+    from workflows.reconcile.run_state import Carry
 
 PATCH = "examine-first"
 

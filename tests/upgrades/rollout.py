@@ -26,7 +26,7 @@ from tests.product import Product
 from tests.worker.program import Program, free_port
 from tests.world import World
 from workflows.keystoneproject import reasons
-from workflows.scaffold.order import OrderRef
+from workflows.reconcile.order import OrderRef
 
 
 @dataclass

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from tests.upgrades.rollout import Rollout
 from tests.world import until
 from workflows.keystoneproject import reasons
-from workflows.scaffold.order import RESYNC, OrderRef
+from workflows.reconcile.order import RESYNC, OrderRef
 
 
 @dataclass

@@ -25,7 +25,7 @@ from worker.encryption import NONE
 from worker.settings import ConnectionSettings
 from worker.temporal import data_converter
 from workflows.keystoneproject import reasons
-from workflows.scaffold.order import RESYNC, OrderRef
+from workflows.reconcile.order import RESYNC, OrderRef
 
 pytestmark = [pytest.mark.api, pytest.mark.timeout(420)]
 

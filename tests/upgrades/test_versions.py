@@ -9,8 +9,8 @@ import pytest
 from tests.upgrades.rollout import Rollout
 from tests.upgrades.states import all_come_out, in_every_state, one_is_in_a_step, ringing, touched
 from tests.world import until
-from workflows.scaffold.order import RESYNC
-from workflows.scaffold.run import MANY_RINGS
+from workflows.reconcile.order import RESYNC
+from workflows.reconcile.run import MANY_RINGS
 
 pytestmark = [pytest.mark.api, pytest.mark.timeout(420)]
 

@@ -19,14 +19,14 @@ from deploy.local.part import Stack
 from tests.product import alone
 from tests.watcher.objects import Recorder, ref, until
 from tests.watcher.running import running
-from watcher.dispatch import Rates
-from watcher.doorbell import Doorbell
 from watcher.engine import Engine
 from watcher.index import Plane
+from watcher.signals import Doorbell
 from watcher.stream import Pace
+from watcher.workqueue import Rates
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, Kind
+from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
-from workflows.scaffold.order import OrderRef
 
 Object = dict[str, Any]
 T = TypeVar("T")

@@ -7,9 +7,9 @@ import time
 from collections.abc import AsyncIterator
 from typing import Any
 
-from watcher.doorbell import NotTaken
 from watcher.index import Plane
-from workflows.scaffold.order import OrderRef
+from watcher.signals import NotTaken
+from workflows.reconcile.order import OrderRef
 
 Object = dict[str, Any]
 

@@ -24,12 +24,12 @@ from tests.watcher.apart import (
 )
 from tests.watcher.objects import service, until
 from tests.workflows.test_registration import FULL, everything
-from watcher.dispatch import Rates
+from watcher.workqueue import Rates
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, KINDS, KORC_PROJECT, KORC_USER, PUSH_SECRET, SECRET
 from workflows.keystoneservice import delivery, sweep
-from workflows.keystoneservice.children import GENERATION, Registration, prefix
-from workflows.scaffold.order import OrderRef
+from workflows.keystoneservice.manifests import GENERATION, Registration, prefix
+from workflows.reconcile.order import OrderRef
 
 pytestmark = [pytest.mark.api, pytest.mark.row("S21")]
 RATES = Rates(fold=0.2, fold_child=0.2, hold=0, cold=200, first_pause=0.05, longest_pause=0.5)

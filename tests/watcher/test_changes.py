@@ -11,7 +11,7 @@ import pytest
 
 from tests.watcher.objects import Object, child, naming, order, part, plane, ready, says, secret, service
 from watcher import changes
-from workflows.keystoneservice.children import GENERATION
+from workflows.keystoneservice.manifests import GENERATION
 from workflows.registry import REGISTRY
 
 FACTS: dict[str, Callable[[Object], object]] = {

@@ -28,15 +28,15 @@ from tests.watcher.objects import (
 from tests.watcher.running import running
 from tests.watcher.server import Server, refusal, saying, serving, silent
 from watcher import engine
-from watcher.dispatch import Rates
-from watcher.doorbell import NotTaken
 from watcher.engine import Engine
 from watcher.health import Health
+from watcher.signals import NotTaken
 from watcher.sources import sources_of
 from watcher.stream import Pace
+from watcher.workqueue import Rates
 from workflows.api.kinds import Kind
+from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
-from workflows.scaffold.order import OrderRef
 
 PACE = Pace(silence=0.6, lived_long=0.3, watch=30, first_pause=0.05, longest_pause=0.2, unserved_pause=0.3)
 RATES = Rates(fold=0.02, fold_child=0.02, hold=0, cold=50, first_pause=0.05, longest_pause=0.2)

@@ -19,10 +19,10 @@ from deploy.local.part import Stack
 from tests.watcher.apart import Mine, Place, operator, place_on, quiet, watching
 from tests.watcher.forwarder import forwarding
 from tests.watcher.objects import until
-from watcher.doorbell import TemporalDoorbell
 from watcher.index import Plane
+from watcher.signals import TemporalDoorbell
 from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.scaffold.order import OrderRef
+from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.api
 

@@ -10,9 +10,9 @@ from activities.cluster import Cluster
 from activities.clusters import Clusters
 from activities.openbao import OpenBao
 from worker import assembly
+from workflows.reconcile import steps
+from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY
-from workflows.scaffold import steps
-from workflows.scaffold.verdict import Outcome
 
 
 def test_every_step_that_workflows_name_is_there_with_the_same_types() -> None:

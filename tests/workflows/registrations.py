@@ -8,10 +8,10 @@ from tests.workflows.test_registration import registration
 from tests.workflows.things import NOW, SUCCESS, condition, korc
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
-from workflows.keystoneservice.children import Registration
-from workflows.scaffold.child import Body, Found, Seen, Standing, key
-from workflows.scaffold.removal import Removing
-from workflows.scaffold.verdict import Act, Decision, Write
+from workflows.keystoneservice.manifests import Registration
+from workflows.reconcile.child import Body, Found, Seen, Standing, key
+from workflows.reconcile.removal import Removing
+from workflows.reconcile.verdict import Act, Decision, Write
 
 DONE = (condition("Available", "True", "Success", "OpenStack resource is available", since=NOW), SUCCESS)
 """K-ORC has just read the resource in Keystone."""

@@ -12,13 +12,13 @@ from tests.workflows.test_registration import P, account, eight_hex
 from tests.workflows.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from workflows.api.keystoneservice import Account, AccountStatus
 from workflows.api.korc import KorcObject
-from workflows.keystoneservice import children, delivery
+from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.account import generation_of, judge_account, refusal
-from workflows.keystoneservice.children import GENERATION
-from workflows.scaffold.child import key
-from workflows.scaffold.korc import UNLATCHED_AT
-from workflows.scaffold.removal import Removing
-from workflows.scaffold.verdict import Act, Decision
+from workflows.keystoneservice.manifests import GENERATION
+from workflows.reconcile.child import key
+from workflows.reconcile.korc import UNLATCHED_AT
+from workflows.reconcile.removal import Removing
+from workflows.reconcile.verdict import Act, Decision
 
 URL = "https://keystone.example.com/v3"
 CREATED = account(create=True)
@@ -56,7 +56,7 @@ def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]]) -> s
 
 
 def put_secret(live: Live, generation: int, **more: Any) -> KorcObject:
-    meta = children.metadata(live.reg, delivery.password_name(live.reg.order, generation), "openstack")
+    meta = manifests.metadata(live.reg, delivery.password_name(live.reg.order, generation), "openstack")
     data = {"password": f"password-{generation}", **more.pop("data", {})}
     return live.put({"kind": "Secret", "metadata": meta}, finalizers=(), data=data, **more)
 
@@ -72,7 +72,7 @@ def put_user(
 ) -> KorcObject:
     """The managed User referring to a generation, K-ORC having applied one; `mark` is what its annotation says."""
     said = str(generation) if mark == "same" else mark
-    body = children.user(live.reg, over, generation, said)
+    body = manifests.user(live.reg, over, generation, said)
     sent = {} if applied is None else {"appliedPasswordRef": delivery.password_name(live.reg.order, applied)}
     more = {"id_": "user-0", **more}
     return live.put(body, *(conditions or DONE), resource=sent, **more)
@@ -80,15 +80,15 @@ def put_user(
 
 def whole(live: Live, over: Account = CREATED, **user: Any) -> None:
     """An account that is done, at the first generation if nothing else is said."""
-    imported = children.domain(live.reg, over)
+    imported = manifests.domain(live.reg, over)
     if imported:
         live.put(imported, *DONE, id_="domain-0")
-    live.put(children.project(live.reg, over), *DONE, id_="project-0")
+    live.put(manifests.project(live.reg, over), *DONE, id_="project-0")
     put_secret(live, user.get("generation", 1))
     put_user(live, over=over, **user)
-    for role in children.roles(over):
-        live.put(children.role_import(live.reg, role), *DONE, id_="role-0")
-        live.put(children.assignment(live.reg, role), *DONE)
+    for role in manifests.roles(over):
+        live.put(manifests.role_import(live.reg, role), *DONE, id_="role-0")
+        live.put(manifests.assignment(live.reg, role), *DONE)
 
 
 # -- the plane's own admin --------------------------------------------------------------------------------------
@@ -156,9 +156,9 @@ def test_a_domain_of_its_own_is_imported_beside_the_probes() -> None:
 
 def test_a_domain_that_nobody_finds_is_said_along_with_the_project() -> None:
     live = Live()
-    live.put(children.project_probe(live.reg, OTHER), WORKING)
-    live.put(children.user_probe(live.reg, OTHER), WORKING)
-    imported = children.domain(live.reg, OTHER)
+    live.put(manifests.project_probe(live.reg, OTHER), WORKING)
+    live.put(manifests.user_probe(live.reg, OTHER), WORKING)
+    imported = manifests.domain(live.reg, OTHER)
     assert imported is not None
     live.put(imported, *ABSENT)
     assert "Domain" not in says(judged(live, OTHER), "ProbingForCollision"), "a minute is not long"
@@ -175,7 +175,7 @@ def test_a_domain_that_nobody_finds_is_said_along_with_the_project() -> None:
 @pytest.mark.row("S12")
 def test_nothing_is_made_in_a_strangers_domain() -> None:
     live = Live()
-    imported = children.domain(live.reg, OTHER)
+    imported = manifests.domain(live.reg, OTHER)
     assert imported is not None
     for there in (False, True):
         if there:
@@ -199,7 +199,7 @@ def test_an_account_keeps_the_domain_it_is_bound_to_when_the_plane_renames_its_o
     live.reg = live.reg.model_copy(update={"plane": plane(domainName=now)})
     says(judged(live, user), "AccountProvisioned")
     # A user that is made anew goes where the project is.
-    live.drop(children.user(live.reg, user, 1, None))
+    live.drop(manifests.user(live.reg, user, 1, None))
     says(judged(live, user), "ProbingForCollision", (Act.CREATE, USER_PROBE))
     probe = next(write for write in judged(live, user).do).body
     project = live.children[f"Project/openstack/{P}project"].spec["resource"]
@@ -219,9 +219,9 @@ def test_a_project_that_exists_is_a_collision_that_points_at_referencing_it(
     conditions: tuple[dict[str, Any], ...],
 ) -> None:
     live = Live()
-    live.put(children.project_probe(live.reg, CREATED), *conditions)
-    live.put(children.user_probe(live.reg, CREATED), *ABSENT)
-    live.claims[children.user_claim(live.reg, CREATED)] = live.me
+    live.put(manifests.project_probe(live.reg, CREATED), *conditions)
+    live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
+    live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     message = says(judged(live), "ServiceAccountCollision")
     assert "project.create to false" in message
     assert "adopt" not in message
@@ -231,12 +231,12 @@ def test_a_project_that_exists_is_a_collision_that_points_at_referencing_it(
 
 def test_no_user_is_made_before_its_projects_gate_is_passed() -> None:
     live = Live()
-    live.put(children.project_probe(live.reg, CREATED), WORKING)
-    live.put(children.user_probe(live.reg, CREATED), *ABSENT)
-    live.claims[children.user_claim(live.reg, CREATED)] = live.me
+    live.put(manifests.project_probe(live.reg, CREATED), WORKING)
+    live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
+    live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     assert "project 'service'" in says(judged(live), "ProbingForCollision")
-    live.put(children.project_probe(live.reg, CREATED), *ABSENT)
-    live.claims[children.project_claim(live.reg, CREATED)] = live.me
+    live.put(manifests.project_probe(live.reg, CREATED), *ABSENT)
+    live.claims[manifests.project_claim(live.reg, CREATED)] = live.me
     says(
         judged(live),
         "WaitingForServiceAccounts",
@@ -246,11 +246,11 @@ def test_no_user_is_made_before_its_projects_gate_is_passed() -> None:
 
 def test_claims_of_project_and_user_are_told_apart_by_their_label() -> None:
     live = Live()
-    live.put(children.project_probe(live.reg, CREATED), *ABSENT)
-    live.put(children.user_probe(live.reg, CREATED), *ABSENT)
+    live.put(manifests.project_probe(live.reg, CREATED), *ABSENT)
+    live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     for kind, name in (
-        ("project", children.project_claim(live.reg, CREATED)),
-        ("user", children.user_claim(live.reg, CREATED)),
+        ("project", manifests.project_claim(live.reg, CREATED)),
+        ("user", manifests.user_claim(live.reg, CREATED)),
     ):
         # One after the other: of two orders that want the same two, each could get one.
         (claim,) = [write for write in judged(live).do if write.act is Act.CLAIM]
@@ -260,19 +260,19 @@ def test_claims_of_project_and_user_are_told_apart_by_their_label() -> None:
 
 def test_who_lost_the_project_claims_no_user() -> None:
     live = Live()
-    live.put(children.project_probe(live.reg, CREATED), *ABSENT)
-    live.put(children.user_probe(live.reg, CREATED), *ABSENT)
-    live.claims[children.project_claim(live.reg, CREATED)] = "KeystoneService:team-b/other"
+    live.put(manifests.project_probe(live.reg, CREATED), *ABSENT)
+    live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
+    live.claims[manifests.project_claim(live.reg, CREATED)] = "KeystoneService:team-b/other"
     says(judged(live), "ServiceAccountCollision")
 
 
 def test_a_password_made_before_the_order_was_to_adopt_is_made_anew() -> None:
     """K-ORC only records the first password of a user that it takes over, so that one has to be known by its mark."""
     live = Live()
-    live.put(children.project(live.reg, CREATED), *DONE, id_="project-0")
+    live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
     put_secret(live, 1)
     adopting = account(create=True, adopt=True)
-    live.claims[children.user_claim(live.reg, adopting)] = live.me
+    live.claims[manifests.user_claim(live.reg, adopting)] = live.me
     (write,) = judged(live, adopting).do
     assert (write.act, write.exact) == (Act.APPLY, True)
     assert write.body["metadata"]["annotations"] == {delivery.MAYBE_RECORDED: "true"}
@@ -285,7 +285,7 @@ def test_no_password_follows_while_a_role_blocks() -> None:
     whole(live, over)
     put_user(live, over=over, mark="")
     wrong = account("reader", "typo", create=True)
-    live.put(children.role_import(live.reg, "typo"), *ABSENT)
+    live.put(manifests.role_import(live.reg, "typo"), *ABSENT)
     says(judged(live, wrong), "WaitingForServiceAccounts")
     assert (Act.CREATE, *secret(2)) in does(judged(live, over)), "it does once nothing blocks"
 
@@ -295,8 +295,8 @@ def test_no_password_follows_while_a_role_blocks() -> None:
 
 def test_a_user_that_exists_is_a_collision_that_points_at_adopt_or_removal() -> None:
     live = Live()
-    live.put(children.project(live.reg, CREATED), *DONE, id_="project-0")
-    live.put(children.user_probe(live.reg, CREATED), *DONE)
+    live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
+    live.put(manifests.user_probe(live.reg, CREATED), *DONE)
     message = says(judged(live), "ServiceAccountCollision")
     assert "spec.account.adopt" in message
     assert "remove the block" in message
@@ -304,15 +304,15 @@ def test_a_user_that_exists_is_a_collision_that_points_at_adopt_or_removal() -> 
 
 def test_the_password_is_there_before_the_user_that_refers_to_it() -> None:
     live = Live()
-    live.put(children.project(live.reg, CREATED), WORKING)
-    live.put(children.user_probe(live.reg, CREATED), *ABSENT)
-    live.claims[children.user_claim(live.reg, CREATED)] = live.me
+    live.put(manifests.project(live.reg, CREATED), WORKING)
+    live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
+    live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     first = judged(live)
     says(first, "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
     assert "data" not in first.do[0].body, "a judge sees no password"
     put_secret(live, 1)
     assert PROJECT[1] in says(judged(live), "WaitingForServiceAccounts"), "no user waits for its project in K-ORC"
-    live.put(children.project(live.reg, CREATED), *DONE, id_="project-0")
+    live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
     second = judged(live)
     says(second, "WaitingForServiceAccounts", (Act.APPLY, USER), (Act.DELETE, USER_PROBE))
     body = second.do[0].body
@@ -324,12 +324,12 @@ def test_the_password_is_there_before_the_user_that_refers_to_it() -> None:
 def test_a_project_is_made_once_the_accounts_own_domain_is_there() -> None:
     over = account(domainName="tenants", create=True)
     live = Live()
-    imported = children.domain(live.reg, over)
+    imported = manifests.domain(live.reg, over)
     assert imported is not None
     live.put(imported, WORKING)
-    for probe in (children.project_probe(live.reg, over), children.user_probe(live.reg, over)):
+    for probe in (manifests.project_probe(live.reg, over), manifests.user_probe(live.reg, over)):
         live.put(probe, *ABSENT)
-    for claim in (children.project_claim(live.reg, over), children.user_claim(live.reg, over)):
+    for claim in (manifests.project_claim(live.reg, over), manifests.user_claim(live.reg, over)):
         live.claims[claim] = live.me
     words = says(judged(live, over), "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
     assert PROJECT[1] in words
@@ -342,9 +342,9 @@ def test_a_project_is_made_once_the_accounts_own_domain_is_there() -> None:
 @pytest.mark.row("S12")
 def test_a_strangers_password_secret_is_refused() -> None:
     live = Live()
-    live.put(children.project(live.reg, CREATED), *DONE, id_="project-0")
-    live.put(children.user_probe(live.reg, CREATED), *ABSENT)
-    live.claims[children.user_claim(live.reg, CREATED)] = live.me
+    live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
+    live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
+    live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     put_secret(live, 1, labels={})
     assert secret(1)[1] in says(judged(live), "ServiceAccountError")
 
@@ -370,7 +370,7 @@ def test_the_user_may_be_available_for_an_older_generation() -> None:
     whole(live)
     put_user(live, condition("Available", "True", "Success", generation=2))
     says(judged(live), "AccountProvisioned")
-    live.put(children.project(live.reg, CREATED), condition("Available", "True", "Success", generation=2), id_="p")
+    live.put(manifests.project(live.reg, CREATED), condition("Available", "True", "Success", generation=2), id_="p")
     assert PROJECT[1] in says(judged(live), "WaitingForServiceAccounts")
 
 
@@ -416,7 +416,7 @@ def test_a_wrong_mark_is_no_rotation_and_a_missing_one_is_written() -> None:
     says(missing, "WaitingForServiceAccounts", (Act.APPLY, USER))
     assert missing.do[0].body["metadata"]["annotations"] == {GENERATION: "1"}
     # Another write keeps what the annotation says, unless it says nothing.
-    older = children.user(live.reg, CREATED, 1, "7")
+    older = manifests.user(live.reg, CREATED, 1, "7")
     older["spec"]["cloudCredentialsRef"] = {"secretName": "old", "cloudName": "admin"}
     live.put(older, *DONE, id_="user-0", resource={"appliedPasswordRef": secret(1)[1]})
     assert judged(live).do[0].body["metadata"]["annotations"] == {GENERATION: "7"}
@@ -425,7 +425,7 @@ def test_a_wrong_mark_is_no_rotation_and_a_missing_one_is_written() -> None:
 def test_a_generation_that_cannot_be_read_is_the_first() -> None:
     live = Live()
     whole(live)
-    body = children.user(live.reg, CREATED, 1, "1")
+    body = manifests.user(live.reg, CREATED, 1, "1")
     for ref in ("my-own-secret", "", f"{P}password-v", f"{P}password-vx"):
         body["spec"]["resource"] = {**body["spec"]["resource"], "passwordRef": ref}
         user = live.put(body, *DONE, id_="user-0", resource={"appliedPasswordRef": ref})
@@ -480,7 +480,7 @@ def test_a_korc_that_knows_no_assignments_serves_an_account_without_roles(roles:
     live, user = Live(), account(*roles, create=True)
     whole(live, user)
     for role in roles:
-        live.drop(children.assignment(live.reg, role))
+        live.drop(manifests.assignment(live.reg, role))
     live.unserved = frozenset({"RoleAssignment"})
     if not roles:
         says(judged(live, user), "AccountProvisioned")
@@ -523,8 +523,8 @@ def test_a_password_that_came_after_its_user_is_followed_by_the_next() -> None:
 def first_password(live: Live, over: Account) -> None:
     """The Secret that is made for an account whose User is not there yet."""
     live.drop(delivery.password_secret(live.reg, 1))
-    live.drop(children.user(live.reg, over, 1, None))
-    live.claims[children.user_claim(live.reg, over)] = live.me
+    live.drop(manifests.user(live.reg, over, 1, None))
+    live.claims[manifests.user_claim(live.reg, over)] = live.me
     (made,) = (write for write in judged(live, over).do if write.kind == "Secret")
     live.put(made.body, data={"password": "the first"})
 
@@ -568,7 +568,7 @@ def test_superseded_passwords_go_and_nothing_else_of_the_kind() -> None:
         put_secret(live, old)
     put_secret(live, 4, labels={})
     put_secret(live, 5, deleting=True)
-    meta = children.metadata(live.reg, f"{P}password-vx", "openstack")
+    meta = manifests.metadata(live.reg, f"{P}password-vx", "openstack")
     live.put({"kind": "Secret", "metadata": meta})
     # 12 is of a user that is no more: the rotation to come must not find its password made.
     says(
@@ -583,7 +583,7 @@ def test_superseded_passwords_go_and_nothing_else_of_the_kind() -> None:
 @pytest.mark.row("S12")
 def test_a_strangers_user_is_refused_and_nothing_is_bound_to_it() -> None:
     live, user = Live(), account("reader", create=True)
-    live.put(children.project(live.reg, user), *DONE, id_="project-0")
+    live.put(manifests.project(live.reg, user), *DONE, id_="project-0")
     put_user(live, over=user, generation=4, applied=4, labels={})
     put_secret(live, 1)
     decision = judged(live, user)
@@ -597,10 +597,10 @@ def test_a_strangers_user_is_refused_and_nothing_is_bound_to_it() -> None:
 
 def test_no_role_is_bound_while_a_latched_user_is_asked_about() -> None:
     live, user = Live(), account("reader", create=True)
-    live.put(children.project(live.reg, user), *DONE, id_="project-0")
+    live.put(manifests.project(live.reg, user), *DONE, id_="project-0")
     put_secret(live, 1)
     put_user(live, *stopped(REFUSED, since=NOW - timedelta(minutes=3)), over=user, applied=None, id_="")
-    live.put(children.user_probe(live.reg, user), *DONE, age=timedelta(minutes=2))
+    live.put(manifests.user_probe(live.reg, user), *DONE, age=timedelta(minutes=2))
     says(judged(live, user), "ServiceAccountCollision")
 
 
@@ -611,21 +611,21 @@ def test_no_role_is_bound_while_a_latched_user_is_asked_about() -> None:
 def test_terminal_errors_are_told_in_order_project_user_role() -> None:
     live, user = Live(), account("reader", "member", create=True)
     whole(live, user)
-    live.put(children.role_import(live.reg, "member"), *stopped(conflict("two of them")))
-    live.put(children.assignment(live.reg, "member"), *stopped(conflict("later")))
+    live.put(manifests.role_import(live.reg, "member"), *stopped(conflict("two of them")))
+    live.put(manifests.assignment(live.reg, "member"), *stopped(conflict("later")))
     message = says(judged(live, user), "ServiceAccountsFailed")
     assert "two of them" in message
     assert "'member'" in message
     put_user(live, *stopped(conflict("no such domain")), over=user)
     assert "no such domain" in says(judged(live, user), "ServiceAccountsFailed")
-    live.put(children.project(live.reg, user), *stopped(conflict("quota")), id_="p")
+    live.put(manifests.project(live.reg, user), *stopped(conflict("quota")), id_="p")
     assert "quota" in says(judged(live, user), "ServiceAccountsFailed")
 
 
 def test_a_users_gate_comes_before_its_projects_error() -> None:
     live = Live()
-    live.put(children.project(live.reg, CREATED), *stopped(conflict("quota")), id_="p")
-    live.put(children.user_probe(live.reg, CREATED), WORKING)
+    live.put(manifests.project(live.reg, CREATED), *stopped(conflict("quota")), id_="p")
+    live.put(manifests.user_probe(live.reg, CREATED), WORKING)
     assert "user 'images'" in says(judged(live), "ProbingForCollision")
 
 
@@ -633,14 +633,14 @@ def test_a_users_gate_comes_before_its_projects_error() -> None:
 def test_the_wait_names_the_project_then_the_user_then_the_password_then_the_roles() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
-    live.put(children.role_import(live.reg, "reader"), WORKING)
+    live.put(manifests.role_import(live.reg, "reader"), WORKING)
     message = says(judged(live, user), "WaitingForServiceAccounts")
     assert "Role 'reader'" in message
     put_user(live, over=user, generation=1, applied=None)
     assert "not applied" in says(judged(live, user), "WaitingForServiceAccounts")
     put_user(live, WORKING, over=user, applied=None, id_="")
     assert USER[1] in says(judged(live, user), "WaitingForServiceAccounts")
-    live.put(children.project(live.reg, user), WORKING)
+    live.put(manifests.project(live.reg, user), WORKING)
     assert PROJECT[1] in says(judged(live, user), "WaitingForServiceAccounts")
 
 
@@ -650,13 +650,13 @@ def test_waits_on_an_external_plane_are_classified_project_before_user() -> None
     x509 = condition("Progressing", "True", "TransientError", "x509: unknown authority")
     put_user(live, x509, over=user, applied=None, id_="")
     assert says(judged(live, user), "TLSVerificationFailed") == f"{URL}: x509: unknown authority"
-    live.put(children.project(live.reg, user), DENIED, id_="")
+    live.put(manifests.project(live.reg, user), DENIED, id_="")
     assert says(judged(live, user), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
     # Of the roles every blocked one is heard, not only the first.
     live, user = Live(plane(external=URL)), account("reader", "member", create=True)
     whole(live, user)
-    live.put(children.role_import(live.reg, "reader"), *ABSENT)
-    live.put(children.role_import(live.reg, "member"), DENIED)
+    live.put(manifests.role_import(live.reg, "reader"), *ABSENT)
+    live.put(manifests.role_import(live.reg, "member"), DENIED)
     says(judged(live, user), "AuthenticationFailed")
 
 
@@ -667,19 +667,19 @@ def test_roles_are_imported_and_assigned_and_one_that_is_long_missing_may_not_ex
     slug = f"reader-{eight_hex('reader')}"
     role, assign = ("Role", f"{P}role-{slug}"), ("RoleAssignment", f"{P}assign-{slug}")
     says(judged(live, user), "WaitingForServiceAccounts", (Act.APPLY, role))
-    live.put(children.role_import(live.reg, "reader"), *ABSENT)
+    live.put(manifests.role_import(live.reg, "reader"), *ABSENT)
     assert "may not exist" not in says(judged(live, user), "WaitingForServiceAccounts")
     since = NOW - timedelta(minutes=3)
-    live.put(children.role_import(live.reg, "reader"), condition("Available", "False", "Progressing", ABSENT[1]["message"], since=since))  # fmt: skip  # noqa: E501
+    live.put(manifests.role_import(live.reg, "reader"), condition("Available", "False", "Progressing", ABSENT[1]["message"], since=since))  # fmt: skip  # noqa: E501
     message = says(judged(live, user), "WaitingForServiceAccounts")
     assert message.endswith(
         f"{ABSENT[1]['message']} (it has been looked for for minutes and may not exist in Keystone)"
     )
-    live.put(children.role_import(live.reg, "reader"), *DONE, id_="r")
+    live.put(manifests.role_import(live.reg, "reader"), *DONE, id_="r")
     says(judged(live, user), "WaitingForServiceAccounts", (Act.APPLY, assign))
-    live.put(children.assignment(live.reg, "reader"), WORKING)
+    live.put(manifests.assignment(live.reg, "reader"), WORKING)
     assert assign[1] in says(judged(live, user), "WaitingForServiceAccounts")
-    live.put(children.assignment(live.reg, "reader"), AVAILABLE)
+    live.put(manifests.assignment(live.reg, "reader"), AVAILABLE)
     says(judged(live, user), "AccountProvisioned")
 
 
@@ -687,7 +687,7 @@ def test_roles_are_imported_and_assigned_and_one_that_is_long_missing_may_not_ex
 def test_a_strangers_assignment_is_refused() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
-    live.put(children.assignment(live.reg, "reader"), *DONE, labels={})
+    live.put(manifests.assignment(live.reg, "reader"), *DONE, labels={})
     assert "was not created by this order" in says(judged(live, user), "ServiceAccountError")
 
 
@@ -695,7 +695,7 @@ def test_an_assignment_that_k_orc_has_made_and_not_found_is_looked_for_again() -
     """Its list after the PUT failed. Nobody is asked first: what it assigned could only be ours."""
     live, user = Live(), account("reader", create=True)
     whole(live, user)
-    body, assign = children.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
+    body, assign = manifests.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
     words = "role assignment succeeded but could not be found in OpenStack"
     live.put(body, *stopped(words, "UnrecoverableError"))
     message = says(judged(live, user), "ServiceAccountsFailed", (Act.UNLATCH, ("RoleAssignment", assign)))
@@ -718,7 +718,7 @@ def test_an_assignment_of_what_is_no_more_goes_and_is_made_anew(
     """A newer K-ORC makes a vanished User anew under another id, and leaves its assignments Available as they were."""
     live, user = Live(), account("reader", create=create)
     whole(live, user)
-    body, assign = children.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
+    body, assign = manifests.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
     ids = {"userID": "user-0", "projectID": "project-0", "roleID": "role-0"}
     live.put(body, *DONE, resource=ids)
     says(judged(live, user), "AccountProvisioned")
@@ -740,7 +740,7 @@ def test_an_assignment_of_what_is_no_more_goes_and_is_made_anew(
 def test_a_role_that_was_deleted_in_keystone_is_looked_for_anew_behind_its_assignment() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
-    imported, assigned = children.role_import(live.reg, "reader"), children.assignment(live.reg, "reader")
+    imported, assigned = manifests.role_import(live.reg, "reader"), manifests.assignment(live.reg, "reader")
     role, assign = ("Role", imported["metadata"]["name"]), ("RoleAssignment", assigned["metadata"]["name"])
     gone = stopped("resource has been deleted from OpenStack", "UnrecoverableError")
     live.put(imported, *gone, id_="role-0")
@@ -768,7 +768,7 @@ def test_a_role_that_was_deleted_in_keystone_is_looked_for_anew_behind_its_assig
 def test_a_role_import_that_failed_otherwise_stays(words: str, reason: str, id_: str) -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
-    live.put(children.role_import(live.reg, "reader"), *stopped(words, reason), id_=id_)
+    live.put(manifests.role_import(live.reg, "reader"), *stopped(words, reason), id_=id_)
     says(judged(live, user), "ServiceAccountsFailed")
 
 
@@ -776,16 +776,16 @@ def test_a_role_is_not_looked_for_anew_behind_a_strangers_assignment() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     gone = stopped("resource has been deleted from OpenStack", "UnrecoverableError")
-    live.put(children.role_import(live.reg, "reader"), *gone, id_="role-0")
-    live.put(children.assignment(live.reg, "reader"), *DONE, labels={})
+    live.put(manifests.role_import(live.reg, "reader"), *gone, id_="role-0")
+    live.put(manifests.assignment(live.reg, "reader"), *DONE, labels={})
     says(judged(live, user), "ServiceAccountError")
 
 
 def test_an_assignment_is_not_measured_by_a_strangers_role() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
-    live.put(children.assignment(live.reg, "reader"), *DONE, resource={"roleID": "role-0"})
-    live.put(children.role_import(live.reg, "reader"), *DONE, id_="theirs", labels={})
+    live.put(manifests.assignment(live.reg, "reader"), *DONE, resource={"roleID": "role-0"})
+    live.put(manifests.role_import(live.reg, "reader"), *DONE, id_="theirs", labels={})
     says(judged(live, user), "ServiceAccountError")
 
 
@@ -805,7 +805,7 @@ def test_adopt_does_not_take_the_user_that_another_managed_child_keeps(domain: s
     spec: dict[str, Any] = {"managementPolicy": "managed", "resource": {"name": "reports", "domainRef": handle}}
     theirs = {"kind": "User", "metadata": meta, "spec": spec}
     live.put(theirs, *DONE, id_="u", labels={})
-    whole_but_user = children.project(live.reg, user)
+    whole_but_user = manifests.project(live.reg, user)
     live.put(whole_but_user, *DONE, id_="project-0")
     assert "User openstack/theirs" in judged(live, user).verdict.message
     assert judged(live, user).verdict.reason == "ServiceAccountCollision"
@@ -821,7 +821,7 @@ def test_a_user_that_somebody_deletes_goes_with_its_assignments_and_all_come_bac
     """K-ORC holds it until nothing refers to it, for ever if nobody sees to that."""
     live, user = Live(), account("reader", create=True)
     whole(live, user)
-    assigned = children.assignment(live.reg, "reader")
+    assigned = manifests.assignment(live.reg, "reader")
     assign = ("RoleAssignment", assigned["metadata"]["name"])
     put_user(live, over=user, deleting=True)
     message = says(judged(live, user), "WaitingForServiceAccounts", (Act.DELETE, assign))
@@ -836,7 +836,7 @@ def test_a_project_that_somebody_deletes_takes_the_user_along_and_an_import_take
     for create in (True, False):
         live, user = Live(), account(create=create)
         whole(live, user)
-        live.put(children.project(live.reg, user), *DONE, id_="project-0", deleting=True)
+        live.put(manifests.project(live.reg, user), *DONE, id_="project-0", deleting=True)
         says(judged(live, user), "WaitingForServiceAccounts", *([(Act.DELETE, USER)] if create else []))
 
 
@@ -845,7 +845,7 @@ def test_a_user_that_korc_has_no_id_of_does_not_go_with_its_project() -> None:
     live, user = Live(), account(create=True)
     whole(live, user)
     put_user(live, *stopped(REFUSED), over=user, applied=None, id_="")
-    live.put(children.project(live.reg, user), *DONE, id_="project-0", deleting=True)
+    live.put(manifests.project(live.reg, user), *DONE, id_="project-0", deleting=True)
     assert (Act.DELETE, *USER) not in does(judged(live, user))
 
 
@@ -859,11 +859,11 @@ def test_a_role_that_is_spelled_otherwise_is_bound_after_it_was_taken_back() -> 
                     ("RoleAssignment", f"{P}assign-member-{eight_hex('member')}"))  # fmt: skip
     message = says(judged(live, now), "WaitingForServiceAccounts", (Act.APPLY, role))
     assert "Role 'member'" in message
-    live.put(children.role_import(live.reg, "member"), *DONE, id_="role-0")
+    live.put(manifests.role_import(live.reg, "member"), *DONE, id_="role-0")
     assert "binds it as 'Member'" in says(judged(live, now), "WaitingForServiceAccounts")
-    live.put(children.assignment(live.reg, "member"), *DONE)
+    live.put(manifests.assignment(live.reg, "member"), *DONE)
     says(judged(live, now), "WaitingForServiceAccounts", (Act.DELETE, assign))
-    for former in (children.assignment(live.reg, "Member"), children.assignment(live.reg, "member")):
+    for former in (manifests.assignment(live.reg, "Member"), manifests.assignment(live.reg, "member")):
         live.drop(former)
     says(judged(live, now), "WaitingForServiceAccounts", (Act.APPLY, assign))
 
@@ -871,8 +871,8 @@ def test_a_role_that_is_spelled_otherwise_is_bound_after_it_was_taken_back() -> 
 def test_nothing_is_bound_to_a_role_whose_import_is_a_strangers() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
-    live.drop(children.assignment(live.reg, "reader"))
-    live.put(children.role_import(live.reg, "reader"), *DONE, id_="admin", labels={})
+    live.drop(manifests.assignment(live.reg, "reader"))
+    live.put(manifests.role_import(live.reg, "reader"), *DONE, id_="admin", labels={})
     says(judged(live, user), "ServiceAccountError")
 
 
@@ -902,10 +902,10 @@ def test_a_removed_role_holds_an_account_that_is_done_otherwise() -> None:
 @pytest.mark.row("A21")
 def test_a_user_that_is_made_anew_begins_at_the_first_generation() -> None:
     live = Live()
-    live.put(children.project(live.reg, CREATED), *DONE, id_="project-0")
+    live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
     put_secret(live, 3)
-    live.put(children.user_probe(live.reg, CREATED), *ABSENT)
-    live.claims[children.user_claim(live.reg, CREATED)] = live.me
+    live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
+    live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     known = STATUS.model_copy(update={"password_generation": 3, "last_password_rotation": "2026-11-30T11:59:00Z"})
     decision = judged(live, status=known)
     says(decision, "WaitingForServiceAccounts", (Act.CREATE, secret(1)), (Act.DELETE, secret(3)))
@@ -921,7 +921,7 @@ def test_a_user_that_is_made_anew_begins_at_the_first_generation() -> None:
 def test_a_new_password_that_waits_for_a_role_is_reported() -> None:
     live, user = Live(), account("raeder", create=True)
     whole(live, user, mark="")
-    live.put(children.role_import(live.reg, "raeder"), *ABSENT)
+    live.put(manifests.role_import(live.reg, "raeder"), *ABSENT)
     message = says(judged(live, user), "WaitingForServiceAccounts")
     assert "'raeder'" in message
     assert "A new password is due" in message
@@ -936,7 +936,7 @@ def test_a_password_that_keystone_has_let_expire_is_no_login() -> None:
         ("", "AccountProvisioned"),
     ):
         sent = {"appliedPasswordRef": delivery.password_name(live.reg.order, 1), "passwordExpiresAt": expiry}
-        live.put(children.user(live.reg, CREATED, 1, "1"), *DONE, resource=sent, id_="user-0")
+        live.put(manifests.user(live.reg, CREATED, 1, "1"), *DONE, resource=sent, id_="user-0")
         message = says(judged(live), reason)
         assert judged(live).fields["account"].get("passwordExpiresAt", "") == expiry
         assert ("--ignore-password-expiry" in message) is (reason == "ServiceAccountsFailed")

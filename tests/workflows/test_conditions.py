@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from workflows.scaffold.conditions import changes
-from workflows.scaffold.verdict import MESSAGE_LIMIT, Verdict, cut
+from workflows.reconcile.conditions import changes
+from workflows.reconcile.verdict import MESSAGE_LIMIT, Verdict, cut
 
 NOW = datetime(2026, 11, 30, 12, 0, 0, 123456, tzinfo=UTC)
 THEN = "2026-01-01T00:00:00Z"

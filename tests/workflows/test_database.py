@@ -10,15 +10,15 @@ import pytest
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
 from workflows.api.mariadbdatabase import Bao, MariaDBDatabaseSpec, Store
-from workflows.mariadbdatabase import children, delivery, gates, provision, reasons, removal, schema
-from workflows.mariadbdatabase.children import Ordered
+from workflows.mariadbdatabase import delivery, gates, manifests, provision, reasons, removal, schema
 from workflows.mariadbdatabase.kind import KIND
-from workflows.scaffold import gates as shared
-from workflows.scaffold.child import Seen, fingerprint, key
-from workflows.scaffold.delivery import delivered_name
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.removal import Removing
-from workflows.scaffold.verdict import Act, Decision, Verdict
+from workflows.mariadbdatabase.manifests import Ordered
+from workflows.reconcile import gates as shared
+from workflows.reconcile.child import Seen, fingerprint, key
+from workflows.reconcile.delivery import delivered_name
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.removal import Removing
+from workflows.reconcile.verdict import Act, Decision, Verdict
 
 Object = dict[str, Any]
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
@@ -61,19 +61,19 @@ class Scene:
         self.objects[key(body["kind"], meta["namespace"], meta["name"])] = KorcObject.model_validate(made)
 
     def server(self) -> None:
-        self.put(children.mariadb(self.want), READY)
+        self.put(manifests.mariadb(self.want), READY)
 
     def client(self) -> None:
         namespace = self.want.plane.namespace
-        self.put(children.service_account(namespace))
-        self.put(children.certificate(namespace), READY)
-        self.put(children.client_secret(namespace), data=dict.fromkeys(children.CLIENT_KEYS, "print"))
+        self.put(manifests.service_account(namespace))
+        self.put(manifests.certificate(namespace), READY)
+        self.put(manifests.client_secret(namespace), data=dict.fromkeys(manifests.CLIENT_KEYS, "print"))
 
     def credential(self, username: str = "v-print") -> None:
-        self.put(children.database(self.want), READY)
-        self.put(children.generator(self.want))
-        self.put(children.external_secret(self.want), READY)
-        self.put(children.credentials(self.want), data={"username": username, "password": "print"})
+        self.put(manifests.database(self.want), READY)
+        self.put(manifests.generator(self.want))
+        self.put(manifests.external_secret(self.want), READY)
+        self.put(manifests.credentials(self.want), data={"username": username, "password": "print"})
 
 
 # -- names -------------------------------------------------------------------------------------------------------------
@@ -82,16 +82,16 @@ class Scene:
 @pytest.mark.row("M07")
 def test_names_follow_the_order_and_the_cluster_it_lives_on() -> None:
     want = ordered()
-    assert children.prefix(want.order) == "reports-db-2d0ebd20-database-"  # sha256 of "/team-a/reports-db"
+    assert manifests.prefix(want.order) == "reports-db-2d0ebd20-database-"  # sha256 of "/team-a/reports-db"
     assert want.role_name == "order.openstack.reports-db-2d0ebd20-database"
-    assert children.credentials_name(want.order) == "reports-db-2d0ebd20-database-credentials"
-    assert children.database(want)["metadata"]["name"] == "reports-db-2d0ebd20-database-database"
+    assert manifests.credentials_name(want.order) == "reports-db-2d0ebd20-database-credentials"
+    assert manifests.database(want)["metadata"]["name"] == "reports-db-2d0ebd20-database-database"
     assert delivered_name(want.order) == "reports-db-credentials"
     assert want.schema_name == "reports_db"
     assert want.spec.effective_policy == "Retain"
-    edge = children.prefix(order(cluster="edge-1"))
-    other = children.prefix(order(namespace="team-b"))
-    assert len({children.prefix(want.order), edge, other}) == 3
+    edge = manifests.prefix(order(cluster="edge-1"))
+    other = manifests.prefix(order(namespace="team-b"))
+    assert len({manifests.prefix(want.order), edge, other}) == 3
     assert ordered(databaseName="Other_1").schema_name == "Other_1"
     assert ordered(deletionPolicy="Delete").spec.effective_policy == "Delete"
 
@@ -104,23 +104,23 @@ def test_children_carry_three_labels_and_what_is_delivered_two() -> None:
         "c5c3.io/mariadbdatabase-namespace": "team-a",
         "c5c3.io/mariadbdatabase-cluster": "edge-1",
     }
-    for body in (children.database(want), children.generator(want), children.external_secret(want)):
+    for body in (manifests.database(want), manifests.generator(want), manifests.external_secret(want)):
         assert body["metadata"]["labels"] == three
         assert "ownerReferences" not in body["metadata"]
-    assert children.database(ordered())["metadata"]["labels"]["c5c3.io/mariadbdatabase-cluster"] == ""
-    template = children.external_secret(want)["spec"]["target"]["template"]
+    assert manifests.database(ordered())["metadata"]["labels"]["c5c3.io/mariadbdatabase-cluster"] == ""
+    template = manifests.external_secret(want)["spec"]["target"]["template"]
     assert template == {"metadata": {"labels": three}}
-    delivered = children.delivered(want)
+    delivered = manifests.delivered(want)
     assert set(delivered["metadata"]["labels"]) == set(three) - {"c5c3.io/mariadbdatabase-cluster"}
     assert delivered["metadata"]["ownerReferences"][0]["controller"] is True
-    for shared_body in (children.service_account("openstack"), children.certificate("openstack")):
+    for shared_body in (manifests.service_account("openstack"), manifests.certificate("openstack")):
         assert set(shared_body["metadata"]) == {"name", "namespace"}
 
 
 @pytest.mark.parametrize(("length", "long"), [(1, True), (36, True), (37, False), (63, False)])
 def test_the_certificates_name_is_one_that_cert_manager_takes(length: int, long: bool) -> None:
     namespace = "n" * length
-    spec = children.certificate(namespace)["spec"]
+    spec = manifests.certificate(namespace)["spec"]
     assert spec["commonName"] == f"order-db-openbao-client{f'.{namespace}.svc' if long else ''}"
     assert len(spec["commonName"]) <= 64
 
@@ -134,7 +134,7 @@ def test_the_generator_speaks_to_the_openbao_of_the_planes_store() -> None:
     }
     bao = Bao.of(Store.model_validate({"spec": {"provider": {"vault": vault}}}))
     want = ordered().model_copy(update={"bao": bao})
-    spec = children.generator(want)["spec"]
+    spec = manifests.generator(want)["spec"]
     assert spec["path"] == f"database/mariadb/creds/{want.role_name}"
     assert spec["provider"]["server"] == "https://bao.example.org"
     assert spec["provider"]["namespace"] == "ns"
@@ -145,7 +145,7 @@ def test_the_generator_speaks_to_the_openbao_of_the_planes_store() -> None:
     }
     assert Bao.of(None) == Bao.of(Store.model_validate({"spec": {"provider": {"fake": {}}}})) == Bao()
     assert Bao() == Bao(server="https://openbao.shared-services.svc:8200", mount="kubernetes/management")
-    assert "namespace" not in children.generator(ordered())["spec"]["provider"]
+    assert "namespace" not in manifests.generator(ordered())["spec"]["provider"]
 
 
 # -- schema and role ---------------------------------------------------------------------------------------------------
@@ -285,7 +285,7 @@ def judged(scene: Scene) -> Decision:
 def test_without_a_ready_server_nothing_is_done() -> None:
     scene = Scene(ordered())
     assert "does not exist" in judged(scene).verdict.message
-    scene.put(children.mariadb(scene.want), {"conditions": [{"type": "Ready", "status": "False", "reason": "Down"}]})
+    scene.put(manifests.mariadb(scene.want), {"conditions": [{"type": "Ready", "status": "False", "reason": "Down"}]})
     decision = judged(scene)
     assert (decision.verdict.reason, decision.verdict.again, decision.do) == ("ClusterNotReady", 10, ())
     assert "openstack/mariadb is not Ready (Down)" in decision.verdict.message
@@ -331,11 +331,11 @@ def test_the_same_order_on_another_cluster_is_somebody_else() -> None:
     scene = Scene(ordered())
     scene.server()
     twin = ordered(order(cluster="edge-1"))
-    scene.put(children.database(twin), READY)
+    scene.put(manifests.database(twin), READY)
     assert judged(scene).verdict.reason == "DatabaseCollision"
     own = Scene(twin)
     own.server()
-    own.put(children.database(twin), READY)
+    own.put(manifests.database(twin), READY)
     assert judged(own).verdict.reason == "WaitingForClientCertificate"
 
 
@@ -344,7 +344,7 @@ def test_a_new_schema_is_claimed_and_another_orders_claim_is_a_collision() -> No
     scene = Scene(ordered())
     scene.server()
     (write,) = judged(scene).do
-    assert (write.act, write.name) == (Act.CLAIM, children.claim(scene.want))
+    assert (write.act, write.name) == (Act.CLAIM, manifests.claim(scene.want))
     scene.claims[write.name] = "MariaDBDatabase:team-b/other"
     decision = judged(scene)
     assert (decision.verdict.reason, decision.do) == ("DatabaseCollision", ())
@@ -352,14 +352,14 @@ def test_a_new_schema_is_claimed_and_another_orders_claim_is_a_collision() -> No
     assert provision.taken_by(scene.want, scene.seen) == "MariaDBDatabase:team-b/other"
     scene.claims[write.name] = scene.want.order.workflow_id
     assert judged(scene).verdict.reason == "WaitingForClientCertificate"
-    assert children.claim(ordered(databaseName="Reports_db")) != children.claim(scene.want)
+    assert manifests.claim(ordered(databaseName="Reports_db")) != manifests.claim(scene.want)
 
 
 @pytest.mark.row("M10")
 def test_the_client_certificate_is_waited_for_until_all_three_keys_are_there() -> None:
     scene = Scene(ordered())
     scene.server()
-    scene.claims[children.claim(scene.want)] = scene.want.order.workflow_id
+    scene.claims[manifests.claim(scene.want)] = scene.want.order.workflow_id
     decision = judged(scene)
     assert [(w.act, w.kind) for w in decision.do] == [(Act.APPLY, "ServiceAccount"), (Act.APPLY, "Certificate")]
     assert decision.verdict.reason == "WaitingForClientCertificate"
@@ -368,7 +368,7 @@ def test_the_client_certificate_is_waited_for_until_all_three_keys_are_there() -
     keys = ("tls.crt", "tls.key", "ca.crt")
     for lacking in keys:
         data = {each: "" if each == lacking else "print" for each in keys}
-        scene.put(children.client_secret("openstack"), data=data)
+        scene.put(manifests.client_secret("openstack"), data=data)
         decision = judged(scene)
         assert (decision.verdict.reason, decision.do) == ("WaitingForClientCertificate", ())
         assert lacking in decision.verdict.message
@@ -377,12 +377,12 @@ def test_the_client_certificate_is_waited_for_until_all_three_keys_are_there() -
 def test_a_certificate_that_somebody_has_changed_is_mended_and_their_other_fields_are_no_matter() -> None:
     scene = Scene(ordered())
     scene.server()
-    scene.claims[children.claim(scene.want)] = scene.want.order.workflow_id
+    scene.claims[manifests.claim(scene.want)] = scene.want.order.workflow_id
     scene.client()
-    spec = {**children.certificate("openstack")["spec"], "revisionHistoryLimit": 1, "renewBefore": "720h0m0s"}
-    scene.put(children.certificate("openstack"), spec=spec)
+    spec = {**manifests.certificate("openstack")["spec"], "revisionHistoryLimit": 1, "renewBefore": "720h0m0s"}
+    scene.put(manifests.certificate("openstack"), spec=spec)
     assert judged(scene).verdict.status
-    scene.put(children.certificate("openstack"), spec={**spec, "duration": "24h"})
+    scene.put(manifests.certificate("openstack"), spec={**spec, "duration": "24h"})
     assert [(w.act, w.kind) for w in judged(scene).do] == [(Act.APPLY, "Certificate")]
 
 
@@ -403,16 +403,18 @@ def test_schema_before_generator_and_each_waited_for_by_name() -> None:
     scene = Scene(ordered())
     decision = credential(scene)
     assert [(w.act, w.kind) for w in decision.do] == [(Act.APPLY, "Database")]
-    scene.put(children.database(scene.want), {"conditions": [{"type": "Ready", "status": "False", "reason": "Failed", "message": "no"}]})  # noqa: E501  # fmt: skip
+    scene.put(manifests.database(scene.want), {"conditions": [{"type": "Ready", "status": "False", "reason": "Failed", "message": "no"}]})  # noqa: E501  # fmt: skip
     decision = credential(scene)
     assert (decision.verdict.reason, decision.do) == ("WaitingForDatabase", ())
     assert "(Failed: no)" in decision.verdict.message
-    scene.put(children.database(scene.want), READY)
+    scene.put(manifests.database(scene.want), READY)
     for kind in ("VaultDynamicSecret", "ExternalSecret"):
         decision = credential(scene)
         assert [(w.act, w.kind) for w in decision.do] == [(Act.APPLY, kind)]
         assert decision.verdict.reason == "WaitingForCredentials"
-        body = children.generator(scene.want) if kind == "VaultDynamicSecret" else children.external_secret(scene.want)
+        body = (
+            manifests.generator(scene.want) if kind == "VaultDynamicSecret" else manifests.external_secret(scene.want)
+        )
         scene.put(body)
     decision = credential(scene)
     assert decision.verdict.reason == "WaitingForCredentials"
@@ -438,7 +440,7 @@ def test_a_credential_whose_refresh_is_overdue_is_not_ready(hours: int, there: b
     scene = Scene(ordered())
     scene.credential()
     refreshed = (NOW - timedelta(hours=hours)).strftime("%Y-%m-%dT%H:%M:%SZ")
-    scene.put(children.external_secret(scene.want), {**READY, "refreshTime": refreshed})
+    scene.put(manifests.external_secret(scene.want), {**READY, "refreshTime": refreshed})
     decision = credential(scene)
     assert decision.verdict.status == there
     assert decision.verdict.until == (NOW + timedelta(hours=26 - hours) if there else None)
@@ -452,7 +454,7 @@ def test_a_credential_whose_refresh_is_overdue_is_not_ready(hours: int, there: b
 def test_what_says_everything_that_is_wanted_is_not_applied_again() -> None:
     scene = Scene(ordered())
     scene.credential()
-    grown = children.external_secret(scene.want)
+    grown = manifests.external_secret(scene.want)
     grown["spec"]["target"] |= {"deletionPolicy": "Retain"}
     grown["spec"]["target"]["template"] |= {"engineVersion": "v2", "mergePolicy": "Replace"}
     grown["metadata"]["annotations"] = {"force-sync": "1"}
@@ -467,12 +469,12 @@ def test_what_says_everything_that_is_wanted_is_not_applied_again() -> None:
 
 
 def test_the_character_set_of_a_database_that_is_there_is_never_changed() -> None:
-    new = children.database(ordered())["spec"]
+    new = manifests.database(ordered())["spec"]
     assert (new["characterSet"], new["collate"]) == ("utf8mb4", "utf8mb4_unicode_520_ci")
     scene = Scene(ordered())
     scene.credential()
     former = {**new, "characterSet": "utf8", "collate": "utf8_general_ci"}
-    scene.put(children.database(scene.want), READY, spec=former)
+    scene.put(manifests.database(scene.want), READY, spec=former)
     assert credential(scene).do == ()
     scene.want = ordered(deletionPolicy="Delete")
     (write,) = credential(scene).do
@@ -482,7 +484,7 @@ def test_the_character_set_of_a_database_that_is_there_is_never_changed() -> Non
 @pytest.mark.row("M15")
 def test_a_strangers_database_is_refused_and_a_policy_edit_is_applied() -> None:
     scene = Scene(ordered())
-    scene.put(children.database(scene.want), READY, metadata={"labels": {}})
+    scene.put(manifests.database(scene.want), READY, metadata={"labels": {}})
     decision = credential(scene)
     assert (decision.verdict.reason, decision.verdict.again, decision.do) == ("DatabaseCollision", 600, ())
     scene = Scene(ordered())
@@ -564,8 +566,8 @@ def test_the_address_is_the_service_on_keystones_cluster_and_the_published_one_e
 )
 def test_the_address_is_where_the_server_accepts_writes(spec: Object, host: str, port: int) -> None:
     scene = Scene(ordered())
-    scene.put(children.mariadb(scene.want), READY, spec=spec)
-    to = delivery.address(scene.want, scene.seen.of(children.mariadb(scene.want)))
+    scene.put(manifests.mariadb(scene.want), READY, spec=spec)
+    to = delivery.address(scene.want, scene.seen.of(manifests.mariadb(scene.want)))
     assert to == delivery.Address(host=f"{host}.openstack.svc", port=port)
 
 
@@ -576,7 +578,7 @@ def parcel(want: Ordered, **more: Any) -> delivery.Parcel:
     issued = {"username": "v-1", "password": "p1"}
     meta = {"name": "c", "namespace": "openstack"}
     wanted = {"host": "h", "port": "1", "database": "d", **issued}
-    live = KorcObject.model_validate({"metadata": children.delivered(want)["metadata"], "data": wanted})
+    live = KorcObject.model_validate({"metadata": manifests.delivered(want)["metadata"], "data": wanted})
     base: dict[str, Any] = {
         "credential": KorcObject.model_validate({"metadata": meta, "data": issued}),
         "refreshed": "2026-01-01T00:00:00Z",
@@ -670,7 +672,7 @@ def test_a_skipped_delivery_looks_again_when_the_schema_does() -> None:
 
 def teardown(scene: Scene, policy: str = "") -> Removing:
     spec = MariaDBDatabaseSpec.model_validate({"controlPlaneRef": {"name": "cp"}, "deletionPolicy": policy})
-    marks = children.marks(scene.want.order, scene.want.uid)
+    marks = manifests.marks(scene.want.order, scene.want.uid)
     return removal.judge_teardown(spec, marks, scene.want.plane, scene.seen)
 
 
@@ -678,9 +680,9 @@ def teardown(scene: Scene, policy: str = "") -> Removing:
 def test_deletes_come_in_order_and_the_policy_in_force_before_the_database() -> None:
     scene = Scene(ordered())
     scene.credential()
-    scene.put(children.delivered(scene.want))
+    scene.put(manifests.delivered(scene.want))
     del scene.objects[
-        f"Secret/openstack/{children.credentials_name(scene.want.order)}"
+        f"Secret/openstack/{manifests.credentials_name(scene.want.order)}"
     ]  # External Secrets' own; it goes with it
 
     def acts(removing: Removing) -> list[str]:
@@ -699,7 +701,7 @@ def test_what_is_left_is_said_in_the_words_of_whoever_serves_it() -> None:
     scene.credential()
     ready = {"type": "Ready", "status": "False", "reason": "Failed", "message": "no connection"}
     leaving = {"deletionTimestamp": NOW.isoformat(), "finalizers": ["f"]}
-    for body in (children.database(scene.want), children.external_secret(scene.want)):
+    for body in (manifests.database(scene.want), manifests.external_secret(scene.want)):
         scene.put(body, {"conditions": [ready]}, metadata={**body["metadata"], **leaving})
     left = {each.partition(" ")[0]: each for each in teardown(scene).left}
     assert "(held by f; mariadb-operator: no connection)" in left["Database"]
@@ -708,9 +710,9 @@ def test_what_is_left_is_said_in_the_words_of_whoever_serves_it() -> None:
 
 def test_what_is_not_ours_stays() -> None:
     scene = Scene(ordered())
-    labels = children.database(scene.want)["metadata"]["labels"]
+    labels = manifests.database(scene.want)["metadata"]["labels"]
     scene.put({"kind": "Database", "metadata": {"name": "theirs", "namespace": "openstack", "labels": labels}})
-    delivered = children.delivered(scene.want)
+    delivered = manifests.delivered(scene.want)
     another = {"uid": "another", "controller": True}
     scene.put({**delivered, "metadata": {**delivered["metadata"], "ownerReferences": [another]}})
     assert teardown(scene, "Delete") == Removing()
@@ -724,7 +726,7 @@ def test_fingerprints_tell_values_apart_and_empty_ones() -> None:
 def test_only_a_new_database_gets_a_retry_interval() -> None:
     scene = Scene(ordered())
     scene.credential()
-    body = children.database(scene.want)
+    body = manifests.database(scene.want)
     assert body["spec"].pop("retryInterval") == "30s"
     scene.put(body, READY)
     assert credential(scene).do == ()

@@ -7,8 +7,8 @@ import json
 import pytest
 
 from tests.workflows.things import order, plane
-from workflows.scaffold import gates
-from workflows.scaffold.gates import Gate
+from workflows.reconcile import gates
+from workflows.reconcile.gates import Gate
 
 KEY = "openstack/cp"
 

@@ -21,7 +21,7 @@ from tests.workflows.things import (
     plane,
     stopped,
 )
-from workflows.scaffold.korc import (
+from workflows.reconcile.korc import (
     UNLATCHED_AT,
     UNLATCHES,
     Probe,

@@ -8,9 +8,9 @@ import unicodedata
 import pytest
 
 from tests.workflows.things import order, plane
-from workflows.keystoneproject import children
-from workflows.scaffold.naming import child_prefix, claim_name, keystone_name_key, ownership_labels
-from workflows.scaffold.order import OrderRef
+from workflows.keystoneproject import manifests
+from workflows.reconcile.naming import child_prefix, claim_name, keystone_name_key, ownership_labels
+from workflows.reconcile.order import OrderRef
 
 
 def eight_hex(cluster: str, namespace: str, name: str) -> str:
@@ -27,14 +27,14 @@ def test_the_prefix_is_name_hash_and_segment() -> None:
 
 
 def test_the_children_of_a_project() -> None:
-    assert children.project_name(order()) == "reporting-fa5e0ba7-project-project"
-    assert children.probe_name(order()) == "reporting-fa5e0ba7-project-project-probe"
-    assert children.FINALIZER == "c5c3.io/keystoneproject-teardown"
+    assert manifests.project_name(order()) == "reporting-fa5e0ba7-project-project"
+    assert manifests.probe_name(order()) == "reporting-fa5e0ba7-project-project-probe"
+    assert manifests.FINALIZER == "c5c3.io/keystoneproject-teardown"
 
 
 def test_no_child_name_is_too_long_for_an_object() -> None:
     longest = order("n" * 63, namespace="m" * 63, cluster="c" * 63)
-    assert len(children.probe_name(longest)) <= 253
+    assert len(manifests.probe_name(longest)) <= 253
 
 
 def test_the_bodies_are_those_of_the_contract() -> None:
@@ -43,7 +43,7 @@ def test_the_bodies_are_those_of_the_contract() -> None:
         "c5c3.io/keystoneproject-namespace": "team-a",
         "c5c3.io/keystoneproject-cluster": "",
     }
-    assert children.project(order(), plane(), "billing") == {
+    assert manifests.project(order(), plane(), "billing") == {
         "kind": "Project",
         "metadata": {"name": "reporting-fa5e0ba7-project-project", "namespace": "openstack", "labels": labels},
         "spec": {
@@ -53,7 +53,7 @@ def test_the_bodies_are_those_of_the_contract() -> None:
         },
     }
     own = plane(cloudCredentialsRef={"secretName": "mine", "cloudName": "west"})
-    assert children.probe(order(), own, "billing") == {
+    assert manifests.probe(order(), own, "billing") == {
         "kind": "Project",
         "metadata": {"name": "reporting-fa5e0ba7-project-project-probe", "namespace": "openstack", "labels": labels},
         "spec": {

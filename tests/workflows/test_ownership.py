@@ -9,8 +9,8 @@ import pytest
 from tests.workflows.things import order
 from workflows.api.keystoneproject import KeystoneProjectSpec
 from workflows.api.meta import Meta
-from workflows.scaffold.naming import ownership_labels
-from workflows.scaffold.ownership import Marks, includes, owners, refusal
+from workflows.reconcile.naming import ownership_labels
+from workflows.reconcile.ownership import Marks, includes, owners, refusal
 
 OURS = ownership_labels(order())
 PREFIX = "reporting-fa5e0ba7-project-"

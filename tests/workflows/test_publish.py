@@ -11,11 +11,11 @@ from tests.workflows.registrations import Live, does
 from tests.workflows.test_registration import P, account
 from tests.workflows.things import NOW, condition
 from workflows.api.korc import KorcObject
-from workflows.keystoneservice import children, delivery
+from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.publish import Content, judge_publish
-from workflows.scaffold.child import fingerprint
-from workflows.scaffold.inherited import Inherited
-from workflows.scaffold.verdict import Act, Decision
+from workflows.reconcile.child import fingerprint
+from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.verdict import Act, Decision
 
 READY = condition("Ready", "True", "Synced", "", generation=None)
 ONE, TWO = "1" * 64, "2" * 64
@@ -50,7 +50,7 @@ def waits(decision: Decision, *do: tuple[Act, tuple[str, str]]) -> str:
 
 
 def put_source(live: Live, what: Content | None = None, **more: Any) -> KorcObject:
-    meta = children.metadata(live.reg, f"{P}source", "team-a")
+    meta = manifests.metadata(live.reg, f"{P}source", "team-a")
     data = dict((what or content()).source)
     return live.put({"kind": "Secret", "metadata": meta}, data={**data, **more.pop("data", {})}, **more)
 
@@ -213,7 +213,7 @@ def test_objects_of_the_reference_operator_are_taken_as_they_are() -> None:
     # Whatever has to be written for another reason gets them.
     put_push(live, digest=TWO, labels={})
     (written,) = judged(live).do
-    assert written.body["metadata"]["labels"] == children.labels(live.reg.order)
+    assert written.body["metadata"]["labels"] == manifests.labels(live.reg.order)
 
 
 @pytest.mark.row("S30")
@@ -245,7 +245,7 @@ def test_a_consumer_secret_out_of_a_backup_is_the_orders() -> None:
     live = Live()
     whole(live)
     live.drop(delivery.external_secret(live.reg, ONE, "1-a"))
-    meta = {"name": "images-credentials", "namespace": "team-a", "labels": children.labels(live.reg.order)}
+    meta = {"name": "images-credentials", "namespace": "team-a", "labels": manifests.labels(live.reg.order)}
     live.put({"kind": "Secret", "metadata": meta})
     waits(judged(live), (Act.APPLY, FETCH))
 

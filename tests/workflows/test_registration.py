@@ -11,10 +11,10 @@ from tests.workflows.things import plane
 from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneservice import Account, Catalog, Endpoint, KeystoneServiceSpec
 from workflows.api.meta import Meta
-from workflows.keystoneproject import children as projects
-from workflows.keystoneservice import children, delivery, sweep
-from workflows.keystoneservice.children import Registration
-from workflows.scaffold.order import OrderRef
+from workflows.keystoneproject import manifests as projects
+from workflows.keystoneservice import delivery, manifests, sweep
+from workflows.keystoneservice.manifests import Registration
+from workflows.reconcile.order import OrderRef
 
 # printf %s team-a/images | sha256sum
 P = "images-b7d93119-registration-"
@@ -46,18 +46,18 @@ def account(*roles: str, create: bool = False, project: str = "service", **more:
 def everything(reg: Registration, blocks: tuple[Catalog, Account]) -> list[dict[str, Any]]:
     """Every child there can be, of each kind and policy."""
     entry, user = blocks
-    imported = children.domain(reg, user)
+    imported = manifests.domain(reg, user)
     return [
-        children.service_probe(reg, entry),
-        children.service(reg, entry),
-        *(children.endpoint(reg, each) for each in entry.endpoints),
+        manifests.service_probe(reg, entry),
+        manifests.service(reg, entry),
+        *(manifests.endpoint(reg, each) for each in entry.endpoints),
         *([imported] if imported else []),
-        children.project_probe(reg, user),
-        children.project(reg, user),
-        children.user_probe(reg, user),
-        children.user(reg, user, 1, "1"),
-        *(children.role_import(reg, role) for role in children.roles(user)),
-        *(children.assignment(reg, role) for role in children.roles(user)),
+        manifests.project_probe(reg, user),
+        manifests.project(reg, user),
+        manifests.user_probe(reg, user),
+        manifests.user(reg, user, 1, "1"),
+        *(manifests.role_import(reg, role) for role in manifests.roles(user)),
+        *(manifests.assignment(reg, role) for role in manifests.roles(user)),
         delivery.password_secret(reg, 1),
         delivery.source(reg, user, "secret"),
         delivery.push_secret(reg, "0" * 64),
@@ -76,10 +76,10 @@ FULL = (
 
 @pytest.mark.row("S09")
 def test_the_prefix_hashes_namespace_and_name() -> None:
-    assert children.prefix(order()) == P
-    assert children.prefix(order(namespace="team-b")) == f"images-{eight_hex('team-b/images')}-registration-"
-    assert children.prefix(order("a.b")) == f"a.b-{eight_hex('team-a/a.b')}-registration-"
-    assert children.FINALIZER == "c5c3.io/keystoneservice-teardown"
+    assert manifests.prefix(order()) == P
+    assert manifests.prefix(order(namespace="team-b")) == f"images-{eight_hex('team-b/images')}-registration-"
+    assert manifests.prefix(order("a.b")) == f"a.b-{eight_hex('team-a/a.b')}-registration-"
+    assert manifests.FINALIZER == "c5c3.io/keystoneservice-teardown"
 
 
 @pytest.mark.row("S09")
@@ -110,8 +110,8 @@ def test_every_child_has_its_name_and_namespace() -> None:
 @pytest.mark.row("S09")
 def test_the_longest_admitted_names_make_names_of_253_bytes() -> None:
     assert len(delivery.password_name(order("n" * 210), 10**9)) == 253
-    slug = children.role_slug("a role with a rather long name")
-    assert len(f"{children.prefix(order('n' * 198))}assign-{slug}") == 253
+    slug = manifests.role_slug("a role with a rather long name")
+    assert len(f"{manifests.prefix(order('n' * 198))}assign-{slug}") == 253
 
 
 @pytest.mark.row("S09")
@@ -128,7 +128,7 @@ def test_the_longest_admitted_names_make_names_of_253_bytes() -> None:
     ],
 )
 def test_a_role_slug_is_readable_and_tells_roles_apart(role: str, base: str) -> None:
-    assert children.role_slug(role) == f"{base}-{eight_hex(role)}"
+    assert manifests.role_slug(role) == f"{base}-{eight_hex(role)}"
 
 
 def test_marks_are_both_labels_and_beside_the_order_the_owner_too() -> None:
@@ -163,11 +163,11 @@ def test_imports_have_the_admin_credential_and_managed_children_the_password_clo
         assert spec["cloudCredentialsRef"] == (PASSWORD_CLOUD if managed else ADMIN), child["metadata"]["name"]
         assert set(spec) == {"cloudCredentialsRef", "managementPolicy", "resource" if managed else "import"}
     west = registration(over=plane(cloudCredentialsRef={"secretName": "mine", "cloudName": "west"}))
-    assert children.user_probe(west, account())["spec"]["cloudCredentialsRef"] == {
+    assert manifests.user_probe(west, account())["spec"]["cloudCredentialsRef"] == {
         "secretName": "mine",
         "cloudName": "west",
     }
-    assert children.service(west, catalog())["spec"]["cloudCredentialsRef"] == {**PASSWORD_CLOUD, "cloudName": "west"}
+    assert manifests.service(west, catalog())["spec"]["cloudCredentialsRef"] == {**PASSWORD_CLOUD, "cloudName": "west"}
 
 
 @pytest.mark.row("C07")
@@ -175,13 +175,13 @@ def test_the_service_name_is_the_declared_one_or_the_orders_own() -> None:
     reg = registration()
     for declared, name in (({}, "images"), ({"serviceName": " Glance é "}, " Glance é ")):
         entry = catalog(**declared)
-        assert children.service_probe(reg, entry)["spec"]["import"] == {"filter": {"type": "image", "name": name}}
-        assert children.service(reg, entry)["spec"]["resource"] == {"type": "image", "name": name, "enabled": True}
+        assert manifests.service_probe(reg, entry)["spec"]["import"] == {"filter": {"type": "image", "name": name}}
+        assert manifests.service(reg, entry)["spec"]["resource"] == {"type": "image", "name": name, "enabled": True}
 
 
 def test_an_endpoint_is_its_interface_and_url() -> None:
     declared = Endpoint(interface="internal", url="http://glance:9292/v2/$(project_id)s")
-    assert children.endpoint(registration(), declared)["spec"]["resource"] == {
+    assert manifests.endpoint(registration(), declared)["spec"]["resource"] == {
         "interface": "internal",
         "url": "http://glance:9292/v2/$(project_id)s",
         "serviceRef": f"{P}service",
@@ -193,10 +193,10 @@ def test_an_endpoint_is_its_interface_and_url() -> None:
 def test_user_domain_and_project_are_the_declared_ones_or_the_orders_and_the_planes() -> None:
     reg, at_home = registration(), "cp-domain-default"
     by_default = account()
-    assert children.user_probe(reg, by_default)["spec"]["import"] == {
+    assert manifests.user_probe(reg, by_default)["spec"]["import"] == {
         "filter": {"name": "images", "domainRef": at_home}
     }
-    assert children.user(reg, by_default, 1, None)["spec"]["resource"] == {
+    assert manifests.user(reg, by_default, 1, None)["spec"]["resource"] == {
         "name": "images",
         "domainRef": at_home,
         "defaultProjectRef": f"{P}project",
@@ -206,13 +206,15 @@ def test_user_domain_and_project_are_the_declared_ones_or_the_orders_and_the_pla
     assert by_default.effective_domain(plane(domainName="Ops")) == "Ops"
     assert by_default.effective_domain(plane(domainName="")) == "Default"
     named = account(userName=" Glänce ", domainName="Other", project="Serv ice")
-    assert children.user(reg, named, 7, None)["spec"]["resource"] == {
+    assert manifests.user(reg, named, 7, None)["spec"]["resource"] == {
         "name": " Glänce ",
         "domainRef": f"{P}domain",
         "defaultProjectRef": f"{P}project",
         "passwordRef": f"{P}password-v7",
     }
-    assert children.project(reg, named)["spec"]["import"] == {"filter": {"name": "Serv ice", "domainRef": f"{P}domain"}}
+    assert manifests.project(reg, named)["spec"]["import"] == {
+        "filter": {"name": "Serv ice", "domainRef": f"{P}domain"}
+    }
 
 
 @pytest.mark.row("A07")
@@ -231,8 +233,8 @@ def test_user_domain_and_project_are_the_declared_ones_or_the_orders_and_the_pla
 def test_the_admin_domain_is_the_planes_import_and_any_other_our_own(declared: str, admin: str, own: bool) -> None:
     reg = registration(over=plane(domainName=admin))
     user = account(domainName=declared)
-    assert children.domain_handle(reg, user) == (f"{P}domain" if own else "cp-domain-default")
-    imported = children.domain(reg, user)
+    assert manifests.domain_handle(reg, user) == (f"{P}domain" if own else "cp-domain-default")
+    imported = manifests.domain(reg, user)
     assert (imported is not None) == own
     if imported is not None:
         assert imported["spec"]["import"] == {"filter": {"name": declared}}
@@ -242,24 +244,24 @@ def test_the_admin_domain_is_the_planes_import_and_any_other_our_own(declared: s
 
 def test_a_referenced_project_is_an_import_and_a_created_one_is_managed() -> None:
     reg, ref = registration(), {"name": "service", "domainRef": "cp-domain-default"}
-    referenced, created = children.project(reg, account()), children.project(reg, account(create=True))
+    referenced, created = manifests.project(reg, account()), manifests.project(reg, account(create=True))
     assert (referenced["spec"]["managementPolicy"], referenced["spec"]["import"]) == ("unmanaged", {"filter": ref})
     assert (created["spec"]["managementPolicy"], created["spec"]["resource"]) == ("managed", ref)
-    assert children.project_probe(reg, account(create=True))["spec"]["import"] == {"filter": ref}
+    assert manifests.project_probe(reg, account(create=True))["spec"]["import"] == {"filter": ref}
     assert referenced["metadata"] == created["metadata"]
 
 
 @pytest.mark.parametrize(("mark", "annotations"), [("2", {"2"}), ("", {""}), (None, None)])
 def test_the_user_says_of_its_generation_what_it_is_told_to(mark: str | None, annotations: set[str] | None) -> None:
-    meta = children.user(registration(), account(), 2, mark)["metadata"]
+    meta = manifests.user(registration(), account(), 2, mark)["metadata"]
     said = {"cobaltcore.c5c3.io/password-generation": mark}
     assert meta.get("annotations") == (None if annotations is None else said)
 
 
 def test_roles_are_imported_without_a_domain_and_assigned() -> None:
     reg, slug = registration(), f"reader-{eight_hex('reader')}"
-    assert children.role_import(reg, "reader")["spec"]["import"] == {"filter": {"name": "reader"}}
-    assert children.assignment(reg, "reader")["spec"]["resource"] == {
+    assert manifests.role_import(reg, "reader")["spec"]["import"] == {"filter": {"name": "reader"}}
+    assert manifests.assignment(reg, "reader")["spec"]["resource"] == {
         "roleRef": f"{P}role-{slug}",
         "userRef": f"{P}user",
         "projectRef": f"{P}project",
@@ -267,24 +269,24 @@ def test_roles_are_imported_without_a_domain_and_assigned() -> None:
 
 
 def test_two_spellings_of_one_role_are_bound_once_as_first_spelled() -> None:
-    assert children.roles(account("Member", "reader", "member", "mémber", "reader")) == ("Member", "reader")
-    assert children.roles(account()) == ()
+    assert manifests.roles(account("Member", "reader", "member", "mémber", "reader")) == ("Member", "reader")
+    assert manifests.roles(account()) == ()
 
 
 def test_a_claim_stands_for_what_keystone_takes_for_one() -> None:
     one, other = registration(), registration("other", "team-b")
     created = account(create=True, userName="Glance", project="Bílling")
     spelled = account(create=True, userName="glance", domainName="default", project="billing")
-    assert children.user_claim(one, created) == children.user_claim(other, spelled)
-    assert children.project_claim(one, created) == children.project_claim(other, spelled)
-    assert children.project_claim(one, created) == projects.claim(plane(), "Billing"), "whoever orders the project"
-    assert children.user_claim(one, created) != children.user_claim(other, account(userName="glance", domainName="x"))
-    assert children.service_claim(one, catalog()) == children.service_claim(other, catalog(serviceName="images"))
+    assert manifests.user_claim(one, created) == manifests.user_claim(other, spelled)
+    assert manifests.project_claim(one, created) == manifests.project_claim(other, spelled)
+    assert manifests.project_claim(one, created) == projects.claim(plane(), "Billing"), "whoever orders the project"
+    assert manifests.user_claim(one, created) != manifests.user_claim(other, account(userName="glance", domainName="x"))
+    assert manifests.service_claim(one, catalog()) == manifests.service_claim(other, catalog(serviceName="images"))
     named = catalog(serviceName="Images")
-    assert children.service_claim(one, catalog()) != children.service_claim(other, named), "Keystone has both"
-    assert children.service_claim(one, catalog()) == children.folded_service_claim(other, named), "as it was called"
-    assert children.service_claim(one, catalog()) != children.service_claim(one, catalog(serviceType="volume"))
-    assert len({children.user_claim(one, account()), children.service_claim(one, catalog())}) == 2
+    assert manifests.service_claim(one, catalog()) != manifests.service_claim(other, named), "Keystone has both"
+    assert manifests.service_claim(one, catalog()) == manifests.folded_service_claim(other, named), "as it was called"
+    assert manifests.service_claim(one, catalog()) != manifests.service_claim(one, catalog(serviceType="volume"))
+    assert len({manifests.user_claim(one, account()), manifests.service_claim(one, catalog())}) == 2
 
 
 # -- what a sweep leaves ------------------------------------------------------------------------------------------
@@ -301,7 +303,7 @@ def block(kind: str) -> str:
 
 def is_child(name: str) -> bool:
     """The name test of a sweep, of what carries the labels."""
-    marks = children.marks(order(), "uid")
+    marks = manifests.marks(order(), "uid")
     return any(marks.sweeps(kind, Meta(name=name, labels=marks.labels)) for kind in ("User", "ExternalSecret"))
 
 

@@ -11,9 +11,9 @@ from tests.workflows.things import NOW, plane
 from workflows.api.controlplane import ControlPlane
 from workflows.keystoneservice import gates
 from workflows.keystoneservice.kind import KIND
-from workflows.scaffold import gates as shared
-from workflows.scaffold.conditions import changes
-from workflows.scaffold.verdict import Verdict
+from workflows.reconcile import gates as shared
+from workflows.reconcile.conditions import changes
+from workflows.reconcile.verdict import Verdict
 
 BOTH: dict[str, Any] = {"catalog": {"serviceType": "image"}, "account": {"project": {"name": "service"}}}
 

@@ -12,15 +12,15 @@ from tests.workflows.test_registration import P, account, catalog
 from tests.workflows.things import ABSENT, AVAILABLE, NOW, SUCCESS, condition, korc, order, plane, stopped
 from workflows.api.keystoneservice import AccountStatus
 from workflows.api.korc import KorcObject
-from workflows.keystoneproject import children as project_children
-from workflows.keystoneproject.judge import judge
-from workflows.keystoneservice import children, delivery
+from workflows.keystoneproject import manifests as project_children
+from workflows.keystoneproject.decide import judge
+from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.account import judge_account
 from workflows.keystoneservice.catalog import judge_catalog
-from workflows.scaffold.child import Body, Seen, key
-from workflows.scaffold.removal import judge_removal
-from workflows.scaffold.resource import KEYSTONE_ID
-from workflows.scaffold.verdict import Act, Decision
+from workflows.reconcile.child import Body, Seen, key
+from workflows.reconcile.removal import judge_removal
+from workflows.reconcile.resource import KEYSTONE_ID
+from workflows.reconcile.verdict import Act, Decision
 
 ORDER, PLANE = order(), plane()
 TAG = "c5c3-order-uid-1"
@@ -156,36 +156,36 @@ def unnamed(body: Body) -> Body:
 
 
 def test_a_service_gets_its_name_once_it_exists_and_the_name_is_known_to_be_free() -> None:
-    live, service = Live(), children.service(Live().reg, CATALOG)
-    live.claims[children.service_claim(live.reg, CATALOG)] = live.me
-    live.put(children.service_probe(live.reg, CATALOG), *ABSENT)
+    live, service = Live(), manifests.service(Live().reg, CATALOG)
+    live.claims[manifests.service_claim(live.reg, CATALOG)] = live.me
+    live.put(manifests.service_probe(live.reg, CATALOG), *ABSENT)
     create = catalog_of(live).do[0]
     assert create.body["spec"]["resource"] == {"type": "image", "enabled": True}
-    live.drop(children.service_probe(live.reg, CATALOG))
+    live.drop(manifests.service_probe(live.reg, CATALOG))
     live.put(unnamed(service))
     assert does(catalog_of(live)) == [], "K-ORC is at it"
     live.put(unnamed(service), *DONE, id_="s-1", resource={"name": f"{P}service"})
     assert does(catalog_of(live)) == [(Act.CREATE, *SERVICE_PROBE)], "no endpoint yet: clients find it by its type"
-    live.put(children.service_probe(live.reg, CATALOG), *ABSENT, age=timedelta(0))
+    live.put(manifests.service_probe(live.reg, CATALOG), *ABSENT, age=timedelta(0))
     decision = catalog_of(live)
     assert does(decision) == [(Act.APPLY, *SERVICE), (Act.APPLY, "Endpoint", f"{P}endpoint-public")]
     assert decision.do[0].body["spec"]["resource"]["name"] == "images"
     assert decision.do[0].body["metadata"]["annotations"] == {KEYSTONE_ID: "s-1"}
-    live.put(children.service_probe(live.reg, CATALOG), *DONE, id_="theirs", age=timedelta(0))
+    live.put(manifests.service_probe(live.reg, CATALOG), *DONE, id_="theirs", age=timedelta(0))
     decision = catalog_of(live)
     assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(Act.DELETE, *SERVICE)])
 
 
 @pytest.mark.parametrize("annotated", [True, False])
 def test_a_service_of_another_id_is_left_alone_unless_the_order_adopts(annotated: bool) -> None:
-    live, service = Live(), children.service(Live().reg, CATALOG)
+    live, service = Live(), manifests.service(Live().reg, CATALOG)
     live.ids = {} if annotated else {"Service": "s-1"}
     marked: dict[str, str | None] = {KEYSTONE_ID: "s-1"} if annotated else {}
     live.put(service, *DONE, id_="s-2", annotations=marked)
     decision = catalog_of(live)
     assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(Act.DETACH, *SERVICE)])
     assert decision.fields["catalog"]["serviceID"] == ("" if annotated else "s-1")
-    marks = children.marks(live.reg.order, live.reg.uid)
+    marks = manifests.marks(live.reg.order, live.reg.uid)
     assert does(judge_removal(("Service",), marks, PLANE, live.seen)) == [(Act.DETACH, *SERVICE)]
     assert catalog_of(live, adopt=True).verdict.reason != "ServiceCollision"
 
@@ -200,25 +200,25 @@ def account_of(live: Live, *, adopt: bool = False) -> Decision:
 
 def with_project_and_password(**marks: str | None) -> Live:
     live = Live()
-    live.put(children.project(live.reg, ACCOUNT), *DONE, id_="project-0")
-    meta = children.metadata(live.reg, delivery.password_name(live.reg.order, 1), "openstack")
+    live.put(manifests.project(live.reg, ACCOUNT), *DONE, id_="project-0")
+    meta = manifests.metadata(live.reg, delivery.password_name(live.reg.order, 1), "openstack")
     live.put({"kind": "Secret", "metadata": meta}, finalizers=(), data={"password": "1"}, annotations=dict(marks))
     return live
 
 
 def put_user(live: Live, *conditions: dict[str, Any], named: bool = True, called: str = "images", **more: Any) -> None:
-    body = children.user(live.reg, ACCOUNT, 1, "1")
+    body = manifests.user(live.reg, ACCOUNT, 1, "1")
     applied = {"appliedPasswordRef": delivery.password_name(live.reg.order, 1), "name": called}
     live.put(body if named else unnamed(body), *(conditions or DONE), resource=applied, **more)
 
 
 def test_a_user_gets_its_name_once_it_exists_and_is_ready_once_keystone_has_it() -> None:
     live = with_project_and_password()
-    live.claims[children.user_claim(live.reg, ACCOUNT)] = live.me
-    live.put(children.user_probe(live.reg, ACCOUNT), *ABSENT)
+    live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
+    live.put(manifests.user_probe(live.reg, ACCOUNT), *ABSENT)
     create = next(write for write in account_of(live).do if write.act is Act.APPLY)
     assert "name" not in create.body["spec"]["resource"]
-    live.drop(children.user_probe(live.reg, ACCOUNT))
+    live.drop(manifests.user_probe(live.reg, ACCOUNT))
     put_user(live, named=False, called=f"{P}user", id_="u-1")
     (name,) = account_of(live).do
     assert (name.act, name.body["spec"]["resource"]["name"]) == (Act.APPLY, "images")
@@ -235,14 +235,14 @@ def test_a_user_whose_name_was_taken_meanwhile_goes_and_the_order_collides() -> 
     put_user(live, *refused, called=f"{P}user", id_="u-1", annotations={KEYSTONE_ID: "u-1"})
     assert does(account_of(live)) == [(Act.CREATE, *USER_PROBE)]
     assert does(account_of(live, adopt=True))[0] == (Act.DELETE, *USER), "it is made anew under the name"
-    live.put(children.user_probe(live.reg, ACCOUNT), *DONE, id_="theirs", age=timedelta(0))
+    live.put(manifests.user_probe(live.reg, ACCOUNT), *DONE, id_="theirs", age=timedelta(0))
     decision = account_of(live)
     assert (decision.verdict.reason, does(decision)) == ("ServiceAccountCollision", [(Act.DELETE, *USER)])
 
 
 def test_a_user_of_another_id_gets_no_role_and_no_password() -> None:
     live = with_project_and_password()
-    put_user(live, id_="u-2", annotations={KEYSTONE_ID: "u-1", children.GENERATION: ""})
+    put_user(live, id_="u-2", annotations={KEYSTONE_ID: "u-1", manifests.GENERATION: ""})
     wanted = account("reader", create=True)
     decision = judge_account(live.reg, wanted, AccountStatus(), live.seen, NOTHING_SWEPT)
     assert decision.verdict.reason == "ServiceAccountCollision"
@@ -253,9 +253,9 @@ def test_a_user_of_another_id_gets_no_role_and_no_password() -> None:
 def test_an_order_that_adopts_has_the_name_from_the_beginning_and_tries_a_conflict_again() -> None:
     """K-ORC could not list while Keystone was away, so it tried to create what it was to take over."""
     live = with_project_and_password(**{delivery.MAYBE_RECORDED: "true"})
-    live.claims[children.user_claim(live.reg, ACCOUNT)] = live.me
+    live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
     create = next(write for write in account_of(live, adopt=True).do if write.kind == "User")
     assert create.body["spec"]["resource"]["name"] == "images"
-    live.put(children.user(live.reg, ACCOUNT, 1, "1"), *stopped(CONFLICT))
+    live.put(manifests.user(live.reg, ACCOUNT, 1, "1"), *stopped(CONFLICT))
     assert (Act.UNLATCH, *USER) in does(account_of(live, adopt=True))
     assert key("User", "openstack", f"{P}user") in live.children

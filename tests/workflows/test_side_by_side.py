@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from workflows.scaffold.concurrency import side_by_side
-from workflows.scaffold.run import Moved, Trouble
+from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.run import Moved, Trouble
 
 
 async def answering(value: str, log: list[str], *, after: float = 0) -> str:

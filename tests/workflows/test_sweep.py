@@ -12,10 +12,10 @@ from tests.workflows.test_registration import FULL, P, everything, spec
 from tests.workflows.things import ABSENT, AVAILABLE, NOW, REFUSED, condition, plane, stopped
 from workflows.api.keystoneservice import Account, Catalog
 from workflows.api.korc import GROUP
-from workflows.keystoneservice import children, delivery, sweep
-from workflows.scaffold.child import key
-from workflows.scaffold.removal import Removing, held_pushes, judge_pushed, judge_removal
-from workflows.scaffold.verdict import Act
+from workflows.keystoneservice import delivery, manifests, sweep
+from workflows.reconcile.child import key
+from workflows.reconcile.removal import Removing, held_pushes, judge_pushed, judge_removal
+from workflows.reconcile.verdict import Act
 
 KINDS = (*sweep.BESIDE_THE_PLANE, *sweep.BESIDE_THE_ORDER, sweep.SECRETS)
 ENTRY, USER = FULL
@@ -31,12 +31,12 @@ def whole() -> Live:
 
 
 def removal(live: Live, *, gone: bool = False, since: datetime | None = None) -> Removing:
-    marks = children.marks(live.reg.order, live.reg.uid)
+    marks = manifests.marks(live.reg.order, live.reg.uid)
     return judge_removal(KINDS, marks, None if gone else plane(), live.seen, since=since)
 
 
 def swept(live: Live, entry: Catalog | None, user: Account | None) -> Removing:
-    marks, declared = children.marks(live.reg.order, live.reg.uid), spec(entry, user)
+    marks, declared = manifests.marks(live.reg.order, live.reg.uid), spec(entry, user)
     return judge_removal(
         KINDS, marks, plane(), live.seen, sweep.keeps(live.reg.order, declared)
     )  # fmt: skip
@@ -63,7 +63,7 @@ def test_dependents_go_first_and_managed_before_probes(gone: bool) -> None:
 @pytest.mark.row("S14")
 def test_a_sweep_wants_both_marks_and_name_and_keeps_what_is_declared() -> None:
     live = whole()
-    for name, labels in ((f"{P}endpoint-internal", {}), ("not-ours", children.labels(live.reg.order))):
+    for name, labels in ((f"{P}endpoint-internal", {}), ("not-ours", manifests.labels(live.reg.order))):
         body = {"kind": "Endpoint", "metadata": {"name": name, "namespace": "openstack", "labels": labels}}
         live.put(body, *DONE, labels=labels)
     assert does(swept(live, *FULL)) == []
@@ -91,7 +91,7 @@ def test_what_never_got_an_id_is_asked_about_by_a_probe_that_stays_meanwhile(kin
     (asked,) = [write for write in removal(live).do if write.name in (name, f"{name}-probe")]
     assert (asked.act, asked.name) == (Act.CREATE, f"{name}-probe")
     assert asked.body["spec"] == probe["spec"], "the probe asks for what the child would have become"
-    assert asked.body["metadata"]["labels"] == children.labels(live.reg.order)
+    assert asked.body["metadata"]["labels"] == manifests.labels(live.reg.order)
     # The order may not declare the block any more: the probe is asked all the same, and outlives the sweep till then.
     live.put(probe, condition("Progressing", "True", "Progressing", "Waiting for Domain/x"), age=timedelta(minutes=1))
     for found in (
@@ -112,7 +112,7 @@ def test_what_never_got_an_id_is_asked_about_by_a_probe_that_stays_meanwhile(kin
 def test_what_a_probe_found_out_before_the_deletion_is_not_believed() -> None:
     """Keystone was away when it was asked, and a stranger has taken the name since: K-ORC would delete that by name."""
     live = Live()
-    user, probe = children.user(live.reg, USER, 1, "1"), children.user_probe(live.reg, USER)
+    user, probe = manifests.user(live.reg, USER, 1, "1"), manifests.user_probe(live.reg, USER)
     live.put(user, *LATCHED, finalizers=("openstack.k-orc.cloud/user",))
     live.put(probe, *ABSENT, age=timedelta(seconds=7))
     assert does(removal(live, since=NOW - timedelta(seconds=8)))[0] == (Act.DELETE, "User", f"{P}user")
@@ -153,9 +153,9 @@ def test_what_korc_would_not_hear_of_is_shown_to_it_before_it_goes(kind: str) ->
 def test_anothers_resource_is_let_go_of_before_anything_else(deleting: bool) -> None:
     """Also when somebody has deleted the child already, and when K-ORC's finalizer is not there to stop anything."""
     live, name = whole(), f"{P}project"
-    live.put(children.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=())
+    live.put(manifests.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=())
     seen = live.seen.model_copy(update={"ids": {"Project": "y"}})
-    found = judge_removal(KINDS, children.marks(live.reg.order, live.reg.uid), plane(), seen)
+    found = judge_removal(KINDS, manifests.marks(live.reg.order, live.reg.uid), plane(), seen)
     assert next(write.act for write in found.do if write.name == name) is Act.DETACH
 
 
@@ -176,19 +176,19 @@ def test_finalizers_that_a_restore_has_set_are_taken_off_before_the_deletion() -
     def first(**more: Any) -> list[tuple[Act, dict[str, object]]]:
         return [(write.act, write.body.get("metadata", {})) for write in removal(live, **more).do if write.name == name]
 
-    live.put(children.project(live.reg, USER), *DONE, id_="x", finalizers=guards)
+    live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=guards)
     set_by(live, "Project", name, "openstack.k-orc.cloud/projectcontroller/finalizer")
     assert [act for act, _ in first()] == [Act.DELETE]
     set_by(live, "Project", name, "kubectl-create")
     assert first() == [(Act.PATCH, {"finalizers": ["example.org/theirs"]})]
-    live.put(children.project(live.reg, USER), *DONE, id_="x", finalizers=guards[2:])
+    live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=guards[2:])
     assert [act for act, _ in first()] == [Act.UNLATCH], "K-ORC puts its own on again"
 
 
 def test_one_that_is_already_going_names_who_has_set_its_finalizer() -> None:
     """Whether its resource is gone from Keystone is not known, so nobody but a person may take it off."""
     live, name = whole(), f"{P}project"
-    live.put(children.project(live.reg, USER), *DONE, id_="x", finalizers=(f"{GROUP}/project",), deleting=True)
+    live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=(f"{GROUP}/project",), deleting=True)
     set_by(live, "Project", name, "velero-server")
     found = removal(live)
     assert not [write for write in found.do if write.name == name]
@@ -199,7 +199,7 @@ def test_one_that_is_already_going_names_who_has_set_its_finalizer() -> None:
 def test_what_is_left_says_whose_turn_it_is() -> None:
     live = whole()
     words = condition("Progressing", "True", "Progressing", "Waiting for finalizer openstack.k-orc.cloud/endpoint")
-    live.put(children.service(live.reg, ENTRY), words, id_="s", deleting=True)
+    live.put(manifests.service(live.reg, ENTRY), words, id_="s", deleting=True)
     push = delivery.push_secret(live.reg, "0" * 64)
     live.put(push, deleting=True, finalizers=("pushsecret.externalsecrets.io/finalizer",))
     left = removal(live).left
@@ -228,7 +228,7 @@ def test_what_was_pushed_is_let_go_of_only_when_nobody_can_take_it_back() -> Non
     backup = f"{P}backup"
 
     def acts(live: Live, *lost: str) -> list[Act]:
-        marks = children.marks(live.reg.order, live.reg.uid)
+        marks = manifests.marks(live.reg.order, live.reg.uid)
         found = judge_removal(KINDS, marks, plane(), live.seen, lost=lost)
         assert any(message in left for left in found.left), "someone can see why"
         return [act for act, kind, _ in does(found) if kind == "PushSecret"]
@@ -240,7 +240,7 @@ def test_what_was_pushed_is_let_go_of_only_when_nobody_can_take_it_back() -> Non
 
 def test_the_store_is_asked_for_once_external_secrets_has_had_its_time() -> None:
     def held(live: Live, **grace: timedelta) -> list[str]:
-        found = held_pushes(children.marks(live.reg.order, live.reg.uid), live.seen, **grace)
+        found = held_pushes(manifests.marks(live.reg.order, live.reg.uid), live.seen, **grace)
         return [each.metadata.name for each in found]
 
     assert held(pushed(seconds=31)) == [f"{P}backup"]
@@ -255,7 +255,7 @@ def test_without_a_plane_only_what_nobody_can_take_back_is_let_go_of() -> None:
     """External Secrets takes back the rest by itself, when the order has long been released."""
 
     def acts(live: Live, *lost: str) -> list[tuple[Act, str, str]]:
-        return does(judge_pushed(children.marks(live.reg.order, live.reg.uid), live.seen, lost))
+        return does(judge_pushed(manifests.marks(live.reg.order, live.reg.uid), live.seen, lost))
 
     assert acts(pushed(seconds=1)) == []
     assert acts(pushed(seconds=1), f"{P}backup") == [(Act.DETACH, "PushSecret", f"{P}backup")]

@@ -7,7 +7,7 @@ from typing import Any
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
-from workflows.scaffold.order import OrderRef
+from workflows.reconcile.order import OrderRef
 
 NOW = datetime(2026, 11, 30, 12, 0, 0, tzinfo=UTC)
 PENDING = "Waiting for OpenStack resource to be created externally"

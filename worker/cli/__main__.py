@@ -27,9 +27,9 @@ from worker.cli.reach import Reach, settings
 from worker.encryption import CannotOpen
 from worker.settings import BadSettings
 from worker.temporal import TemporalUnusable
+from workflows.reconcile.kind import OrderKind, Registry
+from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
-from workflows.scaffold.kind import OrderKind, Registry
-from workflows.scaffold.order import OrderRef
 
 Command = Callable[..., Awaitable[int]]
 _SETTINGS = ("temporal_address", "temporal_namespace", "task_queue", "operator_namespace")

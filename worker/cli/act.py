@@ -28,8 +28,8 @@ from workflows.api.kinds import MARIADB_DATABASE
 from workflows.api.mariadbdatabase import REFRESH
 from workflows.api.meta import Model
 from workflows.keystoneservice.workflow import Rotated
-from workflows.scaffold.carry import Described
-from workflows.scaffold.order import RESYNC, OrderRef
+from workflows.reconcile.order import RESYNC, OrderRef
+from workflows.reconcile.run_state import Described
 
 Answer = TypeVar("Answer")
 

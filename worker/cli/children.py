@@ -23,11 +23,11 @@ from workflows.api.kinds import (
 )
 from workflows.api.korc import GROUP, KorcObject
 from workflows.api.meta import Meta, Model, find
-from workflows.scaffold import korc
-from workflows.scaffold.kind import Beside, OrderKind
-from workflows.scaffold.naming import LABEL_LIMIT
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.ownership import Marks
+from workflows.reconcile import korc
+from workflows.reconcile.kind import Beside, OrderKind
+from workflows.reconcile.naming import LABEL_LIMIT
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.ownership import Marks
 
 
 class Child(Model):

@@ -25,8 +25,8 @@ from worker.temporal import TemporalUnusable
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Model
-from workflows.scaffold.kind import Beside, OrderKind
-from workflows.scaffold.order import OrderRef, plane_of
+from workflows.reconcile.kind import Beside, OrderKind
+from workflows.reconcile.order import OrderRef, plane_of
 
 
 class Said(Model):

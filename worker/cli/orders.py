@@ -18,8 +18,8 @@ from activities.errors import ClusterError
 from worker.cli.reach import MANAGEMENT
 from workflows.api.kinds import Kind
 from workflows.api.meta import Condition, Meta, Model, find
-from workflows.scaffold.kind import OrderKind, Registry
-from workflows.scaffold.order import OrderRef, finalizer, plane_of
+from workflows.reconcile.kind import OrderKind, Registry
+from workflows.reconcile.order import OrderRef, finalizer, plane_of
 
 _NOBODY_YET = "no status yet: nobody has looked at it (`c5c3-orders doctor` says whether watcher and worker run)"
 

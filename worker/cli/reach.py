@@ -24,7 +24,7 @@ from worker import temporal
 from worker.cli import kubeconfig as kubeconfigs
 from worker.encryption import Keyless
 from worker.settings import WorkerSettings, load
-from workflows.scaffold.kind import Registry
+from workflows.reconcile.kind import Registry
 
 MANAGEMENT = "management"
 """What the management cluster is called where a target cluster would be named."""

@@ -2,9 +2,9 @@
 
 from workflows.api.keystoneproject import KeystoneProjectSpec
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
-from workflows.keystoneproject import children, reasons
-from workflows.keystoneproject.judge import judge_step, reads
-from workflows.scaffold.kind import RELEASE_CLAIMS, Children, ConditionType, Delete, OrderKind, Step
+from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject.decide import judge_step, reads
+from workflows.reconcile.kind import RELEASE_CLAIMS, Children, ConditionType, Delete, OrderKind, Step
 
 _READY = ConditionType(reasons.PROJECT_READY, metric="KeystoneProjectProvision", error=reasons.ERROR)
 _CHILDREN = (Children(KORC_PROJECT),)
@@ -15,9 +15,9 @@ KIND = OrderKind(
     reasons=reasons,
     steps=(Step("provision_project", "provision project for {order}", _READY, reads=reads, decide=judge_step),),
     children=_CHILDREN,
-    marks=lambda ref, _uid: children.marks(ref),
+    marks=lambda ref, _uid: manifests.marks(ref),
     ids=lambda status: {"Project": status.get("projectID") or ""},
-    claim=lambda _ref, order, _plane: children.reported_claim(order),
+    claim=lambda _ref, order, _plane: manifests.reported_claim(order),
     removal="remove_project",
     stages=(Delete(_CHILDREN), RELEASE_CLAIMS),
 )

@@ -12,17 +12,17 @@ from typing import Any, NamedTuple
 from workflows.api.keystoneservice import Account, AccountStatus
 from workflows.api.korc import KorcObject
 from workflows.api.meta import Model
-from workflows.keystoneservice import children, delivery, reasons
+from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.blocks import applies, blocking, held, left_out, replaced, said, writes
-from workflows.keystoneservice.children import Registration
 from workflows.keystoneservice.identity import bound_to, resource_of
+from workflows.keystoneservice.manifests import Registration
 from workflows.keystoneservice.roles import judge_roles
-from workflows.scaffold import gated, korc, resource
-from workflows.scaffold.child import Body, Found, Seen, Standing, judge_child, key, the, write
-from workflows.scaffold.naming import keystone_name_key
-from workflows.scaffold.ownership import Marks
-from workflows.scaffold.removal import Removing
-from workflows.scaffold.verdict import Act, Decision, Verdict, Write, false
+from workflows.reconcile import gated, korc, resource
+from workflows.reconcile.child import Body, Found, Seen, Standing, judge_child, key, the, write
+from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.removal import Removing
+from workflows.reconcile.verdict import Act, Decision, Verdict, Write, false
 
 _REASONS = {
     Standing.REFUSED: reasons.ACCOUNT_ERROR,
@@ -80,7 +80,7 @@ def password(user: KorcObject | None, seen: Seen, reg: Registration, *, held: bo
     if user is None:
         return Password(generation=1, mark="1")
     now = generation_of(user)
-    mark = user.metadata.annotations.get(children.GENERATION)
+    mark = user.metadata.annotations.get(manifests.GENERATION)
     kept = Password(generation=now, mark=str(now) if mark is None else mark)
     if held or not applied_password(user):
         return kept
@@ -135,7 +135,7 @@ def judge_account(
         or _provisioned(reg, account)
     )
     do = (*writes([domain, states.secret, states.project, states.user, *states.roles]), *swept.do)
-    if states.applied.ready or seen.of(children.user(reg, account, 1, None)) is None:
+    if states.applied.ready or seen.of(manifests.user(reg, account, 1, None)) is None:
         do = (*do, *_superseded(reg, wanted, seen))
     return decision.model_copy(update={"do": do, "fields": {"account": _status(reg, account, wanted, live, seen)}})
 
@@ -152,22 +152,22 @@ class _States(NamedTuple):
 
 
 def _states(reg: Registration, account: Account, wanted: Password, domain: Found, seen: Seen) -> _States:
-    project = _once(domain, _judge_project(reg, account, seen), children.project(reg, account), seen)
+    project = _once(domain, _judge_project(reg, account, seen), manifests.project(reg, account), seen)
     user = _claims_after(project, _judge_user(reg, account, wanted, seen))
     ours = _own_user(reg, account, seen)
     applied = _judge_applied(reg, wanted, ours, seen.now)
     secret = Found(standing=Standing.READY)
     if not _gate([project]) and (applies(user) or (ours is not None and not applied.ready)):
         secret = _judge_secret(reg, account, wanted, ours, seen)
-    user = _once(project, _written_after(project, secret, user), children.user(reg, account, 1, None), seen)
+    user = _once(project, _written_after(project, secret, user), manifests.user(reg, account, 1, None), seen)
     # No role is bound until user and project are known to be the order's.
     undecided = _claims(project) or _claims(user) or _gate([project, user])
     return _States(domain, project, user, secret, applied, [] if undecided else judge_roles(reg, account, seen))
 
 
 def _judge_domain(reg: Registration, account: Account, seen: Seen) -> Found:
-    wanted = children.domain(reg, account)
-    return judge_child(wanted, children.marks(reg.order, reg.uid), seen) if wanted else Found(standing=Standing.READY)
+    wanted = manifests.domain(reg, account)
+    return judge_child(wanted, manifests.marks(reg.order, reg.uid), seen) if wanted else Found(standing=Standing.READY)
 
 
 def _wanted_password(reg: Registration, account: Account, seen: Seen, *, sweeping: bool) -> Password:
@@ -213,7 +213,7 @@ def _provisioned(reg: Registration, account: Account) -> Decision:
 
 
 def _own_user(reg: Registration, account: Account, seen: Seen) -> KorcObject | None:
-    return _own(seen.of(children.user(reg, account, 1, None)), children.marks(reg.order, reg.uid))
+    return _own(seen.of(manifests.user(reg, account, 1, None)), manifests.marks(reg.order, reg.uid))
 
 
 def bound(reg: Registration, account: Account, seen: Seen) -> Registration:
@@ -257,14 +257,14 @@ def _first(chain: list[Found]) -> Found | None:
 
 
 def _judge_project(reg: Registration, account: Account, seen: Seen) -> Found:
-    wanted, marks = children.project(reg, account), children.marks(reg.order, reg.uid)
+    wanted, marks = manifests.project(reg, account), manifests.marks(reg.order, reg.uid)
     if not account.project.create:
         return judge_child(wanted, marks, seen)
     domain = account.effective_domain(reg.plane)
     gate = gated.Gated(
         child=wanted,
-        probe=children.project_probe(reg, account),
-        claim=children.project_claim(reg, account),
+        probe=manifests.project_probe(reg, account),
+        claim=manifests.project_claim(reg, account),
         marks=marks,
         named=f"project {account.project.name!r}",
         where=f"domain {domain!r}",
@@ -282,10 +282,10 @@ def _judge_user(reg: Registration, account: Account, wanted: Password, seen: See
         return keystone_name_key(other) == keystone_name_key(name) and there == keystone_name_key(domain)
 
     gate = gated.Gated(
-        child=children.user(reg, account, wanted.generation, wanted.mark),
-        probe=children.user_probe(reg, account),
-        claim=children.user_claim(reg, account),
-        marks=children.marks(reg.order, reg.uid),
+        child=manifests.user(reg, account, wanted.generation, wanted.mark),
+        probe=manifests.user_probe(reg, account),
+        claim=manifests.user_claim(reg, account),
+        marks=manifests.marks(reg.order, reg.uid),
         named=f"user {name!r}",
         where=f"domain {domain!r}",
         remedy="It is not taken over silently: set spec.account.adopt to true to take it over, or remove the block.",
@@ -315,7 +315,7 @@ def _judge_secret(reg: Registration, account: Account, wanted: Password, user: K
     if live is None:
         message = f"Generation {wanted.generation} of the password is about to be made."
         return Found(standing=Standing.WAITING, message=message, do=(write(Act.CREATE, body),))
-    if not children.marks(reg.order, reg.uid).own(live.metadata):
+    if not manifests.marks(reg.order, reg.uid).own(live.metadata):
         name = f"Secret {live.metadata.namespace}/{live.metadata.name}"
         message = f"{name} exists and was not created by this order, so it is left alone; delete or rename it."
         return Found(standing=Standing.REFUSED, message=message)
@@ -356,8 +356,8 @@ def _superseded(reg: Registration, wanted: Password, seen: Seen) -> tuple[Write,
 
     Later ones are of a User that is no more, say: the rotations to come must not find their passwords made already.
     """
-    marks = children.marks(reg.order, reg.uid)
-    start = key("Secret", reg.plane.namespace, children.password_prefix(reg.order))
+    marks = manifests.marks(reg.order, reg.uid)
+    start = key("Secret", reg.plane.namespace, manifests.password_prefix(reg.order))
     return tuple(
         write(Act.DELETE, delivery.password_secret(reg, old))
         for name, child in seen.children.items()
@@ -386,9 +386,9 @@ def _with_domain(chain: list[Found], domain: Found, now: datetime) -> list[Found
 
 def _status(reg: Registration, account: Account, wanted: Password, live: AccountStatus, seen: Seen) -> dict[str, Any]:
     """Rebuilt each time. The time of a rotation is its Secret's, so that it is the same whoever writes it down."""
-    marks = children.marks(reg.order, reg.uid)
+    marks = manifests.marks(reg.order, reg.uid)
     user = _own_user(reg, account, seen)
-    project = _own(seen.of(children.project(reg, account)), marks)
+    project = _own(seen.of(manifests.project(reg, account)), marks)
     rotated = live.last_password_rotation
     if wanted.generation > 1 and live.password_generation != wanted.generation:
         made = seen.of(delivery.password_secret(reg, wanted.generation))

@@ -7,10 +7,10 @@ from typing import Any
 
 from workflows.api.controlplane import ControlPlane
 from workflows.keystoneservice.gates import undeclared
-from workflows.scaffold import korc
-from workflows.scaffold.child import Found, Standing
-from workflows.scaffold.removal import Removing
-from workflows.scaffold.verdict import Act, Decision, Write, false
+from workflows.reconcile import korc
+from workflows.reconcile.child import Found, Standing
+from workflows.reconcile.removal import Removing
+from workflows.reconcile.verdict import Act, Decision, Write, false
 
 
 def blocking(found: Sequence[Found]) -> Found | None:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from workflows.api.keystoneservice import Catalog, CatalogStatus, EndpointStatus
-from workflows.keystoneservice import children, reasons
+from workflows.keystoneservice import manifests, reasons
 from workflows.keystoneservice.blocks import applies, blocking, held, left_out, replaced, said, writes
-from workflows.keystoneservice.children import Registration
-from workflows.scaffold import gated, resource
-from workflows.scaffold.child import Body, Found, Seen, Standing, judge_child
-from workflows.scaffold.removal import Removing
-from workflows.scaffold.verdict import Decision, Verdict, false
+from workflows.keystoneservice.manifests import Registration
+from workflows.reconcile import gated, resource
+from workflows.reconcile.child import Body, Found, Seen, Standing, judge_child
+from workflows.reconcile.removal import Removing
+from workflows.reconcile.verdict import Decision, Verdict, false
 
 _REASONS = {
     Standing.REFUSED: reasons.CATALOG_ERROR,
@@ -33,13 +33,13 @@ def judge_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept:
         fields = {"catalog": _status(reg, catalog, seen, ours=False)}
         return replaced(swept, was, reasons.CATALOG_READY, reasons.WAITING_FOR_CATALOG, fields)
     service = _judge_service(reg, catalog, seen)
-    live, marks = seen.of(children.service(reg, catalog)), children.marks(reg.order, reg.uid)
+    live, marks = seen.of(manifests.service(reg, catalog)), manifests.marks(reg.order, reg.uid)
     ours = live is not None and service.standing is not Standing.REFUSED
     # Clients find a service by its type. So it gets endpoints once it is known that the name is free.
     named = live is not None and (not resource.only_ours("Service", live) or applies(service))
     wanted = catalog.endpoints if named and service.standing not in (Standing.REFUSED, Standing.COLLISION) else ()
-    joins = {"serviceID": children.service(reg, catalog)}
-    endpoints = [judge_child(children.endpoint(reg, each), marks, seen, joins) for each in wanted]
+    joins = {"serviceID": manifests.service(reg, catalog)}
+    endpoints = [judge_child(manifests.endpoint(reg, each), marks, seen, joins) for each in wanted]
     do = (*writes([service, *endpoints]), *swept.do)
     fields = {"catalog": _status(reg, catalog, seen, ours=ours)}
     blocker = blocking([service, *endpoints])
@@ -62,11 +62,11 @@ def _judge_service(reg: Registration, catalog: Catalog, seen: Seen) -> Found:
         return fields.get("type") == catalog.service_type and other == name
 
     gate = gated.Gated(
-        child=children.service(reg, catalog),
-        probe=children.service_probe(reg, catalog),
-        claim=children.service_claim(reg, catalog),
-        folded_claim=children.folded_service_claim(reg, catalog),
-        marks=children.marks(reg.order, reg.uid),
+        child=manifests.service(reg, catalog),
+        probe=manifests.service_probe(reg, catalog),
+        claim=manifests.service_claim(reg, catalog),
+        folded_claim=manifests.folded_service_claim(reg, catalog),
+        marks=manifests.marks(reg.order, reg.uid),
         named=f"service {name!r} of type {catalog.service_type!r}",
         where="the catalog",
         remedy="It is not taken over silently: set spec.catalog.adopt to true to take it over, or order under another"
@@ -80,10 +80,10 @@ def _judge_service(reg: Registration, catalog: Catalog, seen: Seen) -> Found:
 
 def _status(reg: Registration, catalog: Catalog, seen: Seen, *, ours: bool) -> dict[str, object]:
     """Rebuilt each time: one row per declared interface, ids as far as they are known."""
-    service = seen.of(children.service(reg, catalog)) if ours else None
+    service = seen.of(manifests.service(reg, catalog)) if ours else None
     rows = []
     for declared in catalog.endpoints:
-        live = seen.of(children.endpoint(reg, declared)) if ours else None
+        live = seen.of(manifests.endpoint(reg, declared)) if ours else None
         rows.append(EndpointStatus(interface=declared.interface, id=live.status.id if live else ""))
     status = CatalogStatus(service_id=resource.reported_id("Service", service, seen.ids), endpoints=tuple(rows))
     return status.model_dump(mode="json", by_alias=True)

@@ -13,8 +13,8 @@ import re
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneservice import Account
-from workflows.keystoneservice.children import Body, Registration, metadata, password_prefix, prefix
-from workflows.scaffold.order import OrderRef
+from workflows.keystoneservice.manifests import Body, Registration, metadata, password_prefix, prefix
+from workflows.reconcile.order import OrderRef
 
 PUSH_HASH = "c5c3.io/keystoneservice-push-hash"
 """Annotation of the PushSecret: the content's digest. No one watches the source Secret; a change of this is a push."""

@@ -7,9 +7,9 @@ from typing import Any
 
 from workflows.api.controlplane import ControlPlane
 from workflows.keystoneservice import reasons
-from workflows.scaffold import gates
-from workflows.scaffold.order import OrderRef
-from workflows.scaffold.verdict import WAIT_SECONDS, Outcome, Verdict
+from workflows.reconcile import gates
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.verdict import WAIT_SECONDS, Outcome, Verdict
 
 BLOCKS = {
     "catalog": (reasons.CATALOG_READY, reasons.CATALOG_NOT_DECLARED),

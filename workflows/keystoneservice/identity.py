@@ -12,11 +12,11 @@ from typing import Any
 from workflows.api.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus, KeystoneServiceSpec
 from workflows.api.korc import KorcObject
 from workflows.api.meta import Model
-from workflows.keystoneservice import children
-from workflows.keystoneservice.children import Registration
-from workflows.scaffold.child import Body, Seen
-from workflows.scaffold.naming import claim_name, keystone_name_key
-from workflows.scaffold.steps import Task
+from workflows.keystoneservice import manifests
+from workflows.keystoneservice.manifests import Registration
+from workflows.reconcile.child import Body, Seen
+from workflows.reconcile.naming import claim_name, keystone_name_key
+from workflows.reconcile.steps import Task
 
 Claims = frozenset[str] | None
 """Which the order holds of the claims that tell. None before they were read: what may stand for another identity does.
@@ -70,13 +70,13 @@ def may_have_domain(task: Task, seen: Seen) -> bool:
     """
     if task.order.generation > 2 or (task.order.spec.get("account") or {}).get("domainName"):
         return True
-    own = children.domain_name(task.ref)
+    own = manifests.domain_name(task.ref)
     return any(resource_of(each.spec).get("domainRef") == own for each in seen.children.values())
 
 
 def _replaced_catalog(reg: Registration, catalog: Catalog, seen: Seen, claims: Claims) -> Replaced:
     """The service under another name or type, with its endpoints."""
-    wanted = children.service(reg, catalog)
+    wanted = manifests.service(reg, catalog)
     live, declared = _resource(_own(reg, wanted, seen)), wanted["spec"]["resource"]
     if live is None or all(live.get(field) == declared[field] for field in ("type", "name")):
         return Replaced()
@@ -92,7 +92,7 @@ def _replaced_catalog(reg: Registration, catalog: Catalog, seen: Seen, claims: C
 
 def _replaced_account(reg: Registration, account: Account, seen: Seen, claims: Claims) -> Replaced:
     """Domain, project or user, each with what refers to it; with the user the passwords that it had."""
-    project, user = children.project(reg, account), children.user(reg, account, 1, None)
+    project, user = manifests.project(reg, account), manifests.user(reg, account, 1, None)
     same_user, same_project = (claim in (claims or ()) for claim in _claimed(reg, account))
     same_project = same_project and account.project.create  # nobody holds one for a project that is only referred to
     known = claims is None or not claims.isdisjoint(_former_claims(reg, account, seen))
@@ -108,8 +108,8 @@ def _replaced_account(reg: Registration, account: Account, seen: Seen, claims: C
 
 def bound_to(reg: Registration, account: Account, seen: Seen) -> str:
     """The Domain object that user or project refer to already, empty if there are none."""
-    handles = (children.domain_name(reg.order), reg.plane.domain_handle)
-    for body in (children.user(reg, account, 1, None), children.project(reg, account)):
+    handles = (manifests.domain_name(reg.order), reg.plane.domain_handle)
+    for body in (manifests.user(reg, account, 1, None), manifests.project(reg, account)):
         refers = (_resource(_own(reg, body, seen)) or {}).get("domainRef")
         if refers in handles:
             return str(refers)
@@ -118,8 +118,8 @@ def bound_to(reg: Registration, account: Account, seen: Seen) -> str:
 
 def _domain(reg: Registration, account: Account, seen: Seen, claims: Claims) -> list[str]:
     """The domain that user or project are in, if it is another than the declared one, in words."""
-    own, plane = children.domain_name(reg.order), reg.plane
-    wanted = children.domain(reg.model_copy(update={"bound": own}), account)
+    own, plane = manifests.domain_name(reg.order), reg.plane
+    wanted = manifests.domain(reg.model_copy(update={"bound": own}), account)
     if wanted and account.domain_name and (was := _another(_own(reg, wanted, seen), wanted)):
         return was
     bound = bound_to(reg, account, seen)
@@ -134,12 +134,12 @@ def _domain(reg: Registration, account: Account, seen: Seen, claims: Claims) -> 
 
 def _claimed(reg: Registration, account: Account) -> tuple[str, str]:
     """Of the user and of the project."""
-    return children.user_claim(reg, account), children.project_claim(reg, account)
+    return manifests.user_claim(reg, account), manifests.project_claim(reg, account)
 
 
 def _former_service_claim(reg: Registration, catalog: Catalog, seen: Seen) -> tuple[str, ...]:
     """What the live service would be claimed by."""
-    live = _resource(_own(reg, children.service(reg, catalog), seen))
+    live = _resource(_own(reg, manifests.service(reg, catalog), seen))
     if live is None:
         return ()
     there = catalog.model_copy(update={"service_type": str(live.get("type")), "service_name": str(live.get("name"))})
@@ -148,17 +148,17 @@ def _former_service_claim(reg: Registration, catalog: Catalog, seen: Seen) -> tu
 
 def _service_claims(reg: Registration, catalog: Catalog) -> tuple[str, ...]:
     """As the service's claim is called now, and was called by earlier releases."""
-    return children.service_claim(reg, catalog), children.folded_service_claim(reg, catalog)
+    return manifests.service_claim(reg, catalog), manifests.folded_service_claim(reg, catalog)
 
 
 def _former_claims(reg: Registration, account: Account, seen: Seen) -> tuple[str, ...]:
     """What the live user and project are claimed by: in the domain of the account's own import if they refer to it,
     else in the plane's admin domain, as it is called now."""
-    own = children.domain_name(reg.order)
+    own = manifests.domain_name(reg.order)
     imported = {"kind": "Domain", "metadata": {"name": own, "namespace": reg.plane.namespace}}
     asked = (_resource(_own(reg, imported, seen)) or {}).get("name")
     domain = str(asked) if asked and bound_to(reg, account, seen) == own else reg.plane.admin_domain
-    bodies = (children.user(reg, account, 1, None), children.project(reg, account))
+    bodies = (manifests.user(reg, account, 1, None), manifests.project(reg, account))
     live = [(body["kind"], _resource(_own(reg, body, seen))) for body in bodies]
     return tuple(
         claim_name(reg.plane.key, kind, domain, str(resource.get("name") or ""))
@@ -193,7 +193,7 @@ def _another(
 
 def _own(reg: Registration, body: Body, seen: Seen) -> KorcObject | None:
     live = seen.of(body)
-    return live if live is not None and children.marks(reg.order, reg.uid).own(live.metadata) else None
+    return live if live is not None and manifests.marks(reg.order, reg.uid).own(live.metadata) else None
 
 
 def _resource(live: KorcObject | None) -> dict[str, Any] | None:
@@ -207,7 +207,7 @@ def resource_of(spec: dict[str, Any]) -> dict[str, Any]:
 
 def _names(reg: Registration, seen: Seen, *suffixes: str) -> frozenset[str]:
     """The order's children of these names; a suffix that ends in a dash, or in a generation's `v`, begins several."""
-    start, marks = children.prefix(reg.order), children.marks(reg.order, reg.uid)
+    start, marks = manifests.prefix(reg.order), manifests.marks(reg.order, reg.uid)
     exact = {f"{start}{each}" for each in suffixes}
     several = tuple(each for each in exact if each.endswith(("-", "-v")))
     return frozenset(

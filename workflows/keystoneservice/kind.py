@@ -7,8 +7,8 @@ from functools import partial
 
 from workflows.api import kinds
 from workflows.api.keystoneservice import KeystoneServiceSpec
-from workflows.keystoneservice import children, delivery, gates, identity, reasons, sweep
-from workflows.scaffold.kind import RELEASE_CLAIMS, Beside, Children, ConditionType, Delete, OrderKind, Step
+from workflows.keystoneservice import delivery, gates, identity, manifests, reasons, sweep
+from workflows.reconcile.kind import RELEASE_CLAIMS, Beside, Children, ConditionType, Delete, OrderKind, Step
 
 _CATALOG = ConditionType(
     reasons.CATALOG_READY,
@@ -53,7 +53,7 @@ KIND = OrderKind(
         Step("publish_account", "publish the account of {order}", _ACCOUNT, after=_PROVISION_ACCOUNT),
     ),
     children=_CHILDREN,
-    marks=children.marks,
+    marks=manifests.marks,
     keeps=lambda task, _seen: sweep.keeps(task.ref, KeystoneServiceSpec.model_validate(task.order.spec)),
     ids=identity.reported_ids,
     removal="remove_registration",

@@ -9,12 +9,12 @@ from datetime import datetime, timedelta
 
 from workflows.api.korc import KorcObject
 from workflows.api.meta import Model, find
-from workflows.keystoneservice import children, delivery, reasons
-from workflows.keystoneservice.children import Registration
-from workflows.scaffold.child import Body, Seen, Standing, annotate, as_declared, standing_before_spec, the, write
-from workflows.scaffold.inherited import Inherited, outdated
-from workflows.scaffold.ownership import includes, refusal
-from workflows.scaffold.verdict import Act, Decision, Verdict, Write, false
+from workflows.keystoneservice import delivery, manifests, reasons
+from workflows.keystoneservice.manifests import Registration
+from workflows.reconcile.child import Body, Seen, Standing, annotate, as_declared, standing_before_spec, the, write
+from workflows.reconcile.inherited import Inherited, outdated
+from workflows.reconcile.ownership import includes, refusal
+from workflows.reconcile.verdict import Act, Decision, Verdict, Write, false
 
 SOURCE_DELETED = "SourceDeleted"
 """External Secrets' word, since its chart 2.3, for a PushSecret that has stopped because its source was missing."""
@@ -153,20 +153,22 @@ def _unless_declared(
     """
     live = seen.of(wanted)
     if live is not None:
-        early = standing_before_spec(live, wanted, children.marks(reg.order, reg.uid), seen)
+        early = standing_before_spec(live, wanted, manifests.marks(reg.order, reg.uid), seen)
         if early is not None and early.standing is Standing.REFUSED:
             return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, early.message))
         if early is not None:
             return _wait(early.message)
         # The reference operator leaves the labels off. To add them is to have all pushed and fetched again, so they
         # come with the next change that has this effect anyway.
-        controlled = children.marks(reg.order, reg.uid).controls(live.metadata)
+        controlled = manifests.marks(reg.order, reg.uid).controls(live.metadata)
         inherited = Inherited(labels=Inherited.of(wanted["metadata"]).labels)
         bare = inherited.onto({**wanted, "metadata": _without(wanted["metadata"], "labels")})
         declared = as_declared(live, bare if controlled else wanted) and not outdated(live.metadata, wanted)
         if declared and includes(live.data, data or {}):
             return None
-        unlabelled = data is None and controlled and not live.metadata.labels.keys() & children.labels(reg.order).keys()
+        unlabelled = (
+            data is None and controlled and not live.metadata.labels.keys() & manifests.labels(reg.order).keys()
+        )
         if unlabelled and as_declared(live, {**bare, "metadata": _without(bare["metadata"], "ownerReferences")}):
             wanted = bare
     return _wait(f"{the(wanted)} has yet to be written.").model_copy(update={"do": (write(Act.APPLY, wanted),)})
@@ -180,7 +182,7 @@ def _fetched(consumer: KorcObject, reg: Registration) -> bool:
     """Whether External Secrets made it for the order. One out of a backup has the order's labels and no owner."""
     name, owners = delivery.consumer_name(reg.order), consumer.metadata.owner_references
     if not owners:
-        return all(consumer.metadata.labels.get(key) == value for key, value in children.labels(reg.order).items())
+        return all(consumer.metadata.labels.get(key) == value for key, value in manifests.labels(reg.order).items())
     return any(each.get("kind") == "ExternalSecret" and each.get("name") == name for each in owners)
 
 

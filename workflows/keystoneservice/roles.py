@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from workflows.api.keystoneservice import Account
 from workflows.api.korc import GROUP
-from workflows.keystoneservice import children
-from workflows.keystoneservice.children import Registration
+from workflows.keystoneservice import manifests
 from workflows.keystoneservice.identity import resource_of
-from workflows.scaffold import korc
-from workflows.scaffold.child import Body, Found, Seen, Standing, judge_child, key, write
-from workflows.scaffold.naming import keystone_name_key
-from workflows.scaffold.ownership import Marks
-from workflows.scaffold.verdict import Act
+from workflows.keystoneservice.manifests import Registration
+from workflows.reconcile import korc
+from workflows.reconcile.child import Body, Found, Seen, Standing, judge_child, key, write
+from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.verdict import Act
 
 ASSIGNMENT = "RoleAssignment"
 """The kind that an account without roles can do without: K-ORC has come to serve it late."""
@@ -19,16 +19,16 @@ ASSIGNMENT = "RoleAssignment"
 
 def judge_roles(reg: Registration, account: Account, seen: Seen) -> list[Found]:
     """For each role its import and its assignment, with the role's name in what is said of them (row A15)."""
-    marks, found = children.marks(reg.order, reg.uid), list[Found]()
+    marks, found = manifests.marks(reg.order, reg.uid), list[Found]()
     if account.roles and ASSIGNMENT in seen.unserved:
         message = (
             f"{', '.join(map(repr, account.roles))} cannot be bound: the management cluster does not serve {ASSIGNMENT}"
             f" ({GROUP}/v1alpha1). Install a K-ORC that has it, with its CustomResourceDefinition, or declare no roles."
         )
         return [Found(standing=Standing.REFUSED, message=message)]
-    whose = {"userID": children.user(reg, account, 1, None), "projectID": children.project(reg, account)}
-    for role in children.roles(account):
-        imported, assigned = children.role_import(reg, role), children.assignment(reg, role)
+    whose = {"userID": manifests.user(reg, account, 1, None), "projectID": manifests.project(reg, account)}
+    for role in manifests.roles(account):
+        imported, assigned = manifests.role_import(reg, role), manifests.assignment(reg, role)
         asked = judge_child(imported, marks, seen)
         if (lost := _lost(asked, imported, assigned, marks, seen)) is not None:
             found.append(lost.model_copy(update={"message": f"Role {role!r}: {lost.message}"}))

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from workflows.api.keystoneservice import KeystoneServiceSpec
-from workflows.keystoneservice.children import password_prefix, prefix, role_slug, roles
 from workflows.keystoneservice.delivery import backup_name, consumer_name, source_name
-from workflows.scaffold.order import OrderRef
+from workflows.keystoneservice.manifests import password_prefix, prefix, role_slug, roles
+from workflows.reconcile.order import OrderRef
 
 BESIDE_THE_PLANE = ("RoleAssignment", "Role", "Endpoint", "Service", "User", "Project", "Domain")
 """K-ORC's kinds, dependents first: it would sort them by its finalizers, with a failed attempt for each."""

@@ -7,17 +7,17 @@ from typing import Any
 from temporalio import workflow
 from temporalio.exceptions import ApplicationError
 
-from workflows.scaffold.passes import Serving
-from workflows.scaffold.run import Moved, Trouble
+from workflows.reconcile.phases import Serving
+from workflows.reconcile.run import Moved, Trouble
 
 with workflow.unsafe.imports_passed_through():
     from workflows.api.meta import Model
     from workflows.keystoneservice import gates, reasons
     from workflows.keystoneservice.kind import KIND
-    from workflows.scaffold import steps
-    from workflows.scaffold.carry import Carry
-    from workflows.scaffold.kind import Step
-    from workflows.scaffold.verdict import Outcome
+    from workflows.reconcile import steps
+    from workflows.reconcile.kind import Step
+    from workflows.reconcile.run_state import Carry
+    from workflows.reconcile.verdict import Outcome
 
 
 class Rotated(Model):

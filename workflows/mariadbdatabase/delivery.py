@@ -14,12 +14,12 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
 from workflows.api.mariadbdatabase import MariaDBDatabaseStatus
 from workflows.api.meta import Model
-from workflows.mariadbdatabase import children, reasons
-from workflows.mariadbdatabase.children import Ordered
-from workflows.scaffold.child import Body, as_declared, the, write
-from workflows.scaffold.inherited import outdated
-from workflows.scaffold.ownership import includes
-from workflows.scaffold.verdict import REFRESH_SECONDS, WAIT_SECONDS, Act, Decision, Verdict, false
+from workflows.mariadbdatabase import manifests, reasons
+from workflows.mariadbdatabase.manifests import Ordered
+from workflows.reconcile.child import Body, as_declared, the, write
+from workflows.reconcile.inherited import outdated
+from workflows.reconcile.ownership import includes
+from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Act, Decision, Verdict, false
 
 PORT = 3306
 CA = "ca.crt"
@@ -121,14 +121,14 @@ def keys(parcel: Parcel) -> tuple[str, ...]:
 
 def judge_delivery(want: Ordered, to: Address, parcel: Parcel) -> Decision:
     """How the delivery stands: a chain of early returns, in the order of contracts 4.12."""
-    order, body = want.order, children.delivered(want)
+    order, body = want.order, manifests.delivered(want)
     if parcel.ca is not None and not parcel.ca.value:
         message = f"The database speaks TLS, and {parcel.ca.where} has no {CA} to deliver."
         return _wait(reasons.WAITING_FOR_CA, message)
     if not _complete(parcel.credential):
-        message = f"{the(children.credentials(want))} has no user name and password to deliver."
+        message = f"{the(manifests.credentials(want))} has no user name and password to deliver."
         return _wait(reasons.WAITING_FOR_CREDENTIALS, message)
-    live, owned = parcel.live, children.marks(order, want.uid)
+    live, owned = parcel.live, manifests.marks(order, want.uid)
     if live is not None and not owned.delivered(live.metadata):
         return _refuse(
             reasons.REFUSED,

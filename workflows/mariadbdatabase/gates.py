@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from workflows.api.controlplane import ControlPlane
 from workflows.mariadbdatabase import reasons
-from workflows.scaffold import gates
-from workflows.scaffold.verdict import REFRESH_SECONDS, WAIT_SECONDS
+from workflows.reconcile import gates
+from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS
 
 ONBOARDING = "setup-database-tenant.sh (here: python -m deploy.openbao setup-database-tenant)"
 

@@ -6,10 +6,10 @@ Steps and removal call OpenBao or handle a password, so they are functions: `act
 
 from workflows.api import kinds
 from workflows.api.mariadbdatabase import MariaDBDatabaseSpec
-from workflows.mariadbdatabase import children, delivery, gates, reasons
-from workflows.scaffold.delivery import delivered_name
-from workflows.scaffold.kind import Beside, Call, Children, ConditionType, OrderKind, Step
-from workflows.scaffold.steps import OPENBAO
+from workflows.mariadbdatabase import delivery, gates, manifests, reasons
+from workflows.reconcile.delivery import delivered_name
+from workflows.reconcile.kind import Beside, Call, Children, ConditionType, OrderKind, Step
+from workflows.reconcile.steps import OPENBAO
 
 _DATABASE = ConditionType(
     reasons.DATABASE_READY, metric="MariaDBDatabaseProvision", error=reasons.OPENBAO_ERROR, invalid=reasons.NAME_INVALID
@@ -39,8 +39,8 @@ KIND = OrderKind(
         Children(kinds.DATABASE, Beside.KEYSTONE),
         Children(kinds.SECRET, Beside.ORDER, name=delivered_name),
     ),
-    marks=children.marks,
-    claim=children.reported_claim,
+    marks=manifests.marks,
+    claim=manifests.reported_claim,
     removal="remove_database",
     stages=(Call("withdraw_database"),),
 )

@@ -10,12 +10,12 @@ from datetime import datetime, timedelta
 from workflows.api.korc import KorcObject
 from workflows.api.mariadbdatabase import REFRESH
 from workflows.api.meta import find, is_true
-from workflows.mariadbdatabase import children, reasons, schema
-from workflows.mariadbdatabase.children import SCHEMA_KEY, Body, Ordered
+from workflows.mariadbdatabase import manifests, reasons, schema
 from workflows.mariadbdatabase.gates import ONBOARDING
-from workflows.scaffold.child import Found, Seen, Standing, annotate, judge_declared, the, write
-from workflows.scaffold.ownership import includes
-from workflows.scaffold.verdict import REFRESH_SECONDS, WAIT_SECONDS, Act, Decision, Verdict, Write, false
+from workflows.mariadbdatabase.manifests import SCHEMA_KEY, Body, Ordered
+from workflows.reconcile.child import Found, Seen, Standing, annotate, judge_declared, the, write
+from workflows.reconcile.ownership import includes
+from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Act, Decision, Verdict, Write, false
 
 OVERDUE_SECONDS = 26 * 3600.0
 """Age of a credential at which its refresh, due after a day, is taken for failed. External Secrets keeps its last
@@ -27,7 +27,7 @@ def judge_ground(want: Ordered, seen: Seen) -> Decision:
     refusal = judge_name(want, seen)
     if refusal is not None:
         return refusal
-    if seen.of(children.database(want)) is None and (taken := _claimed(want, seen)) is not None:
+    if seen.of(manifests.database(want)) is None and (taken := _claimed(want, seen)) is not None:
         return taken
     return _client(want, seen)
 
@@ -37,9 +37,9 @@ def judge_name(want: Ordered, seen: Seen) -> Decision | None:
 
     A server is not Ready either while one of its replicas is away. A schema that is there can be used all the same.
     """
-    server, name = children.mariadb(want), want.schema_name
+    server, name = manifests.mariadb(want), want.schema_name
     live = seen.of(server)
-    created = seen.of(children.database(want)) is not None
+    created = seen.of(manifests.database(want)) is not None
     if live is None or not (created or is_true(live.status.conditions, "Ready")):
         state = f"is not Ready{_words(live)}" if live else "does not exist"
         return _wait(reasons.CLUSTER_NOT_READY, f"{the(server)} {state}.")
@@ -68,7 +68,7 @@ def taken_by(want: Ordered, seen: Seen) -> str | None:
     """Who has the schema already, for the log alone: the name may be another tenant's."""
     if want.plane.database is not None and want.schema_name == (want.plane.database.database or "keystone"):
         return f"ControlPlane {want.plane.key}"
-    marks, place = children.marks(want.order, want.uid), want.plane.keystone_namespace
+    marks, place = manifests.marks(want.order, want.uid), want.plane.keystone_namespace
     for found, other in seen.children.items():
         if not found.startswith("Database/") or marks.own(other.metadata):
             continue
@@ -77,7 +77,7 @@ def taken_by(want: Ordered, seen: Seen) -> str | None:
             continue
         if (other.spec.get("name") or other.metadata.name) == want.schema_name:
             return f"Database {other.metadata.namespace}/{other.metadata.name}"
-    holder = seen.claims.get(children.claim(want))
+    holder = seen.claims.get(manifests.claim(want))
     return holder if holder not in (None, want.order.workflow_id) else None
 
 
@@ -88,11 +88,11 @@ def judge_credential(want: Ordered, seen: Seen, revoked: str = "") -> Decision:
     """
     fields, requested = {"roleName": want.role_name}, _requested(want, seen)
     for body, reason in (
-        (children.database(want, seen.of(children.database(want))), reasons.WAITING_FOR_DATABASE),
-        (children.generator(want), reasons.WAITING_FOR_CREDENTIALS),
-        (children.external_secret(want), reasons.WAITING_FOR_CREDENTIALS),
+        (manifests.database(want, seen.of(manifests.database(want))), reasons.WAITING_FOR_DATABASE),
+        (manifests.generator(want), reasons.WAITING_FOR_CREDENTIALS),
+        (manifests.external_secret(want), reasons.WAITING_FOR_CREDENTIALS),
     ):
-        found = judge_declared(body, children.marks(want.order, want.uid), seen)
+        found = judge_declared(body, manifests.marks(want.order, want.uid), seen)
         if not found.ready or not _reported(body["kind"], found.child):
             overdue = _overdue(want, seen) if found.ready else None
             unready = overdue or _unready(want, body, reason, found)
@@ -112,19 +112,19 @@ def judge_credential(want: Ordered, seen: Seen, revoked: str = "") -> Decision:
 
 def fetched(want: Ordered, seen: Seen) -> bool:
     """Whether External Secrets has fetched a credential: then the identity that it logs in by is there."""
-    external = seen.of(children.external_secret(want))
+    external = seen.of(manifests.external_secret(want))
     return external is not None and is_true(external.status.conditions, "Ready")
 
 
 def refresh_time(want: Ordered, seen: Seen) -> str:
     """When External Secrets last fetched a credential; empty if it never did."""
-    external = seen.of(children.external_secret(want))
+    external = seen.of(manifests.external_secret(want))
     return external.status.refresh_time if external else ""
 
 
 def issued(want: Ordered, seen: Seen) -> bool:
     """Whether the Secret that External Secrets writes holds a credential. OpenBao names its users as it likes."""
-    secret = seen.of(children.credentials(want))
+    secret = seen.of(manifests.credentials(want))
     return secret is not None and all(secret.data.get(key) for key in ("username", "password"))
 
 
@@ -145,7 +145,7 @@ def role_due(want: Ordered) -> Decision:
 
 def _claimed(want: Ordered, seen: Seen) -> Decision | None:
     """Two orders for one schema, both looking before either has written: one claim decides (contracts 14.3)."""
-    name = children.claim(want)
+    name = manifests.claim(want)
     if name in seen.claims:
         return None  # it is ours: another's is a collision already
     place = {"metadata": {"namespace": want.plane.namespace, "labels": {SCHEMA_KEY: want.uid} if want.new else {}}}
@@ -157,18 +157,18 @@ def _claimed(want: Ordered, seen: Seen) -> Decision | None:
 def _client(want: Ordered, seen: Seen) -> Decision:
     """The shared identity and client certificate of the plane's orders; the identity matters until it has been used."""
     namespace = want.plane.namespace
-    account, certificate = children.service_account(namespace), children.certificate(namespace)
+    account, certificate = manifests.service_account(namespace), manifests.certificate(namespace)
     do = []
     if not fetched(want, seen) and seen.of(account) is None:
         do.append(write(Act.APPLY, account))
     issued = seen.of(certificate)
     if issued is None or not includes(issued.spec, certificate["spec"]):
         do.append(write(Act.APPLY, certificate))
-    secret = seen.of(children.client_secret(namespace))
-    lacking = [each for each in children.CLIENT_KEYS if not (secret and secret.data.get(each))]
+    secret = seen.of(manifests.client_secret(namespace))
+    lacking = [each for each in manifests.CLIENT_KEYS if not (secret and secret.data.get(each))]
     if lacking or do:
         words = _words(issued) if issued else ""
-        message = f"Secret {namespace}/{children.CLIENT} has no {', '.join(lacking)} yet: {the(certificate)}{words}."
+        message = f"Secret {namespace}/{manifests.CLIENT} has no {', '.join(lacking)} yet: {the(certificate)}{words}."
         if not lacking:
             message = f"{the(certificate)} and its ServiceAccount are being brought up to date."
         decision = _wait(reasons.WAITING_FOR_CERTIFICATE, message)
@@ -194,7 +194,7 @@ def _unready(want: Ordered, body: Body, reason: str, found: Found) -> Decision:
     if body["kind"] == "ExternalSecret":
         meta = body["metadata"]
         said = (
-            f"No credential from {children.creds_path(want.role_name)} yet: {said}. Its events say more (kubectl -n"
+            f"No credential from {manifests.creds_path(want.role_name)} yet: {said}. Its events say more (kubectl -n"
             f" {meta['namespace']} describe externalsecret {meta['name']}); a database that was onboarded before there"
             f" were orders needs {ONBOARDING} once more"
         )
@@ -204,32 +204,32 @@ def _unready(want: Ordered, body: Body, reason: str, found: Found) -> Decision:
 def _not_issued(want: Ordered, seen: Seen) -> Decision | None:
     if issued(want, seen):
         return None
-    secret, where = seen.of(children.credentials(want)), the(children.credentials(want))
-    path = children.creds_path(want.role_name)
+    secret, where = seen.of(manifests.credentials(want)), the(manifests.credentials(want))
+    path = manifests.creds_path(want.role_name)
     state = "has no user name and password" if secret else "is yet to be written"
     return _wait(reasons.WAITING_FOR_CREDENTIALS, f"{where} {state} (from {path}).").model_copy(update={"stays": True})
 
 
 def _requested(want: Ordered, seen: Seen) -> tuple[Write, ...]:
     """Passes a request for a new credential on to External Secrets, which fetches after any change of an annotation."""
-    body = children.external_secret(want)
+    body = manifests.external_secret(want)
     external = seen.of(body)
-    if external is None or not children.marks(want.order, want.uid).own(external.metadata):
+    if external is None or not manifests.marks(want.order, want.uid).own(external.metadata):
         return ()
     done = want.refresh in ("", external.metadata.annotations.get(REFRESH))
     return () if done else (annotate(body, REFRESH, want.refresh),)
 
 
 def _revoked(want: Ordered, seen: Seen, revoked: str) -> Decision | None:
-    body = children.external_secret(want)
-    external, secret = seen.of(body), seen.of(children.credentials(want))
+    body = manifests.external_secret(want)
+    external, secret = seen.of(body), seen.of(manifests.credentials(want))
     assert external is not None
     assert secret is not None
-    user, marked = secret.data["username"], external.metadata.annotations.get(children.REVOKED)
+    user, marked = secret.data["username"], external.metadata.annotations.get(manifests.REVOKED)
     if user not in (revoked, marked):
         return None
     message = f"The delivered user was revoked or dropped on the MariaDB. {the(body)} has yet to fetch a new one."
-    do = () if user == marked else (annotate(body, children.REVOKED, user),)
+    do = () if user == marked else (annotate(body, manifests.REVOKED, user),)
     return _wait(reasons.WAITING_FOR_CREDENTIALS, message).model_copy(update={"do": do, "stays": True})
 
 
@@ -242,7 +242,7 @@ def _overdue(want: Ordered, seen: Seen) -> Decision | None:
     due = _overdue_at(want, seen)
     if due is None or seen.now < due:
         return None
-    body, refreshed = children.external_secret(want), refresh_time(want, seen)
+    body, refreshed = manifests.external_secret(want), refresh_time(want, seen)
     message = (
         f"{the(body)} was last refreshed at {refreshed}, and the credential that it fetched then ends after two days:"
         " see whether External Secrets runs, and read the events of the ExternalSecret."

@@ -12,11 +12,11 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
 from workflows.api.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.api.meta import find
-from workflows.mariadbdatabase import children
-from workflows.scaffold.child import Seen
-from workflows.scaffold.ownership import Marks
-from workflows.scaffold.removal import Removing, judge_removal
-from workflows.scaffold.verdict import Act, Write
+from workflows.mariadbdatabase import manifests
+from workflows.reconcile.child import Seen
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.removal import Removing, judge_removal
+from workflows.reconcile.verdict import Act, Write
 
 GENERATOR = "VaultDynamicSecret"
 BESIDE_THE_PLANE = ("ExternalSecret", GENERATOR)
@@ -69,10 +69,10 @@ def unready_server(server: KorcObject | None) -> tuple[str, ...]:
 
 
 def _policy(spec: MariaDBDatabaseSpec, child: KorcObject, schema: Schema | None) -> tuple[Write, ...]:
-    wanted, meta = children.cleanup(spec), child.metadata
+    wanted, meta = manifests.cleanup(spec), child.metadata
     if schema in (Schema.ANOTHERS, Schema.UNKNOWN):
-        wanted = children.SKIP
-    if child.spec.get("cleanupPolicy") == wanted or (schema is None and wanted != children.SKIP):
+        wanted = manifests.SKIP
+    if child.spec.get("cleanupPolicy") == wanted or (schema is None and wanted != manifests.SKIP):
         return ()
     body = {"spec": {"cleanupPolicy": wanted}}
     return (Write(act=Act.PATCH, kind=DATABASE, namespace=meta.namespace, name=meta.name, body=body),)

@@ -16,7 +16,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from workflows.scaffold.times import seconds
+from workflows.reconcile.times import seconds
 
 _IDENTIFIER = re.compile("[A-Za-z0-9_]{1,64}")
 _RESERVED = frozenset({"mysql", "information_schema", "performance_schema", "sys"})

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from temporalio import workflow
 
-from workflows.scaffold.passes import Serving
+from workflows.reconcile.phases import Serving
 
 with workflow.unsafe.imports_passed_through():
     from workflows.mariadbdatabase.kind import KIND
-    from workflows.scaffold.carry import Carry
+    from workflows.reconcile.run_state import Carry
 
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])

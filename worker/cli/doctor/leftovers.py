@@ -19,9 +19,9 @@ from worker.cli.doctor.planes import planes_of
 from worker.cli.orders import Order, age
 from workflows.api.kinds import LEASE, Kind
 from workflows.api.korc import GROUP
-from workflows.scaffold.kind import Beside, OrderKind, Registry
-from workflows.scaffold.naming import order_named, ownership_labels
-from workflows.scaffold.order import OrderRef
+from workflows.reconcile.kind import Beside, OrderKind, Registry
+from workflows.reconcile.naming import order_named, ownership_labels
+from workflows.reconcile.order import OrderRef
 
 AREA = "orders"
 Place = tuple[Cluster, str | None, tuple[Kind, ...]]

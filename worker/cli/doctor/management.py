@@ -18,8 +18,8 @@ from workflows.api.kinds import (
     SECRET_STORE,
     Kind,
 )
-from workflows.scaffold.kind import Registry
-from workflows.scaffold.naming import WATCHER_LEASE
+from workflows.reconcile.kind import Registry
+from workflows.reconcile.naming import WATCHER_LEASE
 
 AREA = "management"
 _INSTALL = {

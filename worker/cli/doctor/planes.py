@@ -14,8 +14,8 @@ import aiohttp
 
 from activities.cluster import Cluster, Object
 from activities.clusters import BadKubeconfig, Clusters, Unregistered
-from activities.databasejob import bao_of
 from activities.errors import ClusterError
+from activities.mariadbcontext import bao_of
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import Check, asked, fail, ok, warn
 from worker.cli.orders import conditions_of
@@ -32,8 +32,8 @@ from workflows.api.kinds import (
 )
 from workflows.api.korc import KorcObject
 from workflows.api.meta import find
-from workflows.mariadbdatabase.children import CLIENT
-from workflows.scaffold import korc
+from workflows.mariadbdatabase.manifests import CLIENT
+from workflows.reconcile import korc
 
 AREA = "planes"
 _SECONDS = 5.0

@@ -17,7 +17,7 @@ from worker.cli.doctor.check import Check, fail, ok
 from worker.cli.doctor.planes import planes_of
 from worker.cli.orders import Listed, Order
 from workflows.api.controlplane import ControlPlane
-from workflows.scaffold.kind import Registry
+from workflows.reconcile.kind import Registry
 
 AREA = "targets"
 _WIDEN = "add it to the list under the key namespaces of the Secret {}: changes of Databases there are not heard of"

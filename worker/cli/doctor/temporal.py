@@ -19,7 +19,7 @@ from worker.cli.orders import Listed, age
 from worker.cli.reach import MANAGEMENT, PeopleSettings
 from worker.encryption import CannotOpen
 from worker.temporal import TemporalUnusable
-from workflows.scaffold.order import OrderRef
+from workflows.reconcile.order import OrderRef
 
 AREA = "temporal"
 _YOUNG = timedelta(seconds=20)

@@ -1,0 +1,82 @@
+"""The context of one step: its input, the clients, and the write guard."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from dataclasses import dataclass, field, fields
+from typing import Any, Self
+
+from activities.cluster import Cluster, Object
+from activities.clusters import Clusters
+from activities.guard import Pen
+from activities.openbao import OpenBao
+from activities.projection import Projection
+from workflows.api.controlplane import ControlPlane
+from workflows.reconcile.child import Seen
+from workflows.reconcile.kind import OrderKind
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.steps import Task
+
+Functions = Mapping[str, Callable[..., Awaitable[Any]]]
+"""The functions that declarations name: steps, stages of a removal and rotations. Each receives the context."""
+
+
+@dataclass(frozen=True)
+class Job:
+    """Everything that a step works with. A kind may subclass it to add accessors for its spec.
+
+    home     the order's cluster
+    pen      None in a read-only check and for a paused order: the step then only reads
+    earlier  in a read-only check, the objects that earlier steps have read
+    """
+
+    kind: OrderKind
+    task: Task
+    clusters: Clusters
+    home: Cluster
+    openbao: OpenBao
+    pen: Pen | None = None
+    earlier: list[Seen] = field(default_factory=list)
+
+    @classmethod
+    def of(cls, job: Job) -> Self:
+        """The same context as an instance of this subclass."""
+        return cls(**{each.name: getattr(job, each.name) for each in fields(Job)})
+
+    @property
+    def management(self) -> Cluster:
+        return self.clusters.management
+
+    @property
+    def plane(self) -> ControlPlane:
+        return self.task.admitted_plane
+
+    @property
+    def marks(self) -> Marks:
+        return self.kind.marks(self.task.ref, self.task.order.uid)
+
+    @property
+    def log(self) -> dict[str, str]:
+        return {"order": self.task.ref.workflow_id}
+
+    def projection(
+        self,
+        elsewhere: Mapping[str, Cluster] | None = None,
+        *,
+        fill: Callable[[Object], Object] = lambda body: body,
+        may_lack: Collection[str] = (),
+    ) -> Projection:
+        """An empty view of the order's children. `Projection` describes the parameters."""
+        order, children = self.task.order, self.kind.children
+        return Projection(
+            self.management,
+            self.task.ref,
+            self.marks,
+            self.pen,
+            fill,
+            elsewhere,
+            may_lack={*may_lack, *(each.resource.kind for each in children if each.optional)},
+            uid=order.uid,
+            ids=self.kind.ids(order.status),
+            resources=[each.resource for each in children],
+        )

@@ -1,0 +1,150 @@
+"""An ordered database as its steps read it: what the order declares, which clusters it is about, where OpenBao is."""
+
+from __future__ import annotations
+
+import logging
+import time
+from base64 import b64decode
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+
+from activities.cluster import Cluster, Object
+from activities.context import Job
+from activities.errors import OpenBaoError
+from activities.guard import Pen
+from activities.projection import child_of
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import LEASE, SECRET, SECRET_STORE, STORE_KINDS, VAULT_DYNAMIC_SECRET
+from workflows.api.korc import KorcObject
+from workflows.api.mariadbdatabase import Bao, MariaDBDatabaseSpec, Store
+from workflows.mariadbdatabase import manifests, reasons
+from workflows.mariadbdatabase.manifests import CLIENT, CLIENT_KEYS, Ordered
+from workflows.reconcile.steps import START_TO_CLOSE, STEP_DEADLINE
+from workflows.reconcile.verdict import WAIT_SECONDS, Decision, Verdict
+
+_log = logging.getLogger(__name__)
+
+_REQUEST_SECONDS = (START_TO_CLOSE - STEP_DEADLINE).total_seconds()
+"""How long a request may last that a step has begun before its deadline."""
+_MARGIN_SECONDS = 4.0
+"""By how much it must be over before Temporal gives the step up: who did not answer is to be said by name."""
+
+_NEW = timedelta(minutes=10)
+"""How long a client certificate counts as new. Orders share it, and one of them is enough to have it issued anew."""
+
+_LAST_RESORT = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
+"""The store that the reference operator asks when the plane is gone."""
+
+
+@dataclass(frozen=True)
+class DatabaseJob(Job):
+    """One step's task, in the words of the kind."""
+
+    bao: Bao = field(default_factory=Bao)
+
+    @property
+    def spec(self) -> MariaDBDatabaseSpec:
+        return MariaDBDatabaseSpec.model_validate(self.task.order.spec)
+
+    @property
+    def schema_name(self) -> str:
+        return self.spec.effective_name(self.task.ref.name)
+
+    @property
+    def want(self) -> Ordered:
+        order, new = self.task.order, not self.task.order.status.get("roleName")
+        return Ordered(
+            order=self.task.ref, uid=order.uid, namespace_uid=order.namespace_uid,
+            spec=self.spec, plane=self.plane, bao=self.bao, new=new, inherited=order.inherited, refresh=order.refresh,
+        )  # fmt: skip
+
+
+async def bao_of(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao:
+    """Where OpenBao is, by the plane's store; one that is not there leaves it at the reference's default."""
+    return await _stored_bao(management, ref, namespace) or Bao()
+
+
+async def issuer_of(job: DatabaseJob) -> Bao:
+    """Where the OpenBao is that issued the order's credentials: by the plane's store, and if that is gone by what the
+    credentials were fetched with."""
+    management, ref, namespace = job.management, _LAST_RESORT, job.task.order.plane_namespace
+    if job.task.plane is not None:
+        ref = job.plane.store_ref
+        if (stored := await _stored_bao(management, ref, namespace)) is not None:
+            return stored
+    generator = await management.get(VAULT_DYNAMIC_SECRET, namespace, manifests.credentials_name(job.task.ref))
+    if generator is None:
+        return await bao_of(management, ref, namespace)
+    return Bao.of(Store.model_validate({"spec": {"provider": {"vault": generator["spec"]["provider"]}}}))
+
+
+async def _stored_bao(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao | None:
+    kind = STORE_KINDS.get(ref["kind"])
+    raw = await management.get(kind, namespace if kind is SECRET_STORE else None, ref["name"]) if kind else None
+    return Bao.of(Store.model_validate(raw)) if raw else None
+
+
+@asynccontextmanager
+async def trusted(job: DatabaseJob) -> AsyncIterator[None]:
+    """Has the client certificate issued anew if OpenBao turns out to be of another authority.
+
+    cert-manager does not do that when an authority is renewed, and until the certificate's own end nobody could log in.
+    """
+    try:
+        yield
+    except OpenBaoError as error:
+        if error.untrusted and job.pen is not None:
+            await _reissue(job, job.pen)
+        raise
+
+
+async def _reissue(job: DatabaseJob, pen: Pen) -> None:
+    """Deletes the certificate's Secret, which cert-manager then makes anew. A new one is left: that would not help."""
+    namespace = job.task.order.plane_namespace
+    secret = await job.management.get(SECRET, namespace, CLIENT)
+    meta = secret["metadata"] if secret else {}
+    if (meta.get("annotations") or {}).get("cert-manager.io/certificate-name") != CLIENT:
+        return
+    if datetime.now(UTC) - datetime.fromisoformat(meta["creationTimestamp"]) < _NEW:
+        return
+    await pen.lift()
+    await job.management.delete(SECRET, namespace, CLIENT, meta["uid"], meta["resourceVersion"])
+    _log.warning("the client certificate for OpenBao is of a former authority, and is issued anew", extra=job.log)
+
+
+async def key_of(job: DatabaseJob, claim: str) -> str | None:
+    """The key by which the order claimed its schema on the server: empty if its claim needs none, None if the order has
+    no claim. Another order's key is never answered, for it would give that order's schema away."""
+    lease = await job.management.get(LEASE, job.task.order.plane_namespace, claim)
+    if lease is None or lease["spec"].get("holderIdentity") != job.task.ref.workflow_id:
+        return None
+    return str((lease["metadata"].get("labels") or {}).get(manifests.SCHEMA_KEY, ""))
+
+
+def child(raw: Object | None) -> KorcObject | None:
+    return child_of(raw) if raw else None
+
+
+def values(secret: Object | None) -> dict[str, bytes]:
+    return {key: b64decode(value) for key, value in ((secret or {}).get("data") or {}).items()}
+
+
+def complete(client: Object | None) -> bool:
+    have = values(client)
+    return all(have.get(key) for key in CLIENT_KEYS)
+
+
+def until(pen: Pen | None, at_most: float = 60.0) -> float:
+    """When the last answer to the step's requests must have come: in time for the step to say what did not answer."""
+    left = pen.left if pen is not None else STEP_DEADLINE.total_seconds()
+    return time.monotonic() + min(max(left, 0) + _REQUEST_SECONDS - _MARGIN_SECONDS, at_most)
+
+
+def unavailable(type_: str, plane: ControlPlane, error: Exception) -> Decision:
+    message = (
+        f"Cluster {plane.keystone_cluster!r}, where Keystone of ControlPlane {plane.key} is, cannot be used: {error}."
+    )
+    reason = reasons.CLUSTER_UNAVAILABLE
+    return Decision(verdict=Verdict(type=type_, status=False, reason=reason, message=message, again=WAIT_SECONDS))

@@ -1,0 +1,96 @@
+"""What a KeystoneProject's children mean, and the writes that move them on. A pure function of what was seen.
+
+`judge` is asked again after every write, until it wants none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from workflows.api.controlplane import ControlPlane
+from workflows.api.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
+from workflows.keystoneproject import manifests, reasons
+from workflows.reconcile import gated, korc
+from workflows.reconcile.child import Body, Seen, Standing
+from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import Task
+from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
+
+RESERVED_SERVICES = ("glance", "placement", "barbican", "neutron", "cinder", "nova")
+"""Built-in services whose project `service-<name>` the plane creates itself, enabled or not."""
+
+_REASONS = {
+    Standing.REFUSED: reasons.ERROR,
+    Standing.COLLISION: reasons.COLLISION,
+    Standing.PROBING: reasons.PROBING,
+    Standing.FAILED: reasons.FAILED,
+    Standing.WAITING: reasons.WAITING,
+}
+
+
+def reads(task: Task, seen: Seen) -> Iterator[Body]:
+    """The managed Project, and then its probe if there may be one."""
+    project = manifests.project(task.ref, task.admitted_plane, _name(task))
+    yield project
+    if not seen.has_read(project):
+        return
+    live = seen.of(project)
+    undecided = live is None or (korc.terminal(live) is not None and not live.status.id)
+    # A new order has a Project only if an earlier attempt was interrupted, and that may have left a probe.
+    if undecided if task.order.status.get("conditions") else live is not None:
+        yield manifests.probe(task.ref, task.admitted_plane, _name(task))
+
+
+def judge_step(task: Task, seen: Seen) -> Decision:
+    return judge(task.ref, _name(task), task.admitted_plane, seen)
+
+
+def _name(task: Task) -> str:
+    return KeystoneProjectSpec.model_validate(task.order.spec).effective_name(task.ref.name)
+
+
+def judge(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decision:
+    """How the order stands. `name` is the project's effective name."""
+    live = seen.of(manifests.project(order, plane, name))
+    if _reserved(plane, name):
+        remedy = (
+            "delete this order and create one with another projectName."
+            if live is None or not manifests.marks(order).own(live.metadata)
+            # The plane has come to name its admin project so: whoever followed the other advice would delete that.
+            else "this order has made the project, and deleting the order would delete it: give the plane's"
+            " spec.korc.adminCredential another projectName first."
+        )
+        message = f"ControlPlane {plane.key} reserves the project name {name!r} for itself; {remedy}"
+        return Decision(verdict=false(reasons.PROJECT_READY, reasons.COLLISION, message, REFRESH_SECONDS))
+    found = gated.judge_gated(order, _project(order, name, plane), seen)
+    if found.ready and live is not None:
+        message = f"Project {name!r} exists in domain {plane.admin_domain!r}."
+        status = KeystoneProjectStatus(project_id=live.status.id, project_name=name, domain_name=plane.admin_domain)
+        verdict = Verdict(type=reasons.PROJECT_READY, status=True, reason=reasons.PROVISIONED, message=message)
+        return Decision(verdict=verdict, do=found.do, fields=status.model_dump(by_alias=True))
+    waits = found.standing in (Standing.PROBING, Standing.WAITING)
+    outage = found.standing is Standing.FAILED and korc.temporary(found.child)
+    classified = korc.classify_wait(plane, [found.child]) if (waits or outage) and found.child else None
+    verdict = false(reasons.PROJECT_READY, *(classified or (_REASONS[found.standing], found.message)))
+    return Decision(verdict=verdict, do=found.do, stays=waits and classified is None)
+
+
+def _project(order: OrderRef, name: str, plane: ControlPlane) -> gated.Gated:
+    """The managed Project behind its probe."""
+    return gated.Gated(
+        child=manifests.project(order, plane, name),
+        probe=manifests.probe(order, plane, name),
+        claim=manifests.claim(plane, name),
+        marks=manifests.marks(order),
+        named=f"project {name!r}",
+        where=f"domain {plane.admin_domain!r}",
+        remedy="It is never taken over: order under another projectName, or delete that project in Keystone if nobody"
+        " needs it.",
+        anew="Delete this order and create it anew.",
+    )
+
+
+def _reserved(plane: ControlPlane, name: str) -> bool:
+    taken = (plane.admin_project, *(f"service-{service}" for service in RESERVED_SERVICES))
+    return keystone_name_key(name) in {keystone_name_key(each) for each in taken}

@@ -1,0 +1,247 @@
+"""What a MariaDBDatabase's children should be: names and bodies, and nothing else (contracts 3.3).
+
+A body is complete and deterministic. That matters most for the ExternalSecret: each change of it, however small, makes
+the engine create another SQL user.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from workflows.api.controlplane import ControlPlane
+from workflows.api.korc import KorcObject
+from workflows.api.mariadbdatabase import DELETE, Bao, MariaDBDatabaseSpec
+from workflows.api.meta import Model
+from workflows.mariadbdatabase import schema
+from workflows.mariadbdatabase.schema import Role
+from workflows.reconcile.delivery import delivered_secret, delivering_marks
+from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
+from workflows.reconcile.order import OrderRef, finalizer
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.steps import OrderSeen
+
+SEGMENT = "database"
+FINALIZER = finalizer("MariaDBDatabase")
+
+ENGINE = "database/mariadb"
+"""The mount of OpenBao's database engine."""
+ACCOUNT = "order-db-creds"
+"""ServiceAccount by which External Secrets logs in for every order of a plane; the auth role is `order-db`."""
+CLIENT = "order-db-openbao-client"
+"""Certificate, and the Secret it makes, by which OpenBao's listener lets orders of a plane in."""
+MAX_COMMON_NAME = 64
+"""X.509's limit; cert-manager refuses a longer one."""
+CLIENT_KEYS = ("tls.crt", "tls.key", "ca.crt")
+
+SCHEMA_KEY = "c5c3.io/schema-key"
+"""Label of a schema's claim: the key by which the schema was claimed on the server, see `schema`. It is the uid of the
+order that first had the schema. A claim that an older release made has none, and counts without it."""
+
+REVOKED = "c5c3.io/revoked-user"
+"""Annotation of the ExternalSecret: the fingerprint of a user that lost its access. Setting it causes one fetch."""
+
+SKIP = "Skip"
+"""mariadb-operator's word for a schema that stays when its Database is deleted."""
+
+Body = dict[str, Any]
+
+
+class Ordered(Model):
+    """What every child is made of: the order, the uids that owner references need, its plane, and where OpenBao is.
+
+    new  the order has had no role in OpenBao yet, so nothing proves that the schema is its own
+    """
+
+    order: OrderRef
+    uid: str
+    namespace_uid: str = ""
+    spec: MariaDBDatabaseSpec
+    plane: ControlPlane
+    bao: Bao = Bao()
+    new: bool = False
+    inherited: Inherited = Inherited()
+    refresh: str = ""
+
+    @property
+    def schema_name(self) -> str:
+        return self.spec.effective_name(self.order.name)
+
+    @property
+    def mariadb(self) -> str:
+        """The shared MariaDB's name; the gates let no plane without one through."""
+        return self.plane.database.cluster_ref.name if self.plane.database else ""
+
+    @property
+    def role(self) -> Role:
+        return schema.role(self.schema_name, self.plane.keystone_namespace)
+
+    @property
+    def role_name(self) -> str:
+        return role_name(self.order, self.plane.namespace)
+
+    @property
+    def asking_role_name(self) -> str:
+        return asking_role_name(self.order, self.plane.namespace)
+
+
+def prefix(order: OrderRef) -> str:
+    return child_prefix(order, SEGMENT)
+
+
+def credentials_name(order: OrderRef) -> str:
+    """Generator, ExternalSecret, and the Secret that External Secrets writes beside the plane."""
+    return f"{prefix(order)}credentials"
+
+
+def role_name(order: OrderRef, plane_namespace: str) -> str:
+    """The dot after the plane's namespace is what OpenBao's policy holds that namespace to."""
+    return f"order.{plane_namespace}.{prefix(order).removesuffix('-')}"
+
+
+def asking_role_name(order: OrderRef, plane_namespace: str) -> str:
+    """The role that is there only while the server is asked whose a schema is."""
+    return f"order.{plane_namespace}.{prefix(order)}claim"
+
+
+def checking_role_name(order: OrderRef, plane_namespace: str) -> str:
+    """The role that exists only while the delivered user is looked up on the server."""
+    return f"order.{plane_namespace}.{prefix(order)}check"
+
+
+def creds_path(role: str) -> str:
+    """Where the engine issues a credential, a new SQL user at every read, and what its leases are revoked by."""
+    return f"{ENGINE}/creds/{role}"
+
+
+def marks(order: OrderRef, uid: str) -> Marks:
+    return delivering_marks(SEGMENT, order, uid)
+
+
+def claim(want: Ordered) -> str:
+    """The Lease that stands for this schema."""
+    plane = want.plane
+    return claim_of(plane.key, plane.keystone_cluster, plane.keystone_namespace, want.mariadb, want.schema_name)
+
+
+def reported_claim(ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> str:
+    """The Lease for the order's schema; empty until the status has a role."""
+    if plane is None or not order.status.get("roleName"):
+        return ""
+    return claim(Ordered(order=ref, uid=order.uid, spec=MariaDBDatabaseSpec.model_validate(order.spec), plane=plane))
+
+
+def claim_of(plane_key: str, cluster: str, namespace: str, mariadb: str, schema_name: str) -> str:
+    """The same by its parts. The name is spelled out, not folded: whether schemas differ by case only the server knows,
+    and it is asked."""
+    return claim_name(plane_key, "Database", f"{cluster}/{namespace}/{mariadb}", schema_name.encode().hex())
+
+
+def mariadb(want: Ordered) -> Body:
+    """Whom to ask for; it is read, never written."""
+    return {"kind": "MariaDB", "metadata": {"name": want.mariadb, "namespace": want.plane.keystone_namespace}}
+
+
+def database(want: Ordered, live: KorcObject | None = None) -> Body:
+    """Beside the MariaDB: mariadb-operator looks for the server in the Database's own namespace.
+
+    live  the Database that is there. Its character set is immutable, and a retry interval is not worth a write
+    """
+    initial = {"characterSet": schema.CHARACTER_SET, "collate": schema.COLLATION, "retryInterval": "30s"}
+    if live is not None:
+        initial = {field: live.spec[field] for field in initial if field in live.spec}
+    spec = {
+        "mariaDbRef": {"name": want.mariadb, "waitForIt": True},
+        "name": want.schema_name,
+        "cleanupPolicy": cleanup(want.spec),
+        **initial,
+    }
+    meta = {
+        "name": f"{prefix(want.order)}database",
+        "namespace": want.plane.keystone_namespace,
+        "labels": ownership_labels(want.order),
+    }
+    return {"kind": "Database", "metadata": meta, "spec": spec}
+
+
+def cleanup(spec: MariaDBDatabaseSpec) -> str:
+    """The order's policy in mariadb-operator's words."""
+    return "Delete" if spec.effective_policy == DELETE else SKIP
+
+
+def service_account(plane_namespace: str) -> Body:
+    """Shared by all orders of the plane, so it is nobody's: no labels, no owner."""
+    return {"kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "namespace": plane_namespace}}
+
+
+def certificate(plane_namespace: str) -> Body:
+    """Shared likewise."""
+    name = f"{CLIENT}.{plane_namespace}.svc"
+    spec = {
+        "secretName": CLIENT,
+        "duration": "8760h",
+        "renewBefore": "720h",
+        "usages": ["client auth"],
+        "commonName": name if len(name) <= MAX_COMMON_NAME else CLIENT,
+        "issuerRef": {"name": "openbao-ca-issuer", "kind": "ClusterIssuer"},
+    }
+    return {"kind": "Certificate", "metadata": {"name": CLIENT, "namespace": plane_namespace}, "spec": spec}
+
+
+def client_secret(plane_namespace: str) -> Body:
+    """The Secret that cert-manager writes; it is read, never written."""
+    return {"kind": "Secret", "metadata": {"name": CLIENT, "namespace": plane_namespace}}
+
+
+def generator(want: Ordered) -> Body:
+    """Reads the role's creds path, as the shared identity and with the shared client certificate."""
+    provider: Body = {
+        "server": want.bao.server,
+        "version": "v2",
+        "auth": {
+            "kubernetes": {
+                "mountPath": want.bao.mount,
+                "role": "order-db",
+                "serviceAccountRef": {"name": ACCOUNT},
+            }
+        },
+        "caProvider": {"type": "Secret", "name": CLIENT, "key": "ca.crt"},
+        "tls": {"certSecretRef": {"name": CLIENT}, "keySecretRef": {"name": CLIENT}},
+    }
+    if want.bao.namespace:
+        provider["namespace"] = want.bao.namespace
+    spec = {"path": creds_path(want.role_name), "method": "GET", "provider": provider}
+    return {"kind": "VaultDynamicSecret", "metadata": _beside_the_plane(want), "spec": spec}
+
+
+def external_secret(want: Ordered) -> Body:
+    """Fetches a credential every 24 hours; the labels on its Secret bring each new one to the order's notice."""
+    ref = {
+        "apiVersion": "generators.external-secrets.io/v1alpha1",
+        "kind": "VaultDynamicSecret",
+        "name": credentials_name(want.order),
+    }
+    spec = {
+        "refreshInterval": "24h",
+        "target": {
+            "name": credentials_name(want.order),
+            "creationPolicy": "Owner",
+            "template": {"metadata": {"labels": ownership_labels(want.order)}},
+        },
+        "dataFrom": [{"sourceRef": {"generatorRef": ref}}],
+    }
+    return {"kind": "ExternalSecret", "metadata": _beside_the_plane(want), "spec": spec}
+
+
+def credentials(want: Ordered) -> Body:
+    """The Secret that External Secrets writes; it is read, never written."""
+    return {"kind": "Secret", "metadata": {"name": credentials_name(want.order), "namespace": want.plane.namespace}}
+
+
+def delivered(want: Ordered) -> Body:
+    return delivered_secret(want.order, want.uid, want.namespace_uid, want.inherited)
+
+
+def _beside_the_plane(want: Ordered) -> Body:
+    name, namespace = credentials_name(want.order), want.plane.namespace
+    return {"name": name, "namespace": namespace, "labels": ownership_labels(want.order)}

@@ -1,0 +1,42 @@
+"""The Secret `<name>-credentials` that a kind writes beside its order, and the marks of a kind that has one."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.naming import child_prefix, ownership_labels
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.ownership import Marks, owners
+
+
+def delivered_name(order: OrderRef) -> str:
+    """People refer to this name, so it has no hash."""
+    return f"{order.name}-credentials"
+
+
+def delivered_secret(order: OrderRef, uid: str, namespace_uid: str, inherited: Inherited) -> dict[str, Any]:
+    """The Secret's manifest without its data."""
+    meta = {
+        "name": delivered_name(order),
+        "namespace": order.namespace,
+        "labels": _labels(order),
+        "ownerReferences": owners(order.kind, order.namespace, order.name, uid, namespace_uid),
+    }
+    return inherited.onto({"kind": "Secret", "metadata": meta, "type": "Opaque"})
+
+
+def delivering_marks(segment: str, order: OrderRef, uid: str) -> Marks:
+    """The marks of children named `<name>-<hash>-<segment>-…`, and of the delivered Secret."""
+    return Marks(
+        labels=ownership_labels(order),
+        prefix=child_prefix(order, segment),
+        also=(f"Secret/{delivered_name(order)}",),
+        owner=uid,
+        beside=_labels(order),
+    )
+
+
+def _labels(order: OrderRef) -> dict[str, str]:
+    """Without the cluster's label, which distinguishes a child beside the plane."""
+    return {key: value for key, value in ownership_labels(order).items() if not key.endswith("-cluster")}

@@ -1,0 +1,123 @@
+"""The two base classes of every kind's workflows: one serves an order, the other tears it down.
+
+Both run under the order's workflow id and continue as each other, so provisioning and teardown never overlap.
+"""
+
+from __future__ import annotations
+
+from temporalio import workflow
+
+from workflows.reconcile.run import Over, Run, Trouble
+
+with workflow.unsafe.imports_passed_through():
+    from workflows.reconcile import steps
+    from workflows.reconcile.kind import Step
+    from workflows.reconcile.sequence import run_steps
+    from workflows.reconcile.verdict import Outcome
+
+
+class Serving(Run):
+    """Admits the order, runs the steps of its kind, and writes its status."""
+
+    phase = "serving"
+
+    async def one_pass(self) -> None:
+        outcome = await self.outcome(await self._admit())
+        await self.report(outcome, note=self.order.paused)
+
+    async def outcome(self, admitted: steps.Admitted) -> Outcome:
+        """A gate's refusal, the result of the read-only check of a Ready order, or the result of the steps."""
+        if admitted.refused:
+            return Outcome(verdicts=admitted.refused, fields=self.kind.undeclared(self.order.spec).fields)
+        if admitted.found is not None:
+            return admitted.found
+        return await run_steps(
+            self.kind, steps.Task(ref=self.ref, order=self.order, plane=admitted.plane), self.execute
+        )
+
+    async def execute(self, step: Step, task: steps.Task) -> Outcome:
+        """Runs one step as an activity. A failure becomes a verdict, so that the other steps continue."""
+        try:
+            return await self.step(steps.Activity(step.name, Outcome), task, step.summary.format(order=self.ref.key))
+        except Trouble as trouble:
+            if step.errors is not None and trouble.type not in step.errors:
+                raise
+            return self.trouble_verdict(step.condition.type, step.condition.error, trouble)
+
+    async def _admit(self) -> steps.Admitted:
+        """Reads the order. If it is deleted, the run continues as its teardown."""
+        teardown = f"{self.kind.name}Teardown"
+        found = await self.step(steps.ADMIT, self.ref, f"admit {self.ref.key}")
+        self.order, self.ref = found.order, self.ref.under(found.made_on or self.ref.cluster)
+        if found.state is steps.State.GONE:
+            if self.bereft is None or found.unknown:
+                raise Over
+            # The API server deletes an order at once if it had no finalizer when the request arrived.
+            await self.hand_over(teardown)
+        begun = steps.Task(ref=self.ref, order=found.order, plane=found.plane, gone=True)
+        self.bereft = begun if found.begun else None
+        if found.state is steps.State.DELETING:
+            if not found.order.finalized:
+                raise Over
+            self.finds_deleted()
+            await self.hand_over(teardown)
+        self.finds_served(begun=found.begun or not found.order.finalized)
+        if found.trouble:
+            raise Trouble(found.trouble)
+        return found
+
+
+class Teardown(Run):
+    """Removes the children of a deleted order, and then its finalizer."""
+
+    phase = "being torn down"
+
+    async def passes(self) -> None:
+        await self.outlive_late_writes()
+        await super().passes()
+
+    async def one_pass(self) -> None:
+        examined = await self.step(steps.EXAMINE, self.ref, f"examine {self.ref.key}")
+        self.order, self.ref = examined.order, self.ref.under(examined.made_on or self.ref.cluster)
+        if examined.state is steps.State.PRESENT:
+            await self.hand_over(self.kind.name)
+        if examined.state is steps.State.GONE and self.bereft is not None and not examined.unknown:
+            await self._remove_orphans(self.bereft)
+            return
+        self.bereft = None
+        if examined.state is steps.State.GONE or not self.order.finalized:
+            raise Over
+        if examined.trouble:
+            raise Trouble(examined.trouble)
+        if self.order.paused:
+            self.leave((self.order.paused,))
+            await self.report(Outcome(verdicts=()), note=f"Deletion waits: {self.order.paused}")
+        else:
+            await self._remove_and_release(examined)
+
+    async def _remove_and_release(self, examined: steps.Admitted) -> None:
+        task = steps.Task(ref=self.ref, order=self.order, plane=examined.plane)
+        removal = await self._remove(task, f"remove the children of {self.ref.key}")
+        for name in examined.names:
+            if removal.held or removal.left:
+                break
+            named = task.model_copy(update={"ref": self.ref.under(name)})
+            removal = await self._remove(named, f"remove what {self.ref.key} made on {name}")
+        if removal.held:
+            await self.report(Outcome(verdicts=removal.held))
+        elif removal.left:
+            self.leave(removal.left)
+            await self.report(Outcome(verdicts=()), note=f"Deletion waits for {'; '.join(removal.left)}")
+        else:
+            await self.step(steps.RELEASE, task, f"release {self.ref.key}")
+            raise Over
+
+    async def _remove_orphans(self, task: steps.Task) -> None:
+        """Removes the children of an order that vanished before its finalizer took effect."""
+        removal = await self._remove(task, f"remove the children of {self.ref.key}, which is gone")
+        self.leave(removal.left or tuple(verdict.message for verdict in removal.held))
+        if not (removal.left or removal.held):
+            raise Over
+
+    async def _remove(self, task: steps.Task, summary: str) -> steps.Removal:
+        return await self.step(steps.Activity(self.kind.removal, steps.Removal), task, summary)

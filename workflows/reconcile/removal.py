@@ -1,0 +1,309 @@
+"""Taking an order's children back: what may be deleted now, in which order, and what is waited for.
+
+K-ORC deletes by name what it never got an id of. So a managed child without one is asked about first, by a probe made
+of the child itself, and let go of when a resource of its name may be a stranger's (contracts 14.2). So is what was
+pushed to a store that is certainly gone: the step asks for the store, whatever External Secrets says of it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from datetime import datetime, timedelta
+from typing import Any
+
+from workflows.api.controlplane import ControlPlane
+from workflows.api.korc import GROUP, KorcObject
+from workflows.api.meta import Model, find
+from workflows.reconcile import korc, resource
+from workflows.reconcile.child import Found, Seen, Standing, credited, judge_declared, let_go, the, write
+from workflows.reconcile.gated import Gated, ask
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.verdict import Act, Write
+
+CREATE_GRACE = timedelta(seconds=30)
+"""How long a managed child may be without an id because K-ORC is creating its resource at this moment."""
+
+STORE_GRACE = timedelta(seconds=30)
+"""How long External Secrets may take before its store is asked for. The owner of one that is gone may make it anew."""
+
+RESPONSE_TRUST = timedelta(seconds=30)
+"""How long a response to a probe counts as proof that Keystone is up."""
+
+PUSHED = "PushSecret"
+_NOT_KORCS = {
+    PUSHED: "External Secrets",
+    "ExternalSecret": "External Secrets",
+    "VaultDynamicSecret": "External Secrets",
+    "Database": "mariadb-operator",
+    "Secret": "",
+}
+"""Whose words are on an object that is not K-ORC's; nobody's on a Secret."""
+
+
+class Removing(Model):
+    """What to do now, and what is left, in words; nothing left means that all is gone.
+
+    stays  K-ORC may be done within seconds, so a step that has just written waits for it
+    """
+
+    do: tuple[Write, ...] = ()
+    left: tuple[str, ...] = ()
+    stays: bool = False
+
+
+def judge_removal(
+    kinds: Sequence[str],
+    marks: Marks,
+    plane: ControlPlane | None,
+    seen: Seen,
+    keep: Callable[[str], bool] = lambda _: False,
+    since: datetime | None = None,
+    lost: Collection[str] = (),
+) -> Removing:
+    """What may be deleted of the order's children of these kinds, which come dependents first.
+
+    plane  None when it is gone: nobody can be asked then, so what has no id is let go of
+    keep   whether a child of this name stays
+    since  when the order was deleted: what a probe found out before is not believed, for K-ORC deletes by name what it
+           has no id of, and a stranger may have taken the name meanwhile
+    lost   names of the PushSecrets that nobody can take back any more
+    """
+    do: list[Write] = []
+    left: list[str] = []
+    asked: set[str] = set()
+    for kind, child in _ours(kinds, marks, seen, keep):
+        body = _body(kind, child)
+        if child.deleting:
+            stranded = _bound(kind, child) and child.metadata.name in lost
+            anothers = not _kept(child) and resource.is_anothers(kind, child, seen.ids)
+            do += [write(Act.DETACH, body)] if stranded or anothers else []
+            do += credited(child, {**body, "spec": _credentials(kind, child, plane)})
+            do += _freed(kind, child, body) if _kept(child) or plane is None else []
+            left.append(_to_be_gone(body, child))
+            continue
+        if child.metadata.name in asked:
+            continue  # a probe or an import that a remaining child needs
+        found = _may_go(kind, child, body, marks, plane, seen, since)
+        refs = child.spec.get("resource") or {}
+        # Keystone removes the assignments of a deleted user by itself.
+        if found.ready and plane and kind == "RoleAssignment" and keep(refs.get("userRef", "")):
+            found = _keystone_responds(child, body, marks, plane, seen)
+            asked.update(() if found.ready else (refs["roleRef"],))
+        if found.ready:
+            do.append(write(Act.DELETE, body))
+            left.append(_to_be_gone(body, child))
+        else:
+            asked.add(probe_name(child))
+            do += found.do
+            left.append(f"{the(body)} to be deleted: {found.message}")
+    # Without the plane K-ORC has no credentials and answers nothing; External Secrets may have its store yet.
+    answers = [each for each in left if plane is not None or each.startswith(PUSHED)]
+    return Removing(do=tuple(do), left=tuple(left), stays=bool(answers))
+
+
+def held_pushes(marks: Marks, seen: Seen, grace: timedelta | None = None) -> tuple[KorcObject, ...]:
+    """The order's PushSecrets that External Secrets was to take back by now and has not.
+
+    grace  how long it may take, by default `STORE_GRACE`
+    """
+    grace = STORE_GRACE if grace is None else grace
+    pushed = [child for kind, child in _ours((PUSHED,), marks, seen, lambda _: False) if _bound(kind, child)]
+    return tuple(
+        child
+        for child in pushed
+        if child.metadata.deletion_timestamp is not None and seen.now - child.metadata.deletion_timestamp >= grace
+    )
+
+
+def judge_pushed(marks: Marks, seen: Seen, lost: Collection[str]) -> Removing:
+    """Lets go of the PushSecrets that nobody can take back any more."""
+    bound = [_body(PUSHED, child) for child in held_pushes(marks, seen, timedelta()) if child.metadata.name in lost]
+    return Removing(do=tuple(write(Act.DETACH, body) for body in bound), left=tuple(the(body) for body in bound))
+
+
+def _bound(kind: str, child: KorcObject) -> bool:
+    """Whether its deletion waits until what was pushed is taken back."""
+    return kind == PUSHED and child.spec.get("deletionPolicy") == "Delete"
+
+
+def _credentials(kind: str, child: KorcObject, plane: ControlPlane | None) -> dict[str, Any]:
+    """By which K-ORC may log in for the child; nothing where there is no plane, or no K-ORC."""
+    if plane is None or kind in _NOT_KORCS:
+        return {}
+    return {"cloudCredentialsRef": plane.cred_ref if _unmanaged(child) else plane.managed_cred_ref}
+
+
+def _to_be_gone(body: dict[str, Any], child: KorcObject) -> str:
+    """Whose turn it is, with the last words on it: K-ORC's, or of whoever holds the object."""
+    if body["kind"] not in _NOT_KORCS:
+        words = f"{the(body)} to be gone (K-ORC: {korc.words(child)})"
+        for finalizer, setter in _borrowed(body["kind"], child).items():
+            words += (
+                f"; {setter} has set the finalizer {finalizer}, which K-ORC does not take off: do so once the resource"
+                " is gone from Keystone"
+            )
+        return words
+    ready = find(child.status.conditions, "Ready")
+    whose = _NOT_KORCS[body["kind"]]
+    words = f"; {whose}: {ready.message}" if ready is not None and ready.status != "True" else ""
+    return f"{the(body)} to be gone (held by {', '.join(child.metadata.finalizers) or 'nobody'}{words})"
+
+
+def probe_name(child: KorcObject) -> str:
+    return f"{child.metadata.name}-probe"
+
+
+def _ours(kinds: Sequence[str], marks: Marks, seen: Seen, keep: Callable[[str], bool]) -> list[tuple[str, KorcObject]]:
+    """The order's children that do not stay: by kind, and of one kind the managed before the others."""
+    ours: list[tuple[str, KorcObject]] = []
+    for each, child in seen.children.items():
+        kind = each.partition("/")[0]
+        if kind in kinds and not keep(child.metadata.name) and marks.sweeps(kind, child.metadata):
+            ours.append((kind, child))
+    return sorted(ours, key=lambda each: (kinds.index(each[0]), _unmanaged(each[1]), each[1].metadata.name))
+
+
+def _may_go(
+    kind: str,
+    child: KorcObject,
+    body: dict[str, Any],
+    marks: Marks,
+    plane: ControlPlane | None,
+    seen: Seen,
+    since: datetime | None,
+) -> Found:
+    """READY when deleting it touches nothing but what is known to be the order's, and takes all of that along."""
+    if not _kept(child) and resource.is_anothers(kind, child, seen.ids):
+        message = f"{the(body)} stands for another's resource in Keystone, {child.status.id}, which is left alone."
+        return Found(standing=Standing.WAITING, message=message, do=(let_go(body),))
+    if freed := _freed(kind, child, body):
+        message = f"{the(body)} came out of a backup with K-ORC's finalizers, which K-ORC cannot take off again."
+        return Found(standing=Standing.WAITING, message=message, do=tuple(freed), child=child)
+    if plane is not None and _forsaken(kind, child):
+        # Without a word on progress K-ORC looks at it again, and its finalizer is the first that it writes then.
+        wake = (write(Act.UNLATCH, body),) if find(child.status.conditions, "Progressing") else ()
+        message = (
+            f"{the(body)} lost K-ORC's finalizer, and what was made of it would stay; K-ORC is to put it on again."
+        )
+        return Found(standing=Standing.WAITING, message=message, do=wake, child=child)
+    if kind not in resource.BY_NAME or _harmless(kind, child):
+        return Found(standing=Standing.READY)
+    if plane is None:
+        return _let_go(body, write(Act.DETACH, body))
+    if early := _before_keystone(child, body, seen):
+        return early
+    found = ask(_gate(kind, child, body, marks, plane), child, seen, Found(standing=Standing.READY), since)
+    return _let_go(body, let_go(body)) if found.standing is Standing.COLLISION else found
+
+
+def _before_keystone(child: KorcObject, body: dict[str, Any], seen: Seen) -> Found | None:
+    """The state of a child without an id that K-ORC has not sent to Keystone, or is creating now."""
+    progressing = find(child.status.conditions, "Progressing")
+    if korc.terminal(child) is None and (progressing is None or progressing.reason != "TransientError"):
+        if progressing is not None and progressing.message.startswith("Waiting for "):
+            message = f"{the(body)} never reached Keystone."
+            return Found(standing=Standing.WAITING, message=message, do=(let_go(body),))
+        made = child.metadata.creation_timestamp
+        if made is None or seen.now - made < CREATE_GRACE:
+            message = f"{the(body)} is being created at this moment: {korc.words(child)}"
+            return Found(standing=Standing.WAITING, message=message, child=child)
+    return None
+
+
+def _keystone_responds(child: KorcObject, body: dict[str, Any], marks: Marks, plane: ControlPlane, seen: Seen) -> Found:
+    """READY once a fresh import of the assignment's role has reached Keystone.
+
+    K-ORC lists an assignment before deleting it and takes a failed list for an empty one. A RoleAssignment that is
+    deleted during an outage disappears, and the user keeps the role.
+    """
+    role = child.status.resource.get("roleID")
+    if not role:
+        return Found(standing=Standing.READY)
+    wanted = {
+        "kind": "Role",
+        "metadata": {**body["metadata"], "name": probe_name(child), "labels": marks.labels},
+        "spec": {"cloudCredentialsRef": plane.cred_ref, "managementPolicy": "unmanaged", "import": {"id": role}},
+    }
+    message = "the role stays granted until Keystone responds"
+    found = judge_declared(wanted, marks, seen)
+    if not found.ready or found.child is None:
+        return found.model_copy(update={"message": f"{message}: {found.message}"})
+    if korc.read_probe(found.child) is korc.Probe.PENDING:
+        return Found(standing=Standing.WAITING, message=f"{message} (K-ORC: {korc.words(found.child)})")
+    if seen.now - (korc.latched_since(found.child) or seen.now) > RESPONSE_TRUST:
+        return Found(standing=Standing.WAITING, message=message, do=(write(Act.DELETE, wanted),))
+    return found
+
+
+def _freed(kind: str, child: KorcObject, body: dict[str, Any]) -> list[Write]:
+    """Takes off K-ORC's finalizers that somebody else has set, as a restore does. K-ORC gives up what it has set itself
+    and nothing else, so the object would never go. What K-ORC has made gets its finalizer back (`_forsaken`).
+    """
+    borrowed = _borrowed(kind, child)
+    if not borrowed or not (child.status.id or korc.available(child) or _kept(child) or child.deleting):
+        return []
+    kept = [each for each in child.metadata.finalizers if each not in borrowed]
+    return [write(Act.PATCH, body, exact=True).model_copy(update={"body": {"metadata": {"finalizers": kept}}})]
+
+
+def _borrowed(kind: str, child: KorcObject) -> dict[str, str]:
+    """K-ORC's finalizers on its object that another field manager has set, and which."""
+    if kind in _NOT_KORCS:
+        return {}
+    found = {}
+    for finalizer in child.metadata.finalizers:
+        others = [each for each in child.metadata.setters(finalizer) if not each.startswith(f"{GROUP}/")]
+        if finalizer.startswith(f"{GROUP}/") and others:
+            found[finalizer] = ", ".join(sorted(others))
+    return found
+
+
+def _forsaken(kind: str, child: KorcObject) -> bool:
+    """Whether K-ORC has made something of it and would not hear of its deletion: it came back out of a backup with its
+    status and without its finalizers, and K-ORC does not look at what its status calls done.
+    """
+    made = bool(child.status.id) or korc.available(child)
+    reached = kind in _NOT_KORCS or korc.finalizer(kind) in child.metadata.finalizers
+    return made and not reached and not _kept(child)
+
+
+def _harmless(kind: str, child: KorcObject) -> bool:
+    """Its deletion touches nothing but what it is known to own."""
+    known = bool(child.status.id) or resource.only_ours(kind, child)
+    return known or _kept(child) or korc.finalizer(kind) not in child.metadata.finalizers
+
+
+def _kept(child: KorcObject) -> bool:
+    """Whether what it stands for stays in Keystone when it goes."""
+    return _unmanaged(child) or (child.spec.get("managedOptions") or {}).get("onDelete") == "detach"
+
+
+def _unmanaged(child: KorcObject) -> bool:
+    return child.spec.get("managementPolicy") == "unmanaged"
+
+
+def _let_go(body: dict[str, Any], do: Write) -> Found:
+    message = f"{the(body)} never got an id; a resource of its name in Keystone may be a stranger's and is left alone."
+    return Found(standing=Standing.WAITING, message=message, do=(do,))
+
+
+def _gate(kind: str, child: KorcObject, body: dict[str, Any], marks: Marks, plane: ControlPlane) -> Gated:
+    """The probe for what the child is to be, made of the child: the order may not declare it any more."""
+    wanted = child.spec.get("resource") or {}
+    probe = {
+        "kind": kind,
+        "metadata": {**body["metadata"], "name": probe_name(child)},
+        "spec": {
+            "cloudCredentialsRef": plane.cred_ref,
+            "managementPolicy": "unmanaged",
+            "import": {"filter": {field: wanted[field] for field in resource.BY_NAME[kind] if field in wanted}},
+        },
+    }
+    named = f"{kind.lower()} {wanted.get('name', '')!r}"
+    return Gated(child=body, probe=probe, claim="", marks=marks, named=named, where="Keystone", remedy="")
+
+
+def _body(kind: str, child: KorcObject) -> dict[str, Any]:
+    meta = child.metadata
+    marks = {key: value for key, value in meta.labels.items() if key.startswith("c5c3.io/")}
+    return {"kind": kind, "metadata": {"name": meta.name, "namespace": meta.namespace, "labels": marks}}
