@@ -94,7 +94,7 @@ class Cluster:
         for api in (*self._former, self._api):
             await api.close()
 
-    async def version(self) -> str:
+    async def server_version(self) -> str:
         """The API server's version, such as `v1.37.2`."""
         answer = await self._request("GET", Kind("", "", "version", "version"), None, path="/version")
         return str(answer.get("gitVersion", ""))
@@ -244,7 +244,7 @@ class Cluster:
             answer = await self._send("GET", kind.path(namespace), query, None, None, limit, accept)
             async with answer.response as response:
                 if response.status == 401:
-                    await self._log_in_anew()
+                    await self._renew_login()
                 if response.status >= 400:
                     raise _refusal(doing, response.status, await response.read())
                 async for line in _lines(response.content):
@@ -329,7 +329,7 @@ class Cluster:
                         answer = await self._send(method, path, query or {}, body, content_type, limit, accept)
                         async with answer.response as response:
                             data = await response.read()
-                    if response.status != 401 or not await self._log_in_anew():
+                    if response.status != 401 or not await self._renew_login():
                         break
             except (TimeoutError, aiohttp.ClientError, OSError) as error:
                 self._silences += 1
@@ -342,7 +342,7 @@ class Cluster:
             result: Object = json.loads(data)
             return result
 
-    async def _log_in_anew(self) -> bool:
+    async def _renew_login(self) -> bool:
         """Whether there is another login to try. What runs with the former one, a watch for example, runs on."""
         if self._renew is None or time.monotonic() < self._renewed_at + RENEWED_SECONDS:
             return False

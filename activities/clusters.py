@@ -25,7 +25,7 @@ from kubernetes.aio.config import ConfigException, kube_config, load_incluster_c
 from activities.cluster import Cluster, Object
 from activities.keyfile import nameless
 from workflows.api.kinds import SECRET
-from workflows.reconcile.steps import LOOK_START_TO_CLOSE
+from workflows.reconcile.steps import POLL_START_TO_CLOSE
 
 REGISTRATION_LABEL = {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}
 """Label of a registration Secret (contracts 9.1); its name is the cluster's, its key `kubeconfig`."""
@@ -33,7 +33,7 @@ REGISTRATION_LABEL = {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}
 _MEMORY = "/dev/shm" if os.path.isdir("/dev/shm") else None  # noqa: S108  mkstemp makes private files
 
 _RECHECK_SECONDS = 30.0
-_LEFT_SECONDS = LOOK_START_TO_CLOSE.total_seconds()
+_LEFT_SECONDS = POLL_START_TO_CLOSE.total_seconds()
 """How long a client that was replaced stays open, for the steps that have it."""
 _USER_FIELDS = frozenset({"token", "client-certificate-data", "client-key-data", "username", "password"})
 _CLUSTER_FIELDS = frozenset(

@@ -8,21 +8,21 @@ from typing import Any, Self
 
 from activities.cluster import Cluster, Object
 from activities.clusters import Clusters
-from activities.guard import Pen
+from activities.guard import WriteGuard
 from activities.openbao import OpenBao
 from activities.projection import Projection
 from workflows.api.controlplane import ControlPlane
 from workflows.reconcile.child import Seen
 from workflows.reconcile.kind import OrderKind
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.steps import Task
+from workflows.reconcile.steps import StepInput
 
 Functions = Mapping[str, Callable[..., Awaitable[Any]]]
 """The functions that declarations name: steps, stages of a removal and rotations. Each receives the context."""
 
 
 @dataclass(frozen=True)
-class Job:
+class StepContext:
     """Everything that a step works with. A kind may subclass it to add accessors for its spec.
 
     home     the order's cluster
@@ -31,17 +31,17 @@ class Job:
     """
 
     kind: OrderKind
-    task: Task
+    inputs: StepInput
     clusters: Clusters
     home: Cluster
     openbao: OpenBao
-    pen: Pen | None = None
+    guard: WriteGuard | None = None
     earlier: list[Seen] = field(default_factory=list)
 
     @classmethod
-    def of(cls, job: Job) -> Self:
+    def of(cls, ctx: StepContext) -> Self:
         """The same context as an instance of this subclass."""
-        return cls(**{each.name: getattr(job, each.name) for each in fields(Job)})
+        return cls(**{each.name: getattr(ctx, each.name) for each in fields(StepContext)})
 
     @property
     def management(self) -> Cluster:
@@ -49,15 +49,15 @@ class Job:
 
     @property
     def plane(self) -> ControlPlane:
-        return self.task.admitted_plane
+        return self.inputs.admitted_plane
 
     @property
     def marks(self) -> Marks:
-        return self.kind.marks(self.task.ref, self.task.order.uid)
+        return self.kind.marks(self.inputs.ref, self.inputs.order.uid)
 
     @property
     def log(self) -> dict[str, str]:
-        return {"order": self.task.ref.workflow_id}
+        return {"order": self.inputs.ref.workflow_id}
 
     def projection(
         self,
@@ -67,12 +67,12 @@ class Job:
         may_lack: Collection[str] = (),
     ) -> Projection:
         """An empty view of the order's children. `Projection` describes the parameters."""
-        order, children = self.task.order, self.kind.children
+        order, children = self.inputs.order, self.kind.children
         return Projection(
             self.management,
-            self.task.ref,
+            self.inputs.ref,
             self.marks,
-            self.pen,
+            self.guard,
             fill,
             elsewhere,
             may_lack={*may_lack, *(each.resource.kind for each in children if each.optional)},

@@ -104,7 +104,7 @@ class ChangedBack(Failure):
 
 
 @contextmanager
-def knowing(**fields: Any) -> Iterator[None]:
+def with_status(**fields: Any) -> Iterator[None]:
     """What fails in here tells these status fields."""
     try:
         yield

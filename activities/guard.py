@@ -19,8 +19,8 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.steps import STEP_DEADLINE
 
 
-class Pen:
-    """Ask `lift` before every write. The first time it looks at the order again, and at its plane: same uid, same
+class WriteGuard:
+    """Ask `check` before every write. The first time it looks at the order again, and at its plane: same uid, same
     direction, no pause, and consent as before. So whoever pauses one of them, or takes consent back, sees the last
     write after `STEP_DEADLINE`, and a request's time.
 
@@ -50,7 +50,7 @@ class Pen:
         self._uid = uid
         self._deleting = deleting
         self._gone = gone
-        self._looked = False
+        self._verified = False
         self._planes = planes
         self._plane = plane
         self._consent = consent
@@ -61,9 +61,9 @@ class Pen:
         """Seconds until the deadline."""
         return self._until - time.monotonic()
 
-    async def lift(self) -> None:
+    async def check(self) -> None:
         """Raises `Moved` when the order is not what the step was started for, `StepExpired` past the deadline."""
-        if not self._looked:
+        if not self._verified:
             order, plane = await asyncio.gather(
                 self._home.get(self._kind, self._ref.namespace, self._ref.name), self._read_plane()
             )
@@ -74,7 +74,7 @@ class Pen:
                 gate = self._consent(ControlPlane.model_validate(plane) if plane else None)
                 if gate is not None:
                     raise Moved(f"{self._ref.key} is not served any more: {gate.reason}")
-            self._looked = True
+            self._verified = True
         if self.left <= 0:
             raise StepExpired(f"the step for {self._ref.key} took longer than its deadline")
 

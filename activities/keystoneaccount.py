@@ -13,16 +13,16 @@ from temporalio.exceptions import ApplicationError
 
 from activities import stores
 from activities.cluster import Object
-from activities.context import Job
+from activities.context import StepContext
 from activities.errors import ClusterError
-from activities.keystonecontext import Block, Judge, RegistrationJob, with_password
+from activities.keystonecontext import Block, Decide, RegistrationContext, with_password
 from activities.projection import Projection
 from workflows.api.kinds import EVENT, KEYSTONE_SERVICE, KORC_USER, SECRET, SECRET_STORE, STORE_KINDS
 from workflows.api.korc import KorcObject
 from workflows.api.meta import find, is_true
 from workflows.keystoneservice import delivery, manifests, reasons, sweep
-from workflows.keystoneservice.account import generation_of, judge_account, refusal
-from workflows.keystoneservice.publish import Content, judge_publish
+from workflows.keystoneservice.account import decide_account, generation_of, refusal
+from workflows.keystoneservice.publish import Content, decide_publish
 from workflows.reconcile.child import Body, fingerprint, key
 from workflows.reconcile.removal import held_pushes
 from workflows.reconcile.verdict import Decision, false
@@ -39,83 +39,83 @@ _SWEPT = (sweep.SECRETS, *_KORCS)
 first, so that they are not there when that one is made."""
 
 
-async def nudge_account(shared: Job, generation: int) -> None:
+async def nudge_account(shared: StepContext, generation: int) -> None:
     """Asks for the next password, as an operator does by hand: the annotation is emptied (contracts 4.7).
 
     Only while the User is at the generation that the caller knew, so a repeated nudge is still one generation.
     """
-    job = RegistrationJob.of(shared)
-    namespace = job.plane.namespace
-    name = manifests.user(job.reg, job.account, 1, None)["metadata"]["name"]
-    raw = await job.management.get(KORC_USER, namespace, name)
+    ctx = RegistrationContext.of(shared)
+    namespace = ctx.plane.namespace
+    name = manifests.user(ctx.reg, ctx.account, 1, None)["metadata"]["name"]
+    raw = await ctx.management.get(KORC_USER, namespace, name)
     live = KorcObject.model_validate(raw) if raw else None
-    if live is None or not job.marks.own(live.metadata):
+    if live is None or not ctx.marks.own(live.metadata):
         raise ApplicationError("the account has no user yet", type="NoUser", non_retryable=True)
     if generation_of(live) != generation or live.metadata.annotations.get(manifests.GENERATION) == "":
         return
-    if job.pen is not None:
-        await job.pen.lift()
+    if ctx.guard is not None:
+        await ctx.guard.check()
     mark = {"resourceVersion": live.metadata.resource_version, "annotations": {manifests.GENERATION: ""}}
-    await job.management.patch(KORC_USER, namespace, name, {"metadata": mark})
-    _log.info("asked for the next password", extra=job.log)
+    await ctx.management.patch(KORC_USER, namespace, name, {"metadata": mark})
+    _log.info("asked for the next password", extra=ctx.log)
 
 
 # -- up to a user that can log in ---------------------------------------------------------------------------
 
 
-async def provision_account(shared: Job) -> Decision:
+async def provision_account(shared: StepContext) -> Decision:
     """Probes for project and user, then creates them, the password and the role assignments."""
-    job = RegistrationJob.of(shared)
-    if (refused := await _refused(job)) is not None:
-        return await _sweep(job, refused)
-    async with job.projection(fill=with_password) as projection:
-        judge, block = await _read(job, projection)
+    ctx = RegistrationContext.of(shared)
+    if (refused := await _refused(ctx)) is not None:
+        return await _sweep(ctx, refused)
+    async with ctx.projection(fill=with_password) as projection:
+        decide, block = await _read(ctx, projection)
         try:
-            decision = await job.ask(projection, judge)
+            decision = await ctx.ask(projection, decide)
         finally:
-            await _say_deferred(job, projection)
-        await job.settle_claims(block, projection, decision)
+            await _record_deferred(ctx, projection)
+        await ctx.release_former_claims(block, projection, decision)
     return decision
 
 
-async def _sweep(job: RegistrationJob, refused: Decision) -> Decision:
+async def _sweep(ctx: RegistrationContext, refused: Decision) -> Decision:
     """What is not declared any more goes all the same: a role that was taken away must not wait for a store."""
-    if job.pen is None or job.new:
+    if ctx.guard is None or ctx.new:
         return refused
-    async with job.projection() as projection:
+    async with ctx.projection() as projection:
         try:
-            block = await job.read(projection, "account", (), {})
-            removal = job.removal(_SWEPT, block)
+            block = await ctx.read(projection, "account", (), {})
+            removal = ctx.removal(_SWEPT, block)
             return await projection.drive(lambda seen: refused.model_copy(update={"do": removal(seen).do}))
         except ClusterError as error:  # the refusal is what there is to say; a later pass sweeps
-            _log.info("not swept yet: %s", error, extra=job.log)
+            _log.info("not swept yet: %s", error, extra=ctx.log)
             return refused
 
 
-async def _refused(job: RegistrationJob) -> Decision | None:
+async def _refused(ctx: RegistrationContext) -> Decision | None:
     """What stands in the way before any child is looked at: the admin's own name, or a store that is not ready."""
-    account, reg = job.spec.account, job.reg
+    account, reg = ctx.spec.account, ctx.reg
     if account is None:
         return None
     if refusal(reg, account, None, unknown=False) is None:
-        return await _store(job)
+        return await _store(ctx)
     name = manifests.user(reg, account, 1, None)["metadata"]["name"]
     try:
-        raw = await job.management.get(KORC_USER, job.plane.namespace, name)
+        raw = await ctx.management.get(KORC_USER, ctx.plane.namespace, name)
     except ClusterError:
         return refusal(reg, account, None, unknown=True)
     return refusal(reg, account, KorcObject.model_validate(raw) if raw else None, unknown=False)
 
 
-async def _store(job: RegistrationJob) -> Decision | None:
+async def _store(ctx: RegistrationContext) -> Decision | None:
     """The plane's store has to be ready in the order's namespace: an outage is said at once, not an hour later."""
-    ref = job.plane.store_ref
+    ref = ctx.plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
     if kind is None:
-        message = f"ControlPlane {job.plane.key} names a store of kind {ref['kind']!r}, which is none."
+        message = f"ControlPlane {ctx.plane.key} names a store of kind {ref['kind']!r}, which is none."
         return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, message))
-    namespace = job.task.ref.namespace if kind is SECRET_STORE else None
-    raw = await job.management.get(kind, namespace, ref["name"])
+    namespace = ctx.inputs.ref.namespace if kind is SECRET_STORE else None
+    raw = await ctx.management.get(kind, namespace, ref["name"])
     store = KorcObject.model_validate(raw) if raw else None
     conditions = store.status.conditions if store else ()
     going = store is not None and store.deleting
@@ -127,14 +127,14 @@ async def _store(job: RegistrationJob) -> Decision | None:
     message = f"{where} is not ready ({words})." if raw else f"{where} does not exist."
     if going:  # External Secrets passes over it without a word, and what it says of itself stays as it was
         message = f"{where} is being deleted; orders that push through it hold it."
-    status = job.status.model_copy(update={"secret_name": delivery.consumer_name(job.task.ref)})
+    status = ctx.status.model_copy(update={"secret_name": delivery.consumer_name(ctx.inputs.ref)})
     fields = {"account": status.model_dump(mode="json", by_alias=True, exclude_none=True)}
     return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.STORE_NOT_READY, message), fields=fields)
 
 
-async def _read(job: RegistrationJob, projection: Projection) -> tuple[Judge, Block]:
+async def _read(ctx: RegistrationContext, projection: Projection) -> tuple[Decide, Block]:
     """Reads the block's children, and says how they are to be judged."""
-    reg, account, namespace = job.reg, job.spec.account, job.plane.namespace
+    reg, account, namespace = ctx.reg, ctx.spec.account, ctx.plane.namespace
     wanted, probes = list[Body](), dict[str, Body]()
     if account is not None:
         user, project = manifests.user(reg, account, 1, None), manifests.project(reg, account)
@@ -146,34 +146,34 @@ async def _read(job: RegistrationJob, projection: Projection) -> tuple[Judge, Bl
         probes = {user["metadata"]["name"]: manifests.user_probe(reg, account)}
         if account.project.create:
             probes[project["metadata"]["name"]] = manifests.project_probe(reg, account)
-    block = await job.read(projection, "account", wanted, probes)
+    block = await ctx.read(projection, "account", wanted, probes)
     lost = frozenset[str]()
     if account is None and block.whole:
-        await projection.get(*job.delivery_objects())
-        if job.task.ref.namespace != namespace:
-            await projection.list(job.task.ref.namespace, (sweep.SECRETS,))
-        lost = await stores.lost(job.management, held_pushes(job.marks, projection.seen))
-    if account is not None and (block.whole or not job.new):
+        await projection.get(*ctx.delivery_objects())
+        if ctx.inputs.ref.namespace != namespace:
+            await projection.list(ctx.inputs.ref.namespace, (sweep.SECRETS,))
+        lost = await stores.lost(ctx.management, held_pushes(ctx.marks, projection.seen))
+    if account is not None and (block.whole or not ctx.new):
         if not block.whole:
             await projection.list(namespace, (sweep.SECRETS,), contents=True)
         live = projection.seen.of(user)
         current = delivery.password_secret(reg, generation_of(live) if live else 1)
         await projection.get(*([] if projection.seen.of(current) else [current]))
-    removal, status = job.removal(_UNDECLARED if account is None else _SWEPT, block, lost), job.status
-    return lambda seen: judge_account(reg, account, status, seen, removal(seen), block.replaced(seen).was), block
+    removal, status = ctx.removal(_UNDECLARED if account is None else _SWEPT, block, lost), ctx.status
+    return lambda seen: decide_account(reg, account, status, seen, removal(seen), block.replaced(seen).was), block
 
 
-async def _say_deferred(job: RegistrationJob, projection: Projection) -> None:
+async def _record_deferred(ctx: RegistrationContext, projection: Projection) -> None:
     """The one event of the kind, tied to the creation of the User: at most once (row A14)."""
-    account, order = job.spec.account, job.task.ref
+    account, order = ctx.spec.account, ctx.inputs.ref
     if account is None or not account.scheduled:
         return
-    user = manifests.user(job.reg, account, 1, None)["metadata"]
+    user = manifests.user(ctx.reg, account, 1, None)["metadata"]
     if key("User", user["namespace"], user["name"]) not in projection.created:
         return
     now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     about = {"apiVersion": KEYSTONE_SERVICE.api_version, "kind": KEYSTONE_SERVICE.kind, "name": order.name,
-             "namespace": order.namespace, "uid": job.task.order.uid}  # fmt: skip
+             "namespace": order.namespace, "uid": ctx.inputs.order.uid}  # fmt: skip
     event = {
         "metadata": {"generateName": f"{order.name}.", "namespace": order.namespace},
         "involvedObject": about,
@@ -187,7 +187,7 @@ async def _say_deferred(job: RegistrationJob, projection: Projection) -> None:
         "count": 1,
     }
     try:
-        await job.management.create(EVENT, event)
+        await ctx.management.create(EVENT, event)
     except ClusterError as error:
         _log.warning("the event could not be written: %s", error, extra={"order": order.workflow_id})
 
@@ -195,52 +195,52 @@ async def _say_deferred(job: RegistrationJob, projection: Projection) -> None:
 # -- from the user to the service ---------------------------------------------------------------------------
 
 
-async def publish_account(shared: Job) -> Decision:
+async def publish_account(shared: StepContext) -> Decision:
     """Pushes the password to OpenBao, and waits until the delivered Secret has it."""
-    job = RegistrationJob.of(shared)
-    source = await _source(job)
+    ctx = RegistrationContext.of(shared)
+    source = await _source(ctx)
 
     def fill(body: Object) -> Object:
         return {**body, "data": source["data"]} if source is not None and body["kind"] == "Secret" else body
 
-    async with job.projection(fill=fill) as projection:
-        judge = await _delivered(job, projection, source)
-        projection.follow_secret(job.task.ref.namespace, delivery.consumer_name(job.task.ref))
-        return await job.ask(projection, judge)
+    async with ctx.projection(fill=fill) as projection:
+        decide = await _delivered(ctx, projection, source)
+        projection.follow_secret(ctx.inputs.ref.namespace, delivery.consumer_name(ctx.inputs.ref))
+        return await ctx.ask(projection, decide)
 
 
-async def _source(job: RegistrationJob) -> Object | None:
+async def _source(ctx: RegistrationContext) -> Object | None:
     """The source Secret as it should be; None when the password, or the Secret it should be in, is not there."""
-    name = delivery.password_name(job.task.ref, job.status.password_generation or 1)
-    raw = await job.management.get(SECRET, job.plane.namespace, name)
-    if raw is None or not job.marks.own(KorcObject.model_validate({"metadata": raw["metadata"]}).metadata):
+    name = delivery.password_name(ctx.inputs.ref, ctx.status.password_generation or 1)
+    raw = await ctx.management.get(SECRET, ctx.plane.namespace, name)
+    if raw is None or not ctx.marks.own(KorcObject.model_validate({"metadata": raw["metadata"]}).metadata):
         return None
     value = b64decode((raw.get("data") or {}).get("password") or "")
     try:
         password = value.decode()
     except UnicodeDecodeError:
         return None  # nothing of ours, and no text that a document could hold; the error would tell of it
-    return delivery.source(job.reg, job.account, password, await _authority(job)) if password else None
+    return delivery.source(ctx.reg, ctx.account, password, await _authority(ctx)) if password else None
 
 
-async def _authority(job: RegistrationJob) -> str:
+async def _authority(ctx: RegistrationContext) -> str:
     """The authority of a Keystone that has one of its own, as the plane's credentials have it. While those are
     missing it stays what was delivered."""
-    plane, order = job.plane, job.task.ref
-    raw = await job.management.get(SECRET, plane.namespace, plane.cred_ref["secretName"])
+    plane, order = ctx.plane, ctx.inputs.ref
+    raw = await ctx.management.get(SECRET, plane.namespace, plane.cred_ref["secretName"])
     if raw is None:
-        raw = await job.management.get(SECRET, order.namespace, delivery.source_name(order))
+        raw = await ctx.management.get(SECRET, order.namespace, delivery.source_name(order))
     return b64decode(((raw or {}).get("data") or {}).get(delivery.CACERT) or "").decode(errors="replace")
 
 
-async def _delivered(job: RegistrationJob, projection: Projection, source: Object | None) -> Judge:
+async def _delivered(ctx: RegistrationContext, projection: Projection, source: Object | None) -> Decide:
     """Reads the delivery's objects, and says how they are to be judged. No value is in what the judge sees."""
-    reg, generation = job.reg, job.status.password_generation or 1
+    reg, generation = ctx.reg, ctx.status.password_generation or 1
     if source is None:
-        return lambda seen: judge_publish(reg, generation, None, seen)
+        return lambda seen: decide_publish(reg, generation, None, seen)
     values = {name: b64decode(value) for name, value in source["data"].items()}
     fingerprints = {name: fingerprint(value) for name, value in values.items()}
     digest = delivery.digest(values["clouds.yaml"], values.get(delivery.CACERT, b""))
-    content = Content(digest=digest, source=fingerprints, expires=job.status.password_expires_at)
-    await projection.get(*job.delivery_objects(), source, delivery.consumer(reg.order))
-    return lambda seen: judge_publish(reg, generation, content, seen)
+    content = Content(digest=digest, source=fingerprints, expires=ctx.status.password_expires_at)
+    await projection.get(*ctx.delivery_objects(), source, delivery.consumer(reg.order))
+    return lambda seen: decide_publish(reg, generation, content, seen)

@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
 from activities.cluster import Cluster, Object
-from activities.context import Job
+from activities.context import StepContext
 from activities.errors import OpenBaoError
-from activities.guard import Pen
+from activities.guard import WriteGuard
 from activities.projection import child_of
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import LEASE, SECRET, SECRET_STORE, STORE_KINDS, VAULT_DYNAMIC_SECRET
@@ -39,24 +39,24 @@ _LAST_RESORT = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
 
 
 @dataclass(frozen=True)
-class DatabaseJob(Job):
+class DatabaseContext(StepContext):
     """One step's task, in the words of the kind."""
 
     bao: Bao = field(default_factory=Bao)
 
     @property
     def spec(self) -> MariaDBDatabaseSpec:
-        return MariaDBDatabaseSpec.model_validate(self.task.order.spec)
+        return MariaDBDatabaseSpec.model_validate(self.inputs.order.spec)
 
     @property
     def schema_name(self) -> str:
-        return self.spec.effective_name(self.task.ref.name)
+        return self.spec.effective_name(self.inputs.ref.name)
 
     @property
     def want(self) -> Ordered:
-        order, new = self.task.order, not self.task.order.status.get("roleName")
+        order, new = self.inputs.order, not self.inputs.order.status.get("roleName")
         return Ordered(
-            order=self.task.ref, uid=order.uid, namespace_uid=order.namespace_uid,
+            order=self.inputs.ref, uid=order.uid, namespace_uid=order.namespace_uid,
             spec=self.spec, plane=self.plane, bao=self.bao, new=new, inherited=order.inherited, refresh=order.refresh,
         )  # fmt: skip
 
@@ -66,15 +66,15 @@ async def bao_of(management: Cluster, ref: Mapping[str, str], namespace: str) ->
     return await _stored_bao(management, ref, namespace) or Bao()
 
 
-async def issuer_of(job: DatabaseJob) -> Bao:
+async def issuer_of(ctx: DatabaseContext) -> Bao:
     """Where the OpenBao is that issued the order's credentials: by the plane's store, and if that is gone by what the
     credentials were fetched with."""
-    management, ref, namespace = job.management, _LAST_RESORT, job.task.order.plane_namespace
-    if job.task.plane is not None:
-        ref = job.plane.store_ref
+    management, ref, namespace = ctx.management, _LAST_RESORT, ctx.inputs.order.plane_namespace
+    if ctx.inputs.plane is not None:
+        ref = ctx.plane.store_ref
         if (stored := await _stored_bao(management, ref, namespace)) is not None:
             return stored
-    generator = await management.get(VAULT_DYNAMIC_SECRET, namespace, manifests.credentials_name(job.task.ref))
+    generator = await management.get(VAULT_DYNAMIC_SECRET, namespace, manifests.credentials_name(ctx.inputs.ref))
     if generator is None:
         return await bao_of(management, ref, namespace)
     return Bao.of(Store.model_validate({"spec": {"provider": {"vault": generator["spec"]["provider"]}}}))
@@ -87,7 +87,7 @@ async def _stored_bao(management: Cluster, ref: Mapping[str, str], namespace: st
 
 
 @asynccontextmanager
-async def trusted(job: DatabaseJob) -> AsyncIterator[None]:
+async def trusted(ctx: DatabaseContext) -> AsyncIterator[None]:
     """Has the client certificate issued anew if OpenBao turns out to be of another authority.
 
     cert-manager does not do that when an authority is renewed, and until the certificate's own end nobody could log in.
@@ -95,30 +95,30 @@ async def trusted(job: DatabaseJob) -> AsyncIterator[None]:
     try:
         yield
     except OpenBaoError as error:
-        if error.untrusted and job.pen is not None:
-            await _reissue(job, job.pen)
+        if error.untrusted and ctx.guard is not None:
+            await _reissue(ctx, ctx.guard)
         raise
 
 
-async def _reissue(job: DatabaseJob, pen: Pen) -> None:
+async def _reissue(ctx: DatabaseContext, guard: WriteGuard) -> None:
     """Deletes the certificate's Secret, which cert-manager then makes anew. A new one is left: that would not help."""
-    namespace = job.task.order.plane_namespace
-    secret = await job.management.get(SECRET, namespace, CLIENT)
+    namespace = ctx.inputs.order.plane_namespace
+    secret = await ctx.management.get(SECRET, namespace, CLIENT)
     meta = secret["metadata"] if secret else {}
     if (meta.get("annotations") or {}).get("cert-manager.io/certificate-name") != CLIENT:
         return
     if datetime.now(UTC) - datetime.fromisoformat(meta["creationTimestamp"]) < _NEW:
         return
-    await pen.lift()
-    await job.management.delete(SECRET, namespace, CLIENT, meta["uid"], meta["resourceVersion"])
-    _log.warning("the client certificate for OpenBao is of a former authority, and is issued anew", extra=job.log)
+    await guard.check()
+    await ctx.management.delete(SECRET, namespace, CLIENT, meta["uid"], meta["resourceVersion"])
+    _log.warning("the client certificate for OpenBao is of a former authority, and is issued anew", extra=ctx.log)
 
 
-async def key_of(job: DatabaseJob, claim: str) -> str | None:
+async def key_of(ctx: DatabaseContext, claim: str) -> str | None:
     """The key by which the order claimed its schema on the server: empty if its claim needs none, None if the order has
     no claim. Another order's key is never answered, for it would give that order's schema away."""
-    lease = await job.management.get(LEASE, job.task.order.plane_namespace, claim)
-    if lease is None or lease["spec"].get("holderIdentity") != job.task.ref.workflow_id:
+    lease = await ctx.management.get(LEASE, ctx.inputs.order.plane_namespace, claim)
+    if lease is None or lease["spec"].get("holderIdentity") != ctx.inputs.ref.workflow_id:
         return None
     return str((lease["metadata"].get("labels") or {}).get(manifests.SCHEMA_KEY, ""))
 
@@ -136,9 +136,9 @@ def complete(client: Object | None) -> bool:
     return all(have.get(key) for key in CLIENT_KEYS)
 
 
-def until(pen: Pen | None, at_most: float = 60.0) -> float:
+def until(guard: WriteGuard | None, at_most: float = 60.0) -> float:
     """When the last answer to the step's requests must have come: in time for the step to say what did not answer."""
-    left = pen.left if pen is not None else STEP_DEADLINE.total_seconds()
+    left = guard.left if guard is not None else STEP_DEADLINE.total_seconds()
     return time.monotonic() + min(max(left, 0) + _REQUEST_SECONDS - _MARGIN_SECONDS, at_most)
 
 
@@ -147,4 +147,6 @@ def unavailable(type_: str, plane: ControlPlane, error: Exception) -> Decision:
         f"Cluster {plane.keystone_cluster!r}, where Keystone of ControlPlane {plane.key} is, cannot be used: {error}."
     )
     reason = reasons.CLUSTER_UNAVAILABLE
-    return Decision(verdict=Verdict(type=type_, status=False, reason=reason, message=message, again=WAIT_SECONDS))
+    return Decision(
+        verdict=Verdict(type=type_, status=False, reason=reason, message=message, requeue_after=WAIT_SECONDS)
+    )

@@ -12,9 +12,9 @@ from dataclasses import replace
 
 from activities.cluster import Cluster
 from activities.clusters import BadKubeconfig, Unregistered
-from activities.context import Job
-from activities.errors import ClusterError, OpenBaoError, knowing
-from activities.mariadbcontext import DatabaseJob, bao_of, complete, key_of, trusted, unavailable, until, values
+from activities.context import StepContext
+from activities.errors import ClusterError, OpenBaoError, with_status
+from activities.mariadbcontext import DatabaseContext, bao_of, complete, key_of, trusted, unavailable, until, values
 from activities.mariadbdelivery import deliver_database
 from activities.openbao import Session
 from activities.projection import Projection
@@ -32,77 +32,77 @@ _CHECK_SECONDS = 1.5
 """Time limit for looking up a user. A MariaDB that hangs must not make OpenBao count as slow."""
 
 
-async def provision_database(shared: Job) -> Decision:
+async def provision_database(shared: StepContext) -> Decision:
     """Creates schema, OpenBao role and credential, up to the Secret that External Secrets writes."""
-    job = DatabaseJob.of(shared)
-    await _keep_delivered(job)
+    ctx = DatabaseContext.of(shared)
+    await _keep_delivered(ctx)
     try:
-        keystone = await job.clusters.get(job.plane.keystone_cluster)
+        keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
     except (Unregistered, BadKubeconfig) as error:
-        return unavailable(reasons.DATABASE_READY, job.plane, error)
-    async with job.projection({"MariaDB": keystone, "Database": keystone}) as projection:
-        await _read_server(job, projection, keystone)
-        decision = provision.judge_name(job.want, projection.seen) or await _provision(job, projection)
-    _say_taken(job, decision, projection.seen)
-    job.earlier.append(projection.seen)
+        return unavailable(reasons.DATABASE_READY, ctx.plane, error)
+    async with ctx.projection({"MariaDB": keystone, "Database": keystone}) as projection:
+        await _read_server(ctx, projection, keystone)
+        decision = provision.decide_name(ctx.want, projection.seen) or await _provision(ctx, projection)
+    _log_collision(ctx, decision, projection.seen)
+    ctx.earlier.append(projection.seen)
     return decision
 
 
-async def _keep_delivered(job: DatabaseJob) -> None:
+async def _keep_delivered(ctx: DatabaseContext) -> None:
     """Delivers a credential that External Secrets has replaced, before anything else can go wrong: the one that the
     order has ends within a day."""
-    if job.pen is not None and job.task.order.status.get("secretName"):
+    if ctx.guard is not None and ctx.inputs.order.status.get("secretName"):
         with suppress(ClusterError):
-            await deliver_database(job)
+            await deliver_database(ctx)
 
 
 # -- schema and credential ------------------------------------------------------------------------------------
 
 
-async def _read_server(job: DatabaseJob, projection: Projection, keystone: Cluster) -> None:
+async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: Cluster) -> None:
     """Reads the MariaDB and the order's Database. Before that is created, all others are read to find a collision."""
-    place, name = job.plane.keystone_namespace, manifests.database(job.want)["metadata"]["name"]
+    place, name = ctx.plane.keystone_namespace, manifests.database(ctx.want)["metadata"]["name"]
     # The worker has no right to get a Database. A list by name costs the same.
     found, _ = await asyncio.gather(
-        keystone.list(DATABASE, place, name=name), projection.get(manifests.mariadb(job.want))
+        keystone.list(DATABASE, place, name=name), projection.get(manifests.mariadb(ctx.want))
     )
     for live in found["items"]:
         projection.take("Database", live)
-    if not found["items"] and job.pen is not None:
-        await projection.list(place, ("Database",), whosever=True)
+    if not found["items"] and ctx.guard is not None:
+        await projection.list(place, ("Database",), any_owner=True)
 
 
-async def _provision(job: DatabaseJob, projection: Projection) -> Decision:
+async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
     """The two decisions, with OpenBao between them."""
-    job, client, user = await _read(job, projection)
-    want, order, revoked = job.want, job.task.order, ""
-    ground = await projection.drive(lambda seen: provision.judge_ground(want, seen))
+    ctx, client, user = await _read(ctx, projection)
+    want, order, revoked = ctx.want, ctx.inputs.order, ""
+    ground = await projection.drive(lambda seen: provision.decide_ground(want, seen))
     if not ground.verdict.status:
         return ground
-    if job.pen is not None or order.was_ready:  # a waiting order would log in at every poll
+    if ctx.guard is not None or order.was_ready:  # a waiting order would log in at every poll
         if not all(client.get(key) for key in CLIENT_KEYS):  # it was issued while this step waited
-            client = values(await job.management.get(SECRET, want.plane.namespace, manifests.CLIENT))
-        async with trusted(job), job.openbao.session(job.bao, client, until(job.pen)) as bao:
+            client = values(await ctx.management.get(SECRET, want.plane.namespace, manifests.CLIENT))
+        async with trusted(ctx), ctx.openbao.session(ctx.bao, client, until(ctx.guard)) as bao:
             stored = await bao.read_role(want.role_name)
-            if refusal := await _claim_schema(job, projection.seen, bao) or await _write_role(job, bao, stored):
+            if refusal := await _claim_schema(ctx, projection.seen, bao) or await _write_role(ctx, bao, stored):
                 return refusal
-            revoked = await _revoked(job, projection.seen, bao, user)
+            revoked = await _revoked(ctx, projection.seen, bao, user)
     elif order.status.get("roleName") != want.role_name:
         return provision.role_due(want)
     if revoked:
-        projection.follow_secret(job.plane.namespace, manifests.credentials_name(want.order))
-    with knowing(roleName=want.role_name):
-        return await projection.drive(lambda seen: provision.judge_credential(want, seen, revoked))
+        projection.follow_secret(ctx.plane.namespace, manifests.credentials_name(want.order))
+    with with_status(roleName=want.role_name):
+        return await projection.drive(lambda seen: provision.decide_credential(want, seen, revoked))
 
 
-async def _read(job: DatabaseJob, projection: Projection) -> tuple[DatabaseJob, dict[str, bytes], bytes]:
+async def _read(ctx: DatabaseContext, projection: Projection) -> tuple[DatabaseContext, dict[str, bytes], bytes]:
     """Reads what is beside the plane, and where OpenBao is; returns that, the client certificate and the user."""
-    namespace, want = job.plane.namespace, job.want
+    namespace, want = ctx.plane.namespace, ctx.want
     client = manifests.client_secret(namespace)["metadata"]
     raw, credential, bao, _ = await asyncio.gather(
-        job.management.get(SECRET, namespace, client["name"]),
-        job.management.get(SECRET, namespace, manifests.credentials_name(want.order)),
-        bao_of(job.management, job.plane.store_ref, namespace),
+        ctx.management.get(SECRET, namespace, client["name"]),
+        ctx.management.get(SECRET, namespace, manifests.credentials_name(want.order)),
+        bao_of(ctx.management, ctx.plane.store_ref, namespace),
         projection.get(
             manifests.certificate(namespace),
             manifests.generator(want),
@@ -118,19 +118,19 @@ async def _read(job: DatabaseJob, projection: Projection) -> tuple[DatabaseJob, 
         projection.follow_secret(namespace, client["name"])
     if not provision.issued(want, projection.seen):
         projection.follow_secret(namespace, manifests.credentials_name(want.order))
-    return replace(job, bao=bao), values(raw), user
+    return replace(ctx, bao=bao), values(raw), user
 
 
-async def _claim_schema(job: DatabaseJob, seen: Seen, bao: Session) -> Decision | None:
+async def _claim_schema(ctx: DatabaseContext, seen: Seen, bao: Session) -> Decision | None:
     """Claims the schema on the server before a Database is created, because mariadb-operator would adopt any."""
-    want = job.want
-    if job.pen is None or seen.of(manifests.database(want)) is not None:
+    want = ctx.want
+    if ctx.guard is None or seen.of(manifests.database(want)) is not None:
         return None
-    key = await key_of(job, manifests.claim(want))
+    key = await key_of(ctx, manifests.claim(want))
     key = want.uid if key is None and want.new else key
     if not key:
         return None
-    await job.pen.lift()
+    await ctx.guard.check()
     try:
         claimed = await bao.run(want.asking_role_name, claiming(want.schema_name, key, want.plane.keystone_namespace))
     except OpenBaoError as error:
@@ -140,43 +140,43 @@ async def _claim_schema(job: DatabaseJob, seen: Seen, bao: Session) -> Decision 
     return provision.there_already(want, key) if want.new and not claimed else None
 
 
-async def _write_role(job: DatabaseJob, bao: Session, stored: Role | None) -> Decision | None:
+async def _write_role(ctx: DatabaseContext, bao: Session, stored: Role | None) -> Decision | None:
     """Writes the role if it differs, and reads it back. A read-only check returns that the write is due."""
-    want = job.want
+    want = ctx.want
     if stored is not None and same_role(stored, want.role):
         return None
-    if job.pen is None:
+    if ctx.guard is None:
         return provision.role_due(want)
-    await job.pen.lift()
-    with knowing(roleName=want.role_name):  # the write may have succeeded although its response was lost
+    await ctx.guard.check()
+    with with_status(roleName=want.role_name):  # the write may have succeeded although its response was lost
         await bao.write_role(want.role_name, want.role)
         if not same_role(await bao.read_role(want.role_name) or {}, want.role):
             text = f"OpenBao stores database role {want.role_name} otherwise than it was written"
             raise OpenBaoError(f"{text}: remove what changes it there", passing=False)
-    _log.info("role written", extra={**job.log, "role": want.role_name, "repaired": stored is not None})
+    _log.info("role written", extra={**ctx.log, "role": want.role_name, "repaired": stored is not None})
     return None
 
 
-async def _revoked(job: DatabaseJob, seen: Seen, bao: Session, user: bytes) -> str:
+async def _revoked(ctx: DatabaseContext, seen: Seen, bao: Session, user: bytes) -> str:
     """The fingerprint of the delivered user if the server reports that it has no access, otherwise empty.
 
     A new credential is not checked before its delivery is reported, so a wrong result cannot cause a fetch loop.
     """
-    order = job.task.order
-    if order.paused or not user or order.status.get("credentialsRefreshedAt") != provision.refresh_time(job.want, seen):
+    order = ctx.inputs.order
+    if order.paused or not user or order.status.get("credentialsRefreshedAt") != provision.refresh_time(ctx.want, seen):
         return ""
-    name = manifests.checking_role_name(job.task.ref, job.plane.namespace)
+    name = manifests.checking_role_name(ctx.inputs.ref, ctx.plane.namespace)
     try:
-        granted = await bao.run(name, checking(user, job.plane.keystone_namespace), _CHECK_SECONDS)
+        granted = await bao.run(name, checking(user, ctx.plane.keystone_namespace), _CHECK_SECONDS)
     except OpenBaoError as error:
-        _log.info("the delivered user could not be checked: %s", error, extra=job.log)
+        _log.info("the delivered user could not be checked: %s", error, extra=ctx.log)
         return ""
     return "" if granted else fingerprint(user)
 
 
-def _say_taken(job: DatabaseJob, decision: Decision, seen: Seen) -> None:
+def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Seen) -> None:
     """Who has the schema is for the plane's operator: in the log, and nowhere that an order's owner reads."""
-    if job.pen is not None and decision.verdict.reason == reasons.COLLISION:
-        taken = provision.taken_by(job.want, seen) or "the server"
-        more = {**job.log, "takenBy": taken, "schema": job.want.schema_name}
+    if ctx.guard is not None and decision.verdict.reason == reasons.COLLISION:
+        taken = provision.taken_by(ctx.want, seen) or "the server"
+        more = {**ctx.log, "takenBy": taken, "schema": ctx.want.schema_name}
         _log.info("the database an order names is taken on the shared MariaDB", extra=more)

@@ -10,10 +10,10 @@ from contextlib import suppress
 
 from activities.cluster import FIELD_MANAGER, Object
 from activities.clusters import BadKubeconfig, Unregistered
-from activities.context import Job
+from activities.context import StepContext
 from activities.errors import ClusterError
-from activities.guard import Pen
-from activities.mariadbcontext import DatabaseJob, child, unavailable, values
+from activities.guard import WriteGuard
+from activities.mariadbcontext import DatabaseContext, child, unavailable, values
 from activities.projection import apply_onto
 from workflows.api.kinds import EXTERNAL_SECRET, MARIADB, SECRET
 from workflows.api.korc import KorcObject
@@ -24,35 +24,37 @@ from workflows.reconcile.verdict import Decision
 
 _log = logging.getLogger(__name__)
 
-_SAYS_SECONDS = 3.0
+_STATUS_SECONDS = 3.0
 """How long External Secrets may take to say when it fetched what it has written."""
 
 
-async def deliver_database(shared: Job) -> Decision:
+async def deliver_database(shared: StepContext) -> Decision:
     """Writes the credential and the database's address into the Secret beside the order."""
-    job = DatabaseJob.of(shared)
-    known = next(iter(job.earlier), None)
+    ctx = DatabaseContext.of(shared)
+    known = next(iter(ctx.earlier), None)
     try:
-        to = delivery.address(job.want, await _server(job, known))
+        to = delivery.address(ctx.want, await _server(ctx, known))
         if isinstance(to, Decision):
             return to
-        parcel, data = await _read(job, to, known)
+        state, data = await _read(ctx, to, known)
     except (Unregistered, BadKubeconfig) as error:
-        return unavailable(reasons.DELIVERY_READY, job.plane, error)
-    decision = delivery.judge_delivery(job.want, to, parcel)
-    if not decision.do or job.pen is None:
+        return unavailable(reasons.DELIVERY_READY, ctx.plane, error)
+    decision = delivery.decide_delivery(ctx.want, to, state)
+    if not decision.do or ctx.guard is None:
         return decision
-    return delivery.judge_delivery(job.want, to, await _write(job, job.pen, parcel, data))
+    return delivery.decide_delivery(ctx.want, to, await _write(ctx, ctx.guard, state, data))
 
 
-async def _read(job: DatabaseJob, to: delivery.Address, known: Seen | None) -> tuple[delivery.Parcel, dict[str, bytes]]:
+async def _read(
+    ctx: DatabaseContext, to: delivery.Address, known: Seen | None
+) -> tuple[delivery.DeliveryState, dict[str, bytes]]:
     """The fingerprints for the decision, and the values for the write."""
-    ca_raw, where = await _ca(job)
+    ca_raw, where = await _ca(ctx)
     live, (credential, refreshed, told) = await asyncio.gather(
-        job.home.get(SECRET, job.task.ref.namespace, delivered_name(job.task.ref)),
-        _credential(job, known),
+        ctx.home.get(SECRET, ctx.inputs.ref.namespace, delivered_name(ctx.inputs.ref)),
+        _credential(ctx, known),
     )
-    place = {"host": to.host, "port": str(to.port), "database": job.want.schema_name}
+    place = {"host": to.host, "port": str(to.port), "database": ctx.want.schema_name}
     data = {key: value.encode() for key, value in place.items()} | told
     ca = None
     if where is not None:
@@ -62,63 +64,65 @@ async def _read(job: DatabaseJob, to: delivery.Address, known: Seen | None) -> t
     wanted = {key: fingerprint(value) for key, value in data.items()}
     if credential is not None:
         wanted |= {key: credential.data.get(key, "") for key in ("username", "password")}
-    parcel = delivery.Parcel(
+    state = delivery.DeliveryState(
         credential=credential, refreshed=refreshed, ca=ca, live=child(live), ours=_ours(live), wanted=wanted
     )
-    return parcel, data
+    return state, data
 
 
-async def _write(job: DatabaseJob, pen: Pen, parcel: delivery.Parcel, data: dict[str, bytes]) -> delivery.Parcel:
-    want, live = job.want, parcel.live
-    await pen.lift()
+async def _write(
+    ctx: DatabaseContext, guard: WriteGuard, state: delivery.DeliveryState, data: dict[str, bytes]
+) -> delivery.DeliveryState:
+    want, live = ctx.want, state.live
+    await guard.check()
     encoded = {key: b64encode(value).decode() for key, value in data.items()}
     uid = live.metadata.uid if live else None
-    after = await apply_onto(job.home, SECRET, {**manifests.delivered(want), "data": encoded}, uid)
-    _log.info("credential delivered", extra={**job.log, "child": f"Secret {delivered_name(want.order)}"})
-    parcel = parcel.model_copy(update={"live": child(after), "ours": _ours(after)})
-    if _another_user(live, parcel):
-        parcel = parcel.model_copy(update={"refreshed": await _refreshed(job, pen, parcel.refreshed)})
+    after = await apply_onto(ctx.home, SECRET, {**manifests.delivered(want), "data": encoded}, uid)
+    _log.info("credential delivered", extra={**ctx.log, "child": f"Secret {delivered_name(want.order)}"})
+    state = state.model_copy(update={"live": child(after), "ours": _ours(after)})
+    if _another_user(live, state):
+        state = state.model_copy(update={"refreshed": await _refreshed(ctx, guard, state.refreshed)})
         # Once for each user that follows another: by this line the cadence of the refreshes can be seen.
         username = data["username"].decode(errors="replace")
-        more = {**job.log, "username": username, "refreshTime": parcel.refreshed}
+        more = {**ctx.log, "username": username, "refreshTime": state.refreshed}
         _log.info("delivered a refreshed database credential", extra=more)
-    return parcel
+    return state
 
 
-async def _refreshed(job: DatabaseJob, pen: Pen, read: str) -> str:
+async def _refreshed(ctx: DatabaseContext, guard: WriteGuard, read: str) -> str:
     """When the credential was fetched. External Secrets says it a moment after it has written what it fetched, and
     by then the news of that has brought us here."""
-    name, namespace = manifests.credentials_name(job.task.ref), job.plane.namespace
-    until = time.monotonic() + min(_SAYS_SECONDS, pen.left)
+    name, namespace = manifests.credentials_name(ctx.inputs.ref), ctx.plane.namespace
+    until = time.monotonic() + min(_STATUS_SECONDS, guard.left)
     with suppress(ClusterError):  # what there was to do is done
-        while read == job.task.order.status.get("credentialsRefreshedAt") and time.monotonic() < until:
-            await asyncio.sleep(_SAYS_SECONDS / 10)
-            read = _refresh_time(await job.management.get(EXTERNAL_SECRET, namespace, name)) or read
+        while read == ctx.inputs.order.status.get("credentialsRefreshedAt") and time.monotonic() < until:
+            await asyncio.sleep(_STATUS_SECONDS / 10)
+            read = _refresh_time(await ctx.management.get(EXTERNAL_SECRET, namespace, name)) or read
     return read
 
 
-async def _credential(job: DatabaseJob, known: Seen | None) -> tuple[KorcObject | None, str, dict[str, bytes]]:
+async def _credential(ctx: DatabaseContext, known: Seen | None) -> tuple[KorcObject | None, str, dict[str, bytes]]:
     """The credential that External Secrets wrote, when it did, and unless it was seen already its values."""
-    want = job.want
+    want = ctx.want
     if known is not None:
         external = known.of(manifests.external_secret(want))
         return known.of(manifests.credentials(want)), external.status.refresh_time if external else "", {}
     secret, fetched = await asyncio.gather(
-        job.management.get(SECRET, want.plane.namespace, manifests.credentials_name(want.order)),
-        job.management.get(EXTERNAL_SECRET, want.plane.namespace, manifests.credentials_name(want.order)),
+        ctx.management.get(SECRET, want.plane.namespace, manifests.credentials_name(want.order)),
+        ctx.management.get(EXTERNAL_SECRET, want.plane.namespace, manifests.credentials_name(want.order)),
     )
     told = {key: value for key, value in values(secret).items() if key in ("username", "password")}
     return child(secret), _refresh_time(fetched), told
 
 
-async def _server(job: DatabaseJob, known: Seen | None) -> KorcObject | None:
+async def _server(ctx: DatabaseContext, known: Seen | None) -> KorcObject | None:
     """The MariaDB, for an order that is on its cluster and reaches it by its Service."""
-    if job.task.ref.cluster != job.plane.keystone_cluster:
+    if ctx.inputs.ref.cluster != ctx.plane.keystone_cluster:
         return None
-    body = manifests.mariadb(job.want)
+    body = manifests.mariadb(ctx.want)
     if known is not None:
         return known.of(body)
-    keystone = await job.clusters.get(job.plane.keystone_cluster)
+    keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
     meta = body["metadata"]
     live = await keystone.get(MARIADB, meta["namespace"], meta["name"])
     if live is None:
@@ -126,14 +130,14 @@ async def _server(job: DatabaseJob, known: Seen | None) -> KorcObject | None:
     return child(live)
 
 
-async def _ca(job: DatabaseJob) -> tuple[Object | None, str | None]:
+async def _ca(ctx: DatabaseContext) -> tuple[Object | None, str | None]:
     """The Secret with the database's authority and where it should be; without TLS neither."""
-    name, namespace = delivery.ca_secret(job.plane), job.plane.keystone_namespace
+    name, namespace = delivery.ca_secret(ctx.plane), ctx.plane.keystone_namespace
     if name is None:
         return None, None
     if not name:
-        return None, f"no Secret (caBundleSecretRef of ControlPlane {job.plane.key} names none)"
-    keystone = await job.clusters.get(job.plane.keystone_cluster)
+        return None, f"no Secret (caBundleSecretRef of ControlPlane {ctx.plane.key} names none)"
+    keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
     return await keystone.get(SECRET, namespace, name), f"Secret {namespace}/{name}"
 
 
@@ -141,10 +145,10 @@ def _refresh_time(external: Object | None) -> str:
     return str(((external or {}).get("status") or {}).get("refreshTime") or "")
 
 
-def _another_user(before: KorcObject | None, parcel: delivery.Parcel) -> bool:
+def _another_user(before: KorcObject | None, state: delivery.DeliveryState) -> bool:
     """Whether the user that is delivered follows another; the first follows none."""
     old = before.data.get("username") if before else ""
-    return bool(old) and old != parcel.wanted["username"]
+    return bool(old) and old != state.wanted["username"]
 
 
 def _ours(secret: Object | None) -> frozenset[str]:

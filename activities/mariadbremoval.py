@@ -11,10 +11,10 @@ from typing import TypeVar
 from activities import claims
 from activities.cluster import Cluster
 from activities.clusters import BadKubeconfig, Unregistered
-from activities.context import Job
+from activities.context import StepContext
 from activities.errors import ClusterError, NotServed, OpenBaoError, UsersStay, holding_nothing
-from activities.guard import Pen
-from activities.mariadbcontext import DatabaseJob, child, complete, issuer_of, key_of, trusted, until, values
+from activities.guard import WriteGuard
+from activities.mariadbcontext import DatabaseContext, child, complete, issuer_of, key_of, trusted, until, values
 from workflows.api.kinds import DATABASE, MARIADB, SECRET
 from workflows.api.mariadbdatabase import RETAIN, Bao
 from workflows.mariadbdatabase import manifests, removal
@@ -41,110 +41,110 @@ class Claimed:
     mariadb: str
 
 
-async def withdraw_database(shared: Job) -> Removing:
+async def withdraw_database(shared: StepContext) -> Removing:
     """The only stage of the removal. The calls to OpenBao stand between the deletes."""
-    job = DatabaseJob.of(shared)
-    if job.pen is None:
-        return await _remaining(job)
-    if job.task.plane is None:
-        await _fail_open(job, job.pen)
+    ctx = DatabaseContext.of(shared)
+    if ctx.guard is None:
+        return await _remaining(ctx)
+    if ctx.inputs.plane is None:
+        await _fail_open(ctx, ctx.guard)
         return Removing()
-    return await _remove(job, job.pen)
+    return await _remove(ctx, ctx.guard)
 
 
-async def _remove(job: DatabaseJob, pen: Pen) -> Removing:
+async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
     """Leases and role, then the children in order; what was issued meanwhile is revoked before the end."""
-    bao = await _if_served(job, issuer_of(job))  # None where nothing can say any more where OpenBao is
+    bao = await _if_served(ctx, issuer_of(ctx))  # None where nothing can say any more where OpenBao is
     try:
-        around = await _around(job)
+        around = await _around(ctx)
     except ClusterError:
-        await _withdraw(job, bao, pen)  # no credential outlives its order for that
+        await _withdraw(ctx, bao, guard)  # no credential outlives its order for that
         raise
-    async with job.projection(around) as projection:
+    async with ctx.projection(around) as projection:
         await asyncio.gather(
-            *(_if_served(job, projection.follow(kind, job.plane.namespace)) for kind in removal.BESIDE_THE_PLANE),
-            projection.get(manifests.delivered(job.want)),
+            *(_if_served(ctx, projection.follow(kind, ctx.plane.namespace)) for kind in removal.BESIDE_THE_PLANE),
+            projection.get(manifests.delivered(ctx.want)),
         )
-        fetched = _judged(job, projection.seen).left
+        fetched = _decided(ctx, projection.seen).left
         try:
-            withdrawn = await _withdraw(job, bao, pen)
+            withdrawn = await _withdraw(ctx, bao, guard)
         except UsersStay as error:
-            _log.warning("the deletion waits: %s", error, extra=job.log)
-            return Removing(left=(_to_be_withdrawn(job),))
-        await _if_served(job, projection.follow(removal.DATABASE, job.plane.keystone_namespace))
-        if _judged(job, projection.seen).do:  # once: later passes only wait
-            _say(job, bao, withdrawn=withdrawn)
-        want = job.want
-        claimed = Claimed(manifests.claim(want), around[removal.DATABASE], job.plane.keystone_namespace, want.mariadb)
-        schema = await _schema(job, bao if withdrawn else None, pen, claimed)
-        removing = await projection.drive(lambda seen: _judged(job, seen, schema=schema))
+            _log.warning("the deletion waits: %s", error, extra=ctx.log)
+            return Removing(left=(_to_be_withdrawn(ctx),))
+        await _if_served(ctx, projection.follow(removal.DATABASE, ctx.plane.keystone_namespace))
+        if _decided(ctx, projection.seen).do:  # once: later passes only wait
+            _log_withdrawal(ctx, bao, withdrawn=withdrawn)
+        want = ctx.want
+        claimed = Claimed(manifests.claim(want), around[removal.DATABASE], ctx.plane.keystone_namespace, want.mariadb)
+        schema = await _schema(ctx, bao if withdrawn else None, guard, claimed)
+        removing = await projection.drive(lambda seen: _decided(ctx, seen, schema=schema))
     if removing.left:
-        return Removing(left=await _explained(job, removing.left))
+        return Removing(left=await _explained(ctx, removing.left))
     if fetched:
-        await _withdraw(job, bao, pen)
-    await _drop_claims(job, pen, claimed.name, schema)
+        await _withdraw(ctx, bao, guard)
+    await _drop_claims(ctx, guard, claimed.name, schema)
     return Removing()
 
 
-async def _remaining(job: DatabaseJob) -> Removing:
+async def _remaining(ctx: DatabaseContext) -> Removing:
     """What is left, without a write and without OpenBao."""
-    async with job.projection(await _around(job)) as projection:
+    async with ctx.projection(await _around(ctx)) as projection:
         await asyncio.gather(
-            *(_if_served(job, projection.list(job.plane.namespace, (kind,))) for kind in removal.BESIDE_THE_PLANE),
-            _if_served(job, projection.list(job.plane.keystone_namespace, (removal.DATABASE,))),
-            projection.get(manifests.delivered(job.want)),
+            *(_if_served(ctx, projection.list(ctx.plane.namespace, (kind,))) for kind in removal.BESIDE_THE_PLANE),
+            _if_served(ctx, projection.list(ctx.plane.keystone_namespace, (removal.DATABASE,))),
+            projection.get(manifests.delivered(ctx.want)),
         )
-        removing = await projection.drive(lambda seen: _judged(job, seen, schema=None))
-    return removing.model_copy(update={"left": await _explained(job, removing.left)})
+        removing = await projection.drive(lambda seen: _decided(ctx, seen, schema=None))
+    return removing.model_copy(update={"left": await _explained(ctx, removing.left)})
 
 
-async def _explained(job: DatabaseJob, left: tuple[str, ...]) -> tuple[str, ...]:
+async def _explained(ctx: DatabaseContext, left: tuple[str, ...]) -> tuple[str, ...]:
     """Adds the MariaDB's state while a Database is left."""
     if not any(each.startswith(removal.DATABASE) for each in left):
         return left
-    keystone = (await _around(job))[removal.DATABASE]
-    server = await _if_served(job, keystone.get(MARIADB, job.plane.keystone_namespace, job.want.mariadb))
+    keystone = (await _around(ctx))[removal.DATABASE]
+    server = await _if_served(ctx, keystone.get(MARIADB, ctx.plane.keystone_namespace, ctx.want.mariadb))
     return (*left, *removal.unready_server(child(server)))
 
 
-def _judged(
-    job: DatabaseJob,
+def _decided(
+    ctx: DatabaseContext,
     seen: Seen,
     kinds: tuple[str, ...] = removal.KINDS,
     *,
     schema: Schema | None = Schema.ITS_OWN,
 ) -> Removing:
-    marks = manifests.marks(job.task.ref, job.task.order.uid)
-    return removal.judge_teardown(job.spec, marks, job.task.plane, seen, kinds, schema)
+    marks = manifests.marks(ctx.inputs.ref, ctx.inputs.order.uid)
+    return removal.decide_teardown(ctx.spec, marks, ctx.inputs.plane, seen, kinds, schema)
 
 
-async def _around(job: DatabaseJob) -> dict[str, Cluster]:
+async def _around(ctx: DatabaseContext) -> dict[str, Cluster]:
     """Where the kinds are that are not on the management cluster."""
-    cluster = job.task.plane.keystone_cluster if job.task.plane else ""
+    cluster = ctx.inputs.plane.keystone_cluster if ctx.inputs.plane else ""
     try:
-        keystone = await job.clusters.get(cluster)
+        keystone = await ctx.clusters.get(cluster)
     except (Unregistered, BadKubeconfig) as error:
         raise ClusterError(f"reaching Keystone's cluster {cluster}", 0, "Unregistered", str(error)) from None
-    return {removal.DATABASE: keystone, removal.DELIVERED: job.home}
+    return {removal.DATABASE: keystone, removal.DELIVERED: ctx.home}
 
 
-async def _withdraw(job: DatabaseJob, bao: Bao | None, pen: Pen, seconds: float = 60.0) -> bool:
+async def _withdraw(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, seconds: float = 60.0) -> bool:
     """Revokes all that the role has issued, which drops its SQL users, and only then deletes the role (D10).
 
     False when the certificate is gone by which OpenBao would let us in, or nobody knows where it is.
     """
-    namespace = job.task.order.plane_namespace
-    role = manifests.role_name(job.task.ref, namespace)
-    client = await job.management.get(SECRET, namespace, manifests.CLIENT)
+    namespace = ctx.inputs.order.plane_namespace
+    role = manifests.role_name(ctx.inputs.ref, namespace)
+    client = await ctx.management.get(SECRET, namespace, manifests.CLIENT)
     if bao is None or not complete(client):
         return False
     try:
-        async with trusted(job), job.openbao.session(bao, values(client), until(pen, seconds)) as session:
-            await pen.lift()
+        async with trusted(ctx), ctx.openbao.session(bao, values(client), until(guard, seconds)) as session:
+            await guard.check()
             await session.revoke(role)
-            await pen.lift()
+            await guard.check()
             await session.delete_role(role)
-            checking = manifests.checking_role_name(job.task.ref, namespace)
+            checking = manifests.checking_role_name(ctx.inputs.ref, namespace)
             if await session.read_role(checking) is not None:  # left by an interrupted check
                 await session.delete_role(checking)
     except UsersStay:
@@ -155,37 +155,39 @@ async def _withdraw(job: DatabaseJob, bao: Bao | None, pen: Pen, seconds: float 
     return True
 
 
-def _to_be_withdrawn(job: DatabaseJob) -> str:
+def _to_be_withdrawn(ctx: DatabaseContext) -> str:
     """In words that stay the same from one try to the next: each change would be a write."""
-    role = manifests.role_name(job.task.ref, job.task.order.plane_namespace)
+    role = manifests.role_name(ctx.inputs.ref, ctx.inputs.order.plane_namespace)
     return (
         f'OpenBao database role "{role}" to be removed, whose users cannot be dropped while the MariaDB does not'
         f" answer; if it is gone for good, run `bao lease revoke -force -prefix {manifests.creds_path(role)}`"
     )
 
 
-async def _schema(job: DatabaseJob, bao: Bao | None, pen: Pen, claimed: Claimed, seconds: float = 60.0) -> Schema:
+async def _schema(
+    ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, claimed: Claimed, seconds: float = 60.0
+) -> Schema:
     """Whose the schema is that the order claimed on the server; if it goes with the order, it is dropped at once.
 
     A schema that was never claimed there is left to mariadb-operator and the Database's policy.
     """
-    order, goes = job.task.order, job.spec.effective_policy != RETAIN
+    order, goes = ctx.inputs.order, ctx.spec.effective_policy != RETAIN
     # Without a role nobody ever had a credential for the schema: it goes, too, unless somebody else has filled it.
-    key = await key_of(job, claimed.name) if goes or not order.status.get("roleName") else None
+    key = await key_of(ctx, claimed.name) if goes or not order.status.get("roleName") else None
     if not key:
         return Schema.ITS_OWN
     server = await claimed.cluster.get(MARIADB, claimed.namespace, claimed.mariadb)
     if server is None or server["metadata"].get("deletionTimestamp"):
         return Schema.ITS_OWN  # gone with all its schemas, or going
-    more = {**job.log, "schema": job.schema_name}
+    more = {**ctx.log, "schema": ctx.schema_name}
     if bao is None:
         _log.warning("a schema is kept, for OpenBao cannot be asked whose it is", extra=more)
         return Schema.UNKNOWN
-    role = dropping(job.schema_name, key, claimed.namespace, with_data=goes)
-    client = values(await job.management.get(SECRET, order.plane_namespace, manifests.CLIENT))
-    async with job.openbao.session(bao, client, until(pen, seconds)) as session:
-        await pen.lift()
-        name = manifests.asking_role_name(job.task.ref, order.plane_namespace)
+    role = dropping(ctx.schema_name, key, claimed.namespace, with_data=goes)
+    client = values(await ctx.management.get(SECRET, order.plane_namespace, manifests.CLIENT))
+    async with ctx.openbao.session(bao, client, until(guard, seconds)) as session:
+        await guard.check()
+        name = manifests.asking_role_name(ctx.inputs.ref, order.plane_namespace)
         try:
             dropped = await session.run(name, role)
         except OpenBaoError as error:
@@ -194,90 +196,90 @@ async def _schema(job: DatabaseJob, bao: Bao | None, pen: Pen, claimed: Claimed,
             _log.info("no schema was ever claimed: %s", error, extra=more)  # the claim was refused in the same way
             return Schema.UNKNOWN
         if not dropped and goes and order.status.get("databaseName"):
-            dropped = await session.run(name, clearing(job.schema_name, claimed.namespace))
+            dropped = await session.run(name, clearing(ctx.schema_name, claimed.namespace))
     _log.info("schema dropped" if dropped else "a schema is left alone, for it is not the order's", extra=more)
     return Schema.ITS_OWN if dropped else Schema.ANOTHERS
 
 
-def _say(job: DatabaseJob, bao: Bao | None, *, withdrawn: bool) -> None:
-    role = manifests.role_name(job.task.ref, job.task.order.plane_namespace)
+def _log_withdrawal(ctx: DatabaseContext, bao: Bao | None, *, withdrawn: bool) -> None:
+    role = manifests.role_name(ctx.inputs.ref, ctx.inputs.order.plane_namespace)
     if withdrawn:
-        _log.info("leases revoked and role deleted", extra={**job.log, "role": role})
+        _log.info("leases revoked and role deleted", extra={**ctx.log, "role": role})
         return
     why = "the OpenBao client certificate is gone" if bao else "no secret store says where OpenBao is"
     text = f'{why}; database role "{role}" stays in OpenBao'
-    _log.warning(text, extra=job.log)
+    _log.warning(text, extra=ctx.log)
 
 
-async def _fail_open(job: DatabaseJob, pen: Pen) -> None:
+async def _fail_open(ctx: DatabaseContext, guard: WriteGuard) -> None:
     """The plane is gone, and only the children tell where its parts were: all is tried once, and gates nothing."""
     bao: Bao | None = None
     claimed: Claimed | None = None
     schema = Schema.UNKNOWN
-    await pen.lift()
-    with holding_nothing(job.log):
-        bao = await _withdrawn_late(job, pen)
-    with holding_nothing(job.log):
-        claimed = await _claim_left(job)
-    with holding_nothing(job.log):
+    await guard.check()
+    with holding_nothing(ctx.log):
+        bao = await _withdrawn_late(ctx, guard)
+    with holding_nothing(ctx.log):
+        claimed = await _claim_left(ctx)
+    with holding_nothing(ctx.log):
         try:
-            schema = await _schema(job, bao, pen, claimed, _WITHOUT_PLANE_SECONDS) if claimed else schema
+            schema = await _schema(ctx, bao, guard, claimed, _WITHOUT_PLANE_SECONDS) if claimed else schema
         except OpenBaoError as error:
-            _log.error("the ControlPlane is gone, and a schema is kept: %s", error, extra=job.log)
+            _log.error("the ControlPlane is gone, and a schema is kept: %s", error, extra=ctx.log)
     # The generator goes last: another attempt has to find OpenBao by it.
     for kind in sorted(removal.KINDS, key=removal.GENERATOR.__eq__):
-        with holding_nothing(job.log):
-            await _sweep(job, pen, kind, schema)
-    with holding_nothing(job.log):
-        await _drop_claims(job, pen, claimed.name if claimed else "", schema)
-    _log.warning("the ControlPlane is gone: the children's deletes are issued, not waited for", extra=job.log)
+        with holding_nothing(ctx.log):
+            await _sweep(ctx, guard, kind, schema)
+    with holding_nothing(ctx.log):
+        await _drop_claims(ctx, guard, claimed.name if claimed else "", schema)
+    _log.warning("the ControlPlane is gone: the children's deletes are issued, not waited for", extra=ctx.log)
 
 
-async def _withdrawn_late(job: DatabaseJob, pen: Pen) -> Bao | None:
+async def _withdrawn_late(ctx: DatabaseContext, guard: WriteGuard) -> Bao | None:
     """Where OpenBao is, if leases and role are gone from there. If it does not answer, there must be time left to
     issue the deletes."""
-    bao = await issuer_of(job)
+    bao = await issuer_of(ctx)
     try:
-        withdrawn = await _withdraw(job, bao, pen, _WITHOUT_PLANE_SECONDS)
+        withdrawn = await _withdraw(ctx, bao, guard, _WITHOUT_PLANE_SECONDS)
     except OpenBaoError as error:
-        _log.error("the ControlPlane is gone, and what OpenBao issued may be left: %s", error, extra=job.log)
+        _log.error("the ControlPlane is gone, and what OpenBao issued may be left: %s", error, extra=ctx.log)
         return None
-    _say(job, bao, withdrawn=withdrawn)
+    _log_withdrawal(ctx, bao, withdrawn=withdrawn)
     return bao if withdrawn else None
 
 
-async def _claim_left(job: DatabaseJob) -> Claimed | None:
+async def _claim_left(ctx: DatabaseContext) -> Claimed | None:
     """The claim of the schema, as its Database tells it."""
-    order, marks = job.task.order, manifests.marks(job.task.ref, job.task.order.uid)
-    for live in (await job.management.list(DATABASE, order.plane_namespace, labels=marks.labels))["items"]:
+    order, marks = ctx.inputs.order, manifests.marks(ctx.inputs.ref, ctx.inputs.order.uid)
+    for live in (await ctx.management.list(DATABASE, order.plane_namespace, labels=marks.labels))["items"]:
         found = child(live)
         if found is not None and marks.sweeps(removal.DATABASE, found.metadata):
             place, server = found.metadata.namespace, (found.spec.get("mariaDbRef") or {}).get("name", "")
-            name = manifests.claim_of(order.plane_key, "", place, server, job.schema_name)
-            return Claimed(name, job.management, place, server)
+            name = manifests.claim_of(order.plane_key, "", place, server, ctx.schema_name)
+            return Claimed(name, ctx.management, place, server)
     return None
 
 
-async def _sweep(job: DatabaseJob, pen: Pen, kind: str, schema: Schema) -> None:
+async def _sweep(ctx: DatabaseContext, guard: WriteGuard, kind: str, schema: Schema) -> None:
     """Issues the deletes of the order's children of this kind."""
-    async with job.projection({removal.DELIVERED: job.home}) as projection:
+    async with ctx.projection({removal.DELIVERED: ctx.home}) as projection:
         if kind == removal.DELIVERED:
-            name, where = delivered_name(job.task.ref), job.task.ref.namespace
+            name, where = delivered_name(ctx.inputs.ref), ctx.inputs.ref.namespace
             await projection.get({"kind": kind, "metadata": {"name": name, "namespace": where}})
         else:
-            await projection.list(job.task.order.plane_namespace, (kind,))
-        await projection.drive(lambda seen: _judged(job, seen, (kind,), schema=schema))
+            await projection.list(ctx.inputs.order.plane_namespace, (kind,))
+        await projection.drive(lambda seen: _decided(ctx, seen, (kind,), schema=schema))
 
 
-async def _drop_claims(job: DatabaseJob, pen: Pen, claim: str, schema: Schema) -> None:
+async def _drop_claims(ctx: DatabaseContext, guard: WriteGuard, claim: str, schema: Schema) -> None:
     """Gives the schema's name free. The order's own that stays stays claimed, so that the order gets it back if it
     is created again; but the claim is no child any more. An order that was taken over from the reference operator
     claims it now."""
-    await pen.lift()
-    cluster, order, namespace = job.management, job.task.ref, job.task.order.plane_namespace
+    await guard.check()
+    cluster, order, namespace = ctx.management, ctx.inputs.ref, ctx.inputs.order.plane_namespace
     labels = manifests.marks(order, "").labels
     if claim:
-        kept = job.spec.effective_policy == RETAIN and bool(job.task.order.status.get("roleName"))
+        kept = ctx.spec.effective_policy == RETAIN and bool(ctx.inputs.order.status.get("roleName"))
         stays = kept or schema is Schema.UNKNOWN
         if stays:
             holder = await claims.claim(cluster, namespace, claim, order.workflow_id, labels)
@@ -288,12 +290,12 @@ async def _drop_claims(job: DatabaseJob, pen: Pen, claim: str, schema: Schema) -
     await claims.drop(cluster, namespace, labels)
 
 
-async def _if_served(job: DatabaseJob, reading: Awaitable[Answer]) -> Answer | None:
+async def _if_served(ctx: DatabaseContext, reading: Awaitable[Answer]) -> Answer | None:
     """None where nobody serves the kind, of a plane that issues no credentials: it may be without External Secrets and
     without mariadb-operator, and then there is no such object. Of any other plane that is an error (contracts 14.4)."""
     try:
         return await reading
     except NotServed:
-        if job.plane.issues_credentials:
+        if ctx.plane.issues_credentials:
             raise
         return None

@@ -15,7 +15,7 @@ from typing import TypeVar
 
 from activities import slots
 from activities.errors import OpenBaoError, UsersStay
-from activities.openbao_connection import Body, Dialled, tls
+from activities.openbao_connection import Body, OpenBaoConnection, tls
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase.manifests import ENGINE, creds_path
 from workflows.mariadbdatabase.schema import TAKEN
@@ -44,16 +44,16 @@ class OpenBao:
         async with slots.using(bao.server, busy):
             opening = _in_thread(self._pool, lambda: self._open(bao, dict(pair), until))
             try:
-                dialled = await asyncio.shield(opening)
+                connection = await asyncio.shield(opening)
             except asyncio.CancelledError:
                 opening.add_done_callback(self._abandon)
                 raise
             try:
-                yield Session(dialled, self._pool)
+                yield Session(connection, self._pool)
             finally:
-                await asyncio.shield(_in_thread(self._pool, dialled.close))
+                await asyncio.shield(_in_thread(self._pool, connection.close))
 
-    def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> Dialled:
+    def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> OpenBaoConnection:
         try:
             jwt = self._token_file.read_text().strip()
         except (OSError, UnicodeDecodeError) as error:
@@ -61,15 +61,15 @@ class OpenBao:
             raise OpenBaoError(text, passing=False) from None
         if not jwt:
             raise OpenBaoError(f"the ServiceAccount token {self._token_file} is empty", passing=False)
-        dialled = Dialled(bao, tls(pair), jwt, self._seconds, until)
+        connection = OpenBaoConnection(bao, tls(pair), jwt, self._seconds, until)
         try:
-            dialled.login(bao.mount)
+            connection.login(bao.mount)
         except BaseException:
-            dialled.close()
+            connection.close()
             raise
-        return dialled
+        return connection
 
-    def _abandon(self, opening: asyncio.Future[Dialled]) -> None:
+    def _abandon(self, opening: asyncio.Future[OpenBaoConnection]) -> None:
         """Whoever asked is gone: a login that succeeds all the same is taken back."""
         if not opening.cancelled() and opening.exception() is None:
             self._pool.submit(opening.result().close)
@@ -83,23 +83,23 @@ def _in_thread(pool: ThreadPoolExecutor, work: Callable[[], Answer]) -> asyncio.
 class Session:
     """What a login may do: the roles of orders, and the leases under them."""
 
-    def __init__(self, dialled: Dialled, pool: ThreadPoolExecutor) -> None:
-        self._dialled = dialled
+    def __init__(self, connection: OpenBaoConnection, pool: ThreadPoolExecutor) -> None:
+        self._connection = connection
         self._pool = pool
 
     async def read_role(self, name: str) -> Body | None:
         """The role as it is stored, or None."""
-        found = await self._run(lambda: self._dialled.ask("GET", _role(name), absent=True))
+        found = await self._run(lambda: self._connection.ask("GET", _role(name), absent=True))
         return None if found is None else dict(found.get("data") or {})
 
     async def write_role(self, name: str, role: Body) -> None:
-        await self._run(lambda: self._dialled.ask("POST", _role(name), role))
+        await self._run(lambda: self._connection.ask("POST", _role(name), role))
 
     async def revoke(self, name: str) -> None:
         """Revokes what the role has issued and waits for it, so that its users are gone when the role is."""
         path = f"sys/leases/revoke-prefix/{creds_path(name)}"
         try:
-            await self._run(lambda: self._dialled.ask("POST", path, {"sync": True}, absent=True))
+            await self._run(lambda: self._connection.ask("POST", path, {"sync": True}, absent=True))
         except OpenBaoError as error:
             if error.status != 400:
                 raise
@@ -107,13 +107,13 @@ class Session:
 
     async def delete_role(self, name: str) -> None:
         """Absent is fine."""
-        await self._run(lambda: self._dialled.ask("DELETE", _role(name), absent=True))
+        await self._run(lambda: self._connection.ask("DELETE", _role(name), absent=True))
 
     async def run(self, name: str, role: Body, seconds: float | None = None) -> bool:
         """Runs the statements of this role, which make no user, once. False if they report `TAKEN`."""
         await self.write_role(name, role)
         try:
-            await self._run(lambda: self._dialled.ask("GET", creds_path(name), seconds=seconds))
+            await self._run(lambda: self._connection.ask("GET", creds_path(name), seconds=seconds))
         except OpenBaoError as error:
             with suppress(OpenBaoError):  # the first error is the one to report
                 await self.delete_role(name)

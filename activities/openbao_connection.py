@@ -65,7 +65,7 @@ _tracer = trace.get_tracer("c5c3.openbao")
 Body = dict[str, Any]
 
 
-class Dialled:
+class OpenBaoConnection:
     """One connection and its token. Blocking; used by one thread at a time."""
 
     def __init__(self, bao: Bao, context: ssl.SSLContext, jwt: str, seconds: float, until: float) -> None:

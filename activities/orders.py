@@ -26,7 +26,7 @@ from workflows.api.mariadbdatabase import REFRESH
 from workflows.reconcile import gates
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.order import OrderRef, plane_of
-from workflows.reconcile.steps import Admitted, OrderSeen, Report, State, Task, Wait
+from workflows.reconcile.steps import Admitted, OrderSeen, Report, State, StepInput, Wait
 from workflows.reconcile.verdict import Outcome
 
 _log = logging.getLogger(__name__)
@@ -50,7 +50,7 @@ class Orders:
             if admitted.state is not State.PRESENT or raw is None or home is None or admitted.trouble:
                 return admitted
             if not self._owes_finalizer(ref, admitted):
-                return await self._standing(ref, admitted)
+                return await self._state(ref, admitted)
             kind = self._kinds[ref.kind]
             meta = raw["metadata"]
             body = {**raw, "metadata": {**meta, "finalizers": [*(meta.get("finalizers") or []), kind.finalizer]}}
@@ -102,12 +102,12 @@ class Orders:
             return True
 
     @activity.defn(name="release")
-    async def release(self, task: Task) -> None:
+    async def release(self, inputs: StepInput) -> None:
         """Removes our finalizer, and no other."""
         with at_boundary():
-            home, kind = await self._home(task.ref), self._kinds[task.ref.kind]
-            raw = await home.get(kind.resource, task.ref.namespace, task.ref.name)
-            if raw is None or raw["metadata"]["uid"] != task.order.uid:
+            home, kind = await self._home(inputs.ref), self._kinds[inputs.ref.kind]
+            raw = await home.get(kind.resource, inputs.ref.namespace, inputs.ref.name)
+            if raw is None or raw["metadata"]["uid"] != inputs.order.uid:
                 return
             kept = [each for each in raw["metadata"].get("finalizers") or [] if each != kind.finalizer]
             if kept == (raw["metadata"].get("finalizers") or []):
@@ -117,10 +117,10 @@ class Orders:
             except ClusterError as error:
                 if error.status != 404 or isinstance(error, NotServed):
                     raise
-            _log.info("finalizer released", extra={"order": task.ref.workflow_id})
+            _log.info("finalizer released", extra={"order": inputs.ref.workflow_id})
 
     @activity.defn(name="settle")
-    async def settle(self, wait: Wait) -> None:
+    async def poll(self, wait: Wait) -> None:
         """Checks the order without writing. It fails benignly, and is retried, until a reconciliation is due."""
         info = activity.info()
         # Both times are the server's: a worker whose clock is wrong must not refresh too early or never.
@@ -147,23 +147,23 @@ class Orders:
                 return True
             if order.generation != wait.generation or order.paused != wait.paused:
                 return True
-            task = Task(ref=wait.ref, order=order, plane=admitted.plane)
+            inputs = StepInput(ref=wait.ref, order=order, plane=admitted.plane)
             if wait.tearing_down:
                 if order.paused:
                     return False
-                removal = await self._runner.look_removal(task)
+                removal = await self._runner.check_removal(inputs)
                 return removal.left != wait.left or removal.held != wait.verdicts
             if admitted.refused:
                 return admitted.refused != wait.verdicts
             if self._owes_finalizer(wait.ref, admitted):
                 return True
-            looked = await self._runner.look(task)
-            return (looked.due and not order.paused) or looked.outcome.verdicts != wait.verdicts
+            result = await self._runner.check(inputs)
+            return (result.due and not order.paused) or result.outcome.verdicts != wait.verdicts
         except Exception as error:
             _log.info("a look failed, a pass follows: %s", error, extra={"order": wait.ref.workflow_id})
             return True
 
-    async def _standing(self, ref: OrderRef, admitted: Admitted) -> Admitted:
+    async def _state(self, ref: OrderRef, admitted: Admitted) -> Admitted:
         """With how the order stands if it is at rest, or else with the name of its cluster that its children carry."""
         found = await self._found(ref, admitted)
         if found is None and ref.cluster and not admitted.refused:
@@ -185,14 +185,14 @@ class Orders:
             return None
         kind, began = self._kinds[ref.kind], time.perf_counter()
         try:
-            looked = await self._runner.look(Task(ref=ref, order=admitted.order, plane=admitted.plane))
+            result = await self._runner.check(StepInput(ref=ref, order=admitted.order, plane=admitted.plane))
         except (ClusterError, OpenBaoError):
             return None  # the steps meet it as well, and say it on their own conditions
-        if looked.due or not all(verdict.status for verdict in looked.outcome.verdicts):
+        if result.due or not all(verdict.status for verdict in result.outcome.verdicts):
             return None
         for condition in kind.conditions:
             observe(condition.metric, time.perf_counter() - began)
-        return looked.outcome
+        return result.outcome
 
     async def _read(self, ref: OrderRef, *, gated: bool) -> tuple[Admitted, Object | None, Cluster | None]:
         """The order, its plane and, if asked, the gates. Writes nothing."""

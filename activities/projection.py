@@ -20,7 +20,7 @@ from temporalio.exceptions import ApplicationError
 from activities import claims, slots
 from activities.cluster import INITIAL_EVENTS_END, Cluster, Object
 from activities.errors import ChangedBack, ClusterError, Conflict, NotServed
-from activities.guard import Pen
+from activities.guard import WriteGuard
 from activities.watches import Event
 from workflows.api.kinds import KINDS, Kind
 from workflows.api.korc import GROUP, KorcObject
@@ -76,7 +76,7 @@ class Projection:
         cluster: Cluster,
         ref: OrderRef,
         marks: Marks,
-        pen: Pen | None = None,
+        guard: WriteGuard | None = None,
         fill: Callable[[Object], Object] = lambda body: body,
         elsewhere: Mapping[str, Cluster] | None = None,
         may_lack: Collection[str] = (),
@@ -89,7 +89,7 @@ class Projection:
         self._may_lack = may_lack
         self._ref = ref
         self._marks = marks
-        self._pen = pen
+        self._guard = guard
         self._fill = fill
         self._uid = uid
         self._ids = dict(ids or {})
@@ -103,14 +103,14 @@ class Projection:
         self._places: set[tuple[str, str]] = set()
         self._since: dict[tuple[str, str], str] = {}
         self._streams: dict[asyncio.Task[None], tuple[str, str]] = {}
-        self._heard: dict[tuple[str, str], Callable[[], None]] = {}
+        self._subscriptions: dict[tuple[str, str], Callable[[], None]] = {}
         self._moved = asyncio.Event()
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        for leave in self._heard.values():
+        for leave in self._subscriptions.values():
             leave()
         for stream in self._streams:
             stream.cancel()
@@ -136,13 +136,13 @@ class Projection:
         )
 
     async def list(
-        self, namespace: str, kinds: Iterable[str], *, whosever: bool = False, contents: bool = False
+        self, namespace: str, kinds: Iterable[str], *, any_owner: bool = False, contents: bool = False
     ) -> None:
         """Reads all objects of these kinds that carry the order's labels, or all.
 
         contents  also what is in Secrets; without it nothing but their metadata
         """
-        await asyncio.gather(*(self._list(kind, namespace, whosever, contents) for kind in kinds))
+        await asyncio.gather(*(self._list(kind, namespace, any_owner, contents) for kind in kinds))
 
     async def held(self, namespace: str, names: Collection[str]) -> frozenset[str]:
         """Those of these claims that the order holds."""
@@ -156,7 +156,7 @@ class Projection:
 
     async def follow(self, kind: str, namespace: str, name: str = "") -> None:
         """Reads the order's objects of a kind, or the one with this name. A step that writes also watches them."""
-        if self._pen is None:
+        if self._guard is None:
             await (self._get(kind, namespace, name) if name else self.list(namespace, (kind,)))
             return
         ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -166,7 +166,7 @@ class Projection:
     def follow_secret(self, namespace: str, name: str) -> None:
         """In a step that writes, reads a Secret again whenever it changes. It need not carry the order's labels."""
         place = ("Secret", f"{namespace}/{name}")
-        if self._pen is not None and place not in self._streams.values():
+        if self._guard is not None and place not in self._streams.values():
             self._watch(*place, self._stream("Secret", namespace, name=name, contents=True))
 
     def _watch(self, kind: str, namespace: str, stream: Coroutine[Any, Any, None]) -> None:
@@ -182,7 +182,7 @@ class Projection:
 
     async def drive(self, decide: Callable[[Seen], D]) -> D:
         """Writes what the judge wants until it wants nothing, and stays a while for the answer to each write."""
-        if self._pen is None:
+        if self._guard is None:
             return await self._preview(decide)
         until, rounds, alike, waited = 0.0, 0, 0, False
         done: tuple[Write, ...] = ()
@@ -218,7 +218,7 @@ class Projection:
 
     def _lingering(self) -> float:
         """Until when an answer is waited for from now on, after a write or another answer."""
-        return time.monotonic() + min(LINGER_SECONDS, self._lent().left)
+        return time.monotonic() + min(LINGER_SECONDS, self._write_guard().left)
 
     # -- writes -------------------------------------------------------------------------------------------------
 
@@ -231,11 +231,11 @@ class Projection:
                 for write in alike:
                     await self._act(write)
                 continue
-            await self._lent().lift()  # once, before each of them would look at the order
+            await self._write_guard().check()  # once, before each of them would look at the order
             await side_by_side(*map(self._act, alike))
 
     async def _act(self, write: Write) -> None:
-        await self._lent().lift()
+        await self._write_guard().check()
         kind, live = self._resources[write.kind], self._children.get(key(write.kind, write.namespace, write.name))
         match write.act:
             case Act.CLAIM:
@@ -250,11 +250,11 @@ class Projection:
                 await self._unlatch(kind, live)
             case Act.PATCH if live is not None:
                 await self._patch(kind, live, write.body, exact=write.exact)
-                self._say("child changed", write.kind, live.metadata.namespace, write.name)
+                self._log_write("child changed", write.kind, live.metadata.namespace, write.name)
             case Act.DETACH if live is not None:
                 await self._detach(kind, live, write.body.get("spec") or {})
 
-    def _say(self, done: str, kind: str, namespace: str, name: str, level: int = logging.INFO) -> None:
+    def _log_write(self, done: str, kind: str, namespace: str, name: str, level: int = logging.INFO) -> None:
         """One line for each effect; none for a write that turned out to be none."""
         _log.log(level, done, extra={"order": self._ref.workflow_id, "child": f"{kind} {namespace}/{name}"})
 
@@ -268,7 +268,7 @@ class Projection:
         if holder is not None:
             self._claims[write.name] = holder
         if holder == me:
-            self._say("identity claimed", "Lease", namespace, write.name)
+            self._log_write("identity claimed", "Lease", namespace, write.name)
 
     async def _read_claim(self, write: Write) -> None:
         holder = await claims.holder_of(self._cluster, write.body["metadata"]["namespace"], write.name)
@@ -280,7 +280,7 @@ class Projection:
         namespace = write.body["metadata"]["namespace"]
         try:
             self._written(write.kind, await self._at(write.kind, write.name).create(kind, self._fill(write.body)))
-            self._say("child created", write.kind, namespace, write.name)
+            self._log_write("child created", write.kind, namespace, write.name)
         except Conflict:
             await self._get(write.kind, namespace, write.name)
 
@@ -292,9 +292,9 @@ class Projection:
         self._written(write.kind, made)
         if live is None:
             self.created.add(key(write.kind, write.namespace, write.name))
-            self._say("child created", write.kind, body["metadata"]["namespace"], write.name)
+            self._log_write("child created", write.kind, body["metadata"]["namespace"], write.name)
         elif made["metadata"]["resourceVersion"] != live.metadata.resource_version:
-            self._say("child changed", write.kind, body["metadata"]["namespace"], write.name)
+            self._log_write("child changed", write.kind, body["metadata"]["namespace"], write.name)
 
     async def _delete(self, kind: Kind, child: KorcObject, *, exact: bool = False) -> None:
         """Deletes a child of the order. A managed one without an id goes only as it was judged: K-ORC, which deletes
@@ -313,7 +313,7 @@ class Projection:
         else:
             self._written(kind.kind, left)
         if left is None or left["metadata"].get("deletionTimestamp"):
-            self._say("child deleted", kind.kind, meta.namespace, meta.name)
+            self._log_write("child deleted", kind.kind, meta.namespace, meta.name)
 
     async def _unlatch(self, kind: Kind, child: KorcObject) -> None:
         """Clears `Progressing` so that K-ORC tries again; a wrong moment is seen by the next pass (contracts 4.14)."""
@@ -332,7 +332,7 @@ class Projection:
             _log.info("a latched transport error is cleared later: %s", error, extra={"order": self._ref.workflow_id})
             await self._get(kind.kind, meta.namespace, meta.name)
             return
-        self._say("latched transport error cleared", kind.kind, meta.namespace, meta.name)
+        self._log_write("latched transport error cleared", kind.kind, meta.namespace, meta.name)
         stamp = {"metadata": {"uid": meta.uid, "annotations": unlatched(child, datetime.now(UTC))}}
         try:
             live = await self._cluster.patch(kind, meta.namespace, meta.name, stamp)
@@ -370,15 +370,15 @@ class Projection:
             if pushed
             else "let go of a resource in Keystone that may be a stranger's: it stays when the child is deleted"
         )
-        self._say(done, kind.kind, meta.namespace, meta.name, logging.WARNING)
+        self._log_write(done, kind.kind, meta.namespace, meta.name, logging.WARNING)
 
     def _at(self, kind: str, name: str = "") -> Cluster:
         return self._elsewhere.get(f"{kind}/{name}") or self._elsewhere.get(kind, self._cluster)
 
-    def _lent(self) -> Pen:
-        if self._pen is None:
+    def _write_guard(self) -> WriteGuard:
+        if self._guard is None:
             raise ValueError("only a step that has a pen writes")
-        return self._pen
+        return self._guard
 
     # -- reads --------------------------------------------------------------------------------------------------
 
@@ -391,8 +391,8 @@ class Projection:
             else:
                 self._learn(kind, raw)
 
-    async def _list(self, kind: str, namespace: str, whosever: bool, contents: bool) -> None:
-        labels, partial = None if whosever else self._marks.labels, kind == "Secret" and not contents
+    async def _list(self, kind: str, namespace: str, any_owner: bool, contents: bool) -> None:
+        labels, partial = None if any_owner else self._marks.labels, kind == "Secret" and not contents
         with self._unless_unserved(kind):
             found = await self._at(kind).list(self._resources[kind], namespace, labels=labels, metadata_only=partial)
             self._since.setdefault((kind, namespace), found["metadata"]["resourceVersion"])
@@ -434,9 +434,9 @@ class Projection:
         if until <= time.monotonic():
             return False
         places = {place for place in self._places if place[0] != "Secret"}
-        for where in places - set(self._streams.values()) - self._heard.keys():
+        for where in places - set(self._streams.values()) - self._subscriptions.keys():
             if where in self._since:
-                self._hear(*where)
+                self._subscribe(*where)
             else:
                 self._watch(*where, self._stream(*where))
         return await slots.wait_for(self._controller, self._moved, until - time.monotonic())
@@ -447,7 +447,7 @@ class Projection:
         planes = [namespace for kind, namespace in self._places if self._resources[kind].group == GROUP]
         return f"K-ORC in {min(planes)}" if planes else f"controllers of {self._ref.kind}"
 
-    def _hear(self, kind: str, namespace: str) -> None:
+    def _subscribe(self, kind: str, namespace: str) -> None:
         """Hears of the order's objects of one kind, from the first answer on that told of any."""
 
         def told(event: Event) -> None:
@@ -461,7 +461,9 @@ class Projection:
                     self._learn(kind, raw)
 
         since = self._since[kind, namespace]
-        self._heard[kind, namespace] = self._at(kind).watches.hear(self._resources[kind], namespace, since, told)
+        self._subscriptions[kind, namespace] = self._at(kind).watches.subscribe(
+            self._resources[kind], namespace, since, told
+        )
 
     async def _stream(
         self,
@@ -480,14 +482,14 @@ class Projection:
         """
         partial = kind == "Secret"
         options: dict[str, Any] = {"name": name} if name else {"labels": self._marks.labels}
-        options |= {"seconds": max(1, round(self._lent().left) + 1), "metadata_only": partial}
+        options |= {"seconds": max(1, round(self._write_guard().left) + 1), "metadata_only": partial}
         cluster, of = self._at(kind, name), self._resources[kind]
-        heard = (
+        events = (
             cluster.list_and_watch(of, namespace, **options) if ready else cluster.watch(of, namespace, "", **options)
         )
         try:
             with self._unless_unserved(kind):
-                async for event in heard:
+                async for event in events:
                     raw = event["object"]
                     match event["type"]:
                         case "BOOKMARK":
@@ -498,7 +500,7 @@ class Projection:
                             self._forget(kind, raw)
                         case _ if not contents:
                             self._learn(kind, raw, partial=partial)
-                        case _ if self._is_news(kind, raw["metadata"]):
+                        case _ if self._has_changed(kind, raw["metadata"]):
                             await self._get(kind, namespace, name)
             if ready and not ready.done() and kind in self._unserved:
                 ready.set_result(None)
@@ -512,7 +514,7 @@ class Projection:
                 ended = f"following {kind} {namespace}"
                 ready.set_exception(ClusterError(ended, 0, "Ended", "the watch ended before it said what is there"))
 
-    def _is_news(self, kind: str, meta: Object) -> bool:
+    def _has_changed(self, kind: str, meta: Object) -> bool:
         known = self._children.get(key(kind, meta["namespace"], meta["name"]))
         return known is None or known.metadata.resource_version != meta["resourceVersion"]
 

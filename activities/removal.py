@@ -11,59 +11,59 @@ from collections.abc import Awaitable
 from datetime import timedelta
 
 from activities import claims, declared, references, stores
-from activities.context import Functions, Job
+from activities.context import Functions, StepContext
 from activities.errors import holding_nothing
 from workflows.reconcile import gates
 from workflows.reconcile.kind import Call, Delete, Registry
-from workflows.reconcile.removal import Removing, held_pushes, judge_pushed, judge_removal
+from workflows.reconcile.removal import Removing, decide_pushed, decide_removal, held_pushes
 from workflows.reconcile.steps import Removal
 
 _log = logging.getLogger(__name__)
 
 
-async def remove(job: Job, registry: Registry, functions: Functions) -> Removal:
+async def remove(ctx: StepContext, registry: Registry, functions: Functions) -> Removal:
     """Removes as much as possible now, and returns what remains. Without a write guard it only reads."""
 
     def run(stage: Delete | Call) -> Awaitable[Removing]:
-        return _delete(job, stage) if isinstance(stage, Delete) else functions[stage.function](job)
+        return _delete(ctx, stage) if isinstance(stage, Delete) else functions[stage.function](ctx)
 
-    if held := await references.holds(job, registry):
+    if held := await references.holds(ctx, registry):
         return Removal(held=held)
-    if gates.cluster_name(job.task.ref) or gates.order_name(job.task.ref):
+    if gates.cluster_name(ctx.inputs.ref) or gates.order_name(ctx.inputs.ref):
         return Removal()  # the name is too long for a label, so the order has no children
-    for stage in job.kind.stages:
-        if job.task.plane is not None:
+    for stage in ctx.kind.stages:
+        if ctx.inputs.plane is not None:
             removing = await run(stage)
             if removing.left:
-                return Removal(left=("a write is due",) if removing.do and job.pen is None else removing.left)
-        elif job.pen is not None:
-            with holding_nothing(job.log):
+                return Removal(left=("a write is due",) if removing.do and ctx.guard is None else removing.left)
+        elif ctx.guard is not None:
+            with holding_nothing(ctx.log):
                 await run(stage)
     return Removal()
 
 
-async def release_claims(job: Job) -> Removing:
+async def release_claims(ctx: StepContext) -> Removing:
     """The stage that deletes the order's claims."""
-    if job.pen is not None:
-        await job.pen.lift()
-        await claims.drop(job.management, job.task.order.plane_namespace, job.marks.labels)
+    if ctx.guard is not None:
+        await ctx.guard.check()
+        await claims.drop(ctx.management, ctx.inputs.order.plane_namespace, ctx.marks.labels)
     return Removing()
 
 
-async def _delete(job: Job, stage: Delete) -> Removing:
-    task, marks = job.task, job.marks
+async def _delete(ctx: StepContext, stage: Delete) -> Removing:
+    inputs, marks = ctx.inputs, ctx.marks
     kinds = [each.resource.kind for each in stage.children]
-    async with await declared.projection_of(job, may_lack=() if task.plane else kinds) as projection:
-        await declared.read(job, projection, lambda _task, _seen: stage.children)
-        lost = await stores.lost(job.management, held_pushes(marks, projection.seen))
+    async with await declared.projection_of(ctx, may_lack=() if inputs.plane else kinds) as projection:
+        await declared.read(ctx, projection, lambda _task, _seen: stage.children)
+        lost = await stores.lost(ctx.management, held_pushes(marks, projection.seen))
         removing = await projection.drive(
-            lambda seen: judge_removal(kinds, marks, task.plane, seen, stage.spares, task.order.deleted, lost)
+            lambda seen: decide_removal(kinds, marks, inputs.plane, seen, stage.spares, inputs.order.deleted, lost)
         )
-        if task.plane is None:
+        if inputs.plane is None:
             # This is the last chance to release a PushSecret whose store is gone.
-            lost = await stores.lost(job.management, held_pushes(marks, projection.seen, timedelta()), last=True)
-            await projection.drive(lambda seen: judge_pushed(marks, seen, lost))
+            lost = await stores.lost(ctx.management, held_pushes(marks, projection.seen, timedelta()), last=True)
+            await projection.drive(lambda seen: decide_pushed(marks, seen, lost))
             _log.error(
-                "the ControlPlane is gone: %d children deleted, not waited for", len(removing.left), extra=job.log
+                "the ControlPlane is gone: %d children deleted, not waited for", len(removing.left), extra=ctx.log
             )
     return removing

@@ -15,19 +15,19 @@ from temporalio import activity
 
 from activities import declared, removal
 from activities.clusters import Clusters
-from activities.context import Functions, Job
+from activities.context import Functions, StepContext
 from activities.errors import at_boundary
-from activities.guard import Pen
+from activities.guard import WriteGuard
 from activities.instrument import instrument
 from activities.openbao import OpenBao
 from workflows.reconcile.kind import OrderKind, Registry, Step
 from workflows.reconcile.sequence import run_steps
-from workflows.reconcile.steps import Nudge, Removal, Task
+from workflows.reconcile.steps import Removal, RotationRequest, StepInput
 from workflows.reconcile.verdict import Decision, Outcome
 
 
 @dataclass(frozen=True)
-class Looked:
+class CheckResult:
     """The result of a read-only check. `due` is True if a step would write now."""
 
     outcome: Outcome
@@ -46,33 +46,33 @@ class StepRunner:
         for kind in registry:
             self._define(kind)
 
-    async def look(self, task: Task) -> Looked:
+    async def check(self, inputs: StepInput) -> CheckResult:
         """Checks an order without writing."""
-        job, due = await self._job(task), False
+        ctx, due = await self._context(inputs), False
 
-        async def execute(step: Step, task: Task) -> Outcome:
+        async def execute(step: Step, inputs: StepInput) -> Outcome:
             nonlocal due
-            decision = await self._decide(step, replace(job, task=task))
+            decision = await self._decide(step, replace(ctx, inputs=inputs))
             due = due or bool(decision.do)
             return decision.outcome
 
-        outcome = await run_steps(job.kind, task, execute)
-        return Looked(outcome, due)
+        outcome = await run_steps(ctx.kind, inputs, execute)
+        return CheckResult(outcome, due)
 
-    async def look_removal(self, task: Task) -> Removal:
+    async def check_removal(self, inputs: StepInput) -> Removal:
         """Checks a deleted order without writing."""
-        return await removal.remove(await self._job(task), self.registry, self._functions)
+        return await removal.remove(await self._context(inputs), self.registry, self._functions)
 
     def _define(self, kind: OrderKind) -> None:
-        async def remove(task: Task) -> Removal:
+        async def remove(inputs: StepInput) -> Removal:
             with at_boundary():
-                if task.order.paused:
-                    return Removal(left=(task.order.paused,))
-                return await removal.remove(await self._writing(task, deleting=True), self.registry, self._functions)
+                if inputs.order.paused:
+                    return Removal(left=(inputs.order.paused,))
+                return await removal.remove(await self._writing(inputs, deleting=True), self.registry, self._functions)
 
-        async def rotate(nudge: Nudge) -> None:
+        async def rotate(request: RotationRequest) -> None:
             with at_boundary():
-                await self._functions[kind.rotation](await self._writing(nudge.task), nudge.generation)
+                await self._functions[kind.rotation](await self._writing(request.inputs), request.generation)
 
         defined: dict[str, Callable[..., Any]] = {step.name: self._step(step) for step in kind.steps}
         defined[kind.removal] = remove
@@ -83,45 +83,45 @@ class StepRunner:
                 raise ValueError(f"{kind.name} declares the activity type {name!r}, which another kind has")
             self.activities[name] = activity.defn(name=name)(function)
 
-    def _step(self, step: Step) -> Callable[[Task], Awaitable[Outcome]]:
+    def _step(self, step: Step) -> Callable[[StepInput], Awaitable[Outcome]]:
         if step.decide is None and step.name not in self._functions:
             raise ValueError(f"step {step.name!r} needs `decide`, or a function in activities/registry.py")
 
-        async def run(task: Task) -> Outcome:
+        async def run(inputs: StepInput) -> Outcome:
             with at_boundary(), instrument(step.condition):
-                return (await self._decide(step, await self._writing(task))).outcome
+                return (await self._decide(step, await self._writing(inputs))).outcome
 
         return run
 
-    def _decide(self, step: Step, job: Job) -> Awaitable[Decision]:
-        return declared.run(job, step.reads, step.decide) if step.decide else self._functions[step.name](job)
+    def _decide(self, step: Step, ctx: StepContext) -> Awaitable[Decision]:
+        return declared.run(ctx, step.reads, step.decide) if step.decide else self._functions[step.name](ctx)
 
-    async def _job(self, task: Task) -> Job:
-        home = await self._clusters.get(task.ref.cluster)
-        return Job(self.registry[task.ref.kind], task, self._clusters, home, self._openbao)
+    async def _context(self, inputs: StepInput) -> StepContext:
+        home = await self._clusters.get(inputs.ref.cluster)
+        return StepContext(self.registry[inputs.ref.kind], inputs, self._clusters, home, self._openbao)
 
-    async def _writing(self, task: Task, *, deleting: bool = False) -> Job:
+    async def _writing(self, inputs: StepInput, *, deleting: bool = False) -> StepContext:
         """The context with a write guard, unless the order is paused. The deadline counts from this call.
 
         The guard reads the plane again before the first write. The first attempt of a removal skips that read, because
         `examine` has just made it.
         """
         begun = time.monotonic()
-        job = await self._job(task)
-        if task.order.paused:
-            return job
-        rereads = task.plane is not None and not (deleting and activity.info().attempt == 1)
-        key = task.order.plane_key
-        pen = Pen(
-            job.home,
-            job.kind.resource,
-            task.ref,
-            task.order.uid,
+        ctx = await self._context(inputs)
+        if inputs.order.paused:
+            return ctx
+        rereads = inputs.plane is not None and not (deleting and activity.info().attempt == 1)
+        key = inputs.order.plane_key
+        guard = WriteGuard(
+            ctx.home,
+            ctx.kind.resource,
+            inputs.ref,
+            inputs.order.uid,
             deleting=deleting,
-            gone=task.gone,
+            gone=inputs.gone,
             begun=begun,
-            planes=job.management,
+            planes=ctx.management,
             plane=key if rereads else "",
-            consent=(lambda plane: job.kind.consent(task.ref, key, plane)) if rereads and not deleting else None,
+            consent=(lambda plane: ctx.kind.consent(inputs.ref, key, plane)) if rereads and not deleting else None,
         )
-        return replace(job, pen=pen)
+        return replace(ctx, guard=guard)

@@ -47,7 +47,9 @@ class Watches:
         self._watch = watch
         self._open: dict[_Shared, asyncio.Task[None]] = {}
 
-    def hear(self, kind: Kind, namespace: str, since: str, listener: Callable[[Event], None]) -> Callable[[], None]:
+    def subscribe(
+        self, kind: Kind, namespace: str, since: str, listener: Callable[[Event], None]
+    ) -> Callable[[], None]:
         """Tells the listener what a watch from the version `since` would, until what this answers is called."""
         place, version = (kind, namespace), int(since)
         shared = next((each for each in self._open if each.place == place and each.since <= version), None)
@@ -60,7 +62,7 @@ class Watches:
         def leave() -> None:
             shared.listeners.pop(listener, None)
             if not shared.listeners:
-                asyncio.get_running_loop().call_later(KEPT_SECONDS, self._end_unheard, shared)
+                asyncio.get_running_loop().call_later(KEPT_SECONDS, self._close_if_unused, shared)
 
         return leave
 
@@ -79,7 +81,7 @@ class Watches:
                     async for event in told:
                         at = max(at, int(event["object"]["metadata"]["resourceVersion"]))
                         if event["type"] != "BOOKMARK":
-                            shared.tell(event)
+                            shared.publish(event)
                     version = str(at)
                 except ClusterError as error:
                     _log.debug("a shared watch begins anew: %s", error)
@@ -88,7 +90,7 @@ class Watches:
         finally:
             self._open.pop(shared, None)
 
-    def _end_unheard(self, shared: _Shared) -> None:
+    def _close_if_unused(self, shared: _Shared) -> None:
         if not shared.listeners and (task := self._open.pop(shared, None)):
             task.cancel()
 
@@ -110,7 +112,7 @@ class _Shared:
         for event in self._told:
             _hand(event, listener, since)
 
-    def tell(self, event: Event) -> None:
+    def publish(self, event: Event) -> None:
         self._told.append(event)
         if len(self._told) > _REMEMBERED:
             self.since = max(self.since, _version(self._told.popleft()))

@@ -101,7 +101,7 @@ class ExternalSecretsByHand:
         """Answers every object of the namespace until the block ends."""
         changed = asyncio.Event()
         kinds = (PUSH_SECRET, EXTERNAL_SECRET, SECRET)
-        tasks = [asyncio.create_task(self._hear(kind, changed)) for kind in kinds]
+        tasks = [asyncio.create_task(self._subscribe(kind, changed)) for kind in kinds]
         tasks.append(asyncio.create_task(self._play(changed)))
         try:
             yield
@@ -112,7 +112,7 @@ class ExternalSecretsByHand:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _hear(self, kind: Kind, changed: asyncio.Event) -> None:
+    async def _subscribe(self, kind: Kind, changed: asyncio.Event) -> None:
         while True:
             with suppress(ClusterError):
                 async for event in self.cluster.watch(kind, self.namespace, "", seconds=300):

@@ -76,7 +76,7 @@ class Korc:
     async def playing(self) -> AsyncIterator[None]:
         changed = asyncio.Event()
         self._live.clear()
-        tasks = [asyncio.create_task(self._hear(kind, changed)) for kind in (*KINDS, SECRET)]
+        tasks = [asyncio.create_task(self._subscribe(kind, changed)) for kind in (*KINDS, SECRET)]
         tasks.append(asyncio.create_task(self._play(changed)))
         try:
             yield
@@ -87,7 +87,7 @@ class Korc:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _hear(self, kind: Kind, changed: asyncio.Event) -> None:
+    async def _subscribe(self, kind: Kind, changed: asyncio.Event) -> None:
         while True:
             with suppress(ClusterError):
                 async for event in self._cluster.watch(kind, self._namespace, "", seconds=300):

@@ -56,6 +56,7 @@ class Meddled(Cluster):
         query: Mapping[str, str] | None = None,
         content_type: str | None = None,
         accept: str = "application/json",
+        path: str = "",
     ) -> Object:
         meta: dict[str, Any] = (body or {}).get("metadata") or {}
         call = Call(method, kind.plural, name or meta.get("name") or "", sub or "", body)
@@ -63,7 +64,16 @@ class Meddled(Cluster):
             await self.before(call)
         self.calls.append(call)
         answer = await super()._request(
-            method, kind, namespace, name, sub=sub, body=body, query=query, content_type=content_type, accept=accept
+            method,
+            kind,
+            namespace,
+            name,
+            sub=sub,
+            body=body,
+            query=query,
+            content_type=content_type,
+            accept=accept,
+            path=path,
         )
         if self.after is not None:
             await self.after(call)

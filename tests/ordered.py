@@ -36,7 +36,7 @@ from workflows.mariadbdatabase import delivery, manifests, reasons
 from workflows.reconcile import conditions
 from workflows.reconcile.delivery import delivered_name
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Admitted, OrderSeen, Removal, Report, State, Task
+from workflows.reconcile.steps import Admitted, OrderSeen, Removal, Report, State, StepInput
 from workflows.reconcile.verdict import Outcome
 
 CLIENT = manifests.CLIENT
@@ -165,14 +165,14 @@ class Ordering:
     async def ready(self, name: str = "reports", **more: Any) -> OrderRef:
         ref = await self.order(name, **more)
         async with self.neighbours():
-            await self.passes_until(ref, reasons.DELIVERED)
+            await self.reconcile_until(ref, reasons.DELIVERED)
         return ref
 
-    async def passes_until(self, ref: OrderRef, reason: str, type_: str = reasons.DELIVERY_READY) -> None:
+    async def reconcile_until(self, ref: OrderRef, reason: str, type_: str = reasons.DELIVERY_READY) -> None:
         async with asyncio.timeout(60):
-            await self.one_pass(ref)
+            await self.reconcile(ref)
             while (await self.reasons(ref)).get(type_) != reason:
-                await self.one_pass(ref)
+                await self.reconcile(ref)
 
     # -- looking --------------------------------------------------------------------------------------------------
 
@@ -214,7 +214,7 @@ class Ordering:
 
     # -- the product's steps --------------------------------------------------------------------------------------
 
-    async def one_pass(self, ref: OrderRef) -> Admitted:
+    async def reconcile(self, ref: OrderRef) -> Admitted:
         """A pass as the workflow walks it, with the real steps and without Temporal."""
         admitted = await run(self.orders.admit, ref)
         assert admitted.state is State.PRESENT, admitted
@@ -224,11 +224,11 @@ class Ordering:
         elif admitted.found is not None:
             outcome = admitted.found
         else:
-            task = Task(ref=ref, order=admitted.order, plane=admitted.plane)
-            outcome = await retried(self.databases.provision_database, task)
+            inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
+            outcome = await retried(self.databases.provision_database, inputs)
             (verdict,) = outcome.verdicts
             if verdict.status:
-                parcel = await retried(self.databases.deliver_database, task)
+                parcel = await retried(self.databases.deliver_database, inputs)
                 outcome = Outcome(verdicts=(verdict, *parcel.verdicts), fields={**outcome.fields, **parcel.fields})
             else:
                 outcome = Outcome(verdicts=(verdict, delivery.skipped(verdict)), fields=outcome.fields)
@@ -244,7 +244,7 @@ class Ordering:
             report = Report(ref=ref, uid=order.uid, resource_version=order.resource_version, status=patch)
             await run(self.orders.report, report)
 
-    async def task(self, ref: OrderRef) -> Task:
+    async def inputs(self, ref: OrderRef) -> StepInput:
         """What `admit` would hand on; it is not asked, for it may do the work itself."""
         live = await self.live(ref)
         plane = await run(self.orders.examine, ref)
@@ -253,15 +253,15 @@ class Ordering:
             resource_version=live["metadata"]["resourceVersion"], plane_key=f"{self.world.plane_ns}/cp",
             finalized=True, spec=live["spec"], status=live.get("status") or {},
         )  # fmt: skip
-        return Task(ref=ref, order=order, plane=plane.plane)
+        return StepInput(ref=ref, order=order, plane=plane.plane)
 
     async def torn_down(self, ref: OrderRef) -> Removal:
         examined = await run(self.orders.examine, ref)
         assert examined.state is State.DELETING, examined
-        task = Task(ref=ref, order=examined.order, plane=examined.plane)
-        removal = await retried(self.databases.remove_database, task)
+        inputs = StepInput(ref=ref, order=examined.order, plane=examined.plane)
+        removal = await retried(self.databases.remove_database, inputs)
         if not removal.left and not removal.held:
-            await run(self.orders.release, task)
+            await run(self.orders.release, inputs)
         return removal
 
     async def taken_down(self, ref: OrderRef) -> None:

@@ -37,7 +37,7 @@ from workflows.keystoneservice.kind import KIND
 from workflows.reconcile import conditions
 from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Admitted, Removal, Report, State, Task, Wait
+from workflows.reconcile.steps import Admitted, Removal, Report, State, StepInput, Wait
 from workflows.reconcile.verdict import Outcome, Verdict
 
 CATALOG: Object = {
@@ -204,11 +204,13 @@ class Registered:
         for each in live["status"]["conditions"]:
             if each["type"] != "Ready":
                 about = {key: each[key] for key in ("type", "reason", "message")}
-                found.append(Verdict(status=each["status"] == "True", again=self._again.get(each["type"]), **about))
+                found.append(
+                    Verdict(status=each["status"] == "True", requeue_after=self._again.get(each["type"]), **about)
+                )
         generation, paused = live["metadata"]["generation"], (await run(self.world.orders.examine, ref)).order.paused
         wait = Wait(ref=ref, generation=generation, paused=paused, verdicts=tuple(found), every=10)
         try:
-            await run_attempt(2, self.world.orders.settle, wait)
+            await run_attempt(2, self.world.orders.poll, wait)
         except ApplicationError as error:
             if error.type == "Settling":
                 return False
@@ -216,23 +218,23 @@ class Registered:
         return True
 
     async def catalog(self, ref: OrderRef) -> Verdict:
-        (verdict,) = (await retried(self.steps.provision_catalog, await self.world.task(ref))).verdicts
+        (verdict,) = (await retried(self.steps.provision_catalog, await self.world.inputs(ref))).verdicts
         return verdict
 
     async def account(self, ref: OrderRef) -> Verdict:
         """The account's two steps, as the workflow walks them."""
-        outcome = await self._account(await self.world.task(ref))
+        outcome = await self._account(await self.world.inputs(ref))
         return outcome.verdicts[0]
 
-    async def _account(self, task: Task) -> Outcome:
+    async def _account(self, inputs: StepInput) -> Outcome:
         accounts = self.steps
-        outcome = await retried(accounts.provision_account, task)
-        if not task.order.spec.get("account") or not all(verdict.status for verdict in outcome.verdicts):
+        outcome = await retried(accounts.provision_account, inputs)
+        if not inputs.order.spec.get("account") or not all(verdict.status for verdict in outcome.verdicts):
             return outcome
-        published = await retried(accounts.publish_account, task.knowing(outcome.fields))
+        published = await retried(accounts.publish_account, inputs.with_status(outcome.fields))
         return Outcome(verdicts=published.verdicts, fields=outcome.fields)
 
-    async def one_pass(self, ref: OrderRef) -> Admitted:
+    async def reconcile(self, ref: OrderRef) -> Admitted:
         """A pass as the workflow walks it, with the real steps and without Temporal."""
         admitted = await run(self.world.orders.admit, ref)
         assert admitted.state is State.PRESENT, admitted
@@ -242,14 +244,14 @@ class Registered:
         elif admitted.found is not None:
             outcome = admitted.found
         else:
-            task = Task(ref=ref, order=admitted.order, plane=admitted.plane)
-            one, other = await side_by_side(retried(self.steps.provision_catalog, task), self._account(task))
+            inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
+            one, other = await side_by_side(retried(self.steps.provision_catalog, inputs), self._account(inputs))
             outcome = Outcome.merged([one, other])
         await self.report(ref, admitted, outcome)
         return admitted
 
     async def report(self, ref: OrderRef, seen: Admitted, outcome: Outcome) -> None:
-        order, self._again = seen.order, {verdict.type: verdict.again for verdict in outcome.verdicts}
+        order, self._again = seen.order, {verdict.type: verdict.requeue_after for verdict in outcome.verdicts}
         patch = conditions.changes(
             order.status, order.generation, reasons.CONDITIONS, outcome.verdicts, outcome.fields, order.paused,
             datetime.now(UTC),
@@ -262,21 +264,21 @@ class Registered:
         """A registration that was served by the product until it was Ready, everybody playing along."""
         ref = await self.order(name, **order)
         async with self.playing():
-            await self.passes_until_ready(ref)
+            await self.reconcile_until_ready(ref)
         return ref
 
-    async def passes_until_ready(self, ref: OrderRef, seconds: float = 60) -> None:
+    async def reconcile_until_ready(self, ref: OrderRef, seconds: float = 60) -> None:
         async with asyncio.timeout(seconds):
-            await self.one_pass(ref)
+            await self.reconcile(ref)
             while (await self.world.conditions(ref))["Ready"]["status"] != "True":
-                await self.one_pass(ref)
+                await self.reconcile(ref)
 
     async def torn_down(self, ref: OrderRef) -> Removal:
         """A teardown's pass: what is left, after the release if nothing is."""
-        task = await self.world.removal(ref)
-        removal = await retried(self.steps.remove_registration, task)
+        inputs = await self.world.removal(ref)
+        removal = await retried(self.steps.remove_registration, inputs)
         if not removal.left:
-            await run(self.world.orders.release, task)
+            await run(self.world.orders.release, inputs)
         return removal
 
     async def removed(self, ref: OrderRef, seconds: float = 60) -> None:

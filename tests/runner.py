@@ -9,12 +9,12 @@ from activities.clusters import Clusters
 from activities.openbao import OpenBao
 from activities.registry import FUNCTIONS
 from activities.runner import StepRunner
-from workflows.reconcile.steps import Nudge, Removal, Task
+from workflows.reconcile.steps import Removal, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY
 
-_Step = Callable[[Task], Coroutine[Any, Any, Outcome]]
-_Removal = Callable[[Task], Coroutine[Any, Any, Removal]]
+_Step = Callable[[StepInput], Coroutine[Any, Any, Outcome]]
+_Removal = Callable[[StepInput], Coroutine[Any, Any, Removal]]
 
 
 class Runner(StepRunner):
@@ -27,7 +27,7 @@ class Runner(StepRunner):
     remove_project: _Removal
     remove_registration: _Removal
     remove_database: _Removal
-    nudge_account: Callable[[Nudge], Coroutine[Any, Any, None]]
+    nudge_account: Callable[[RotationRequest], Coroutine[Any, Any, None]]
 
     def __init__(self, clusters: Clusters, openbao: OpenBao | None = None) -> None:
         super().__init__(clusters, openbao or OpenBao(), REGISTRY, FUNCTIONS)

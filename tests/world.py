@@ -44,7 +44,7 @@ from workflows.api.kinds import (
 from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile import conditions
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Admitted, Removal, Report, State, Task
+from workflows.reconcile.steps import Admitted, Removal, Report, State, StepInput
 from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY
 
@@ -257,7 +257,7 @@ class World:
 
     # -- the product's steps ------------------------------------------------------------------------------------
 
-    async def task(self, ref: OrderRef) -> Task:
+    async def inputs(self, ref: OrderRef) -> StepInput:
         """What `admit` hands to the kind's step, which it does not take itself where the finalizer is on already."""
         meta = (await self.live(ref))["metadata"]
         finalizer = REGISTRY[ref.kind].finalizer
@@ -268,16 +268,16 @@ class World:
         assert admitted.state is State.PRESENT, admitted
         assert not admitted.refused, admitted.refused
         assert not admitted.trouble, admitted.trouble
-        return Task(ref=ref, order=admitted.order, plane=admitted.plane)
+        return StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
 
-    async def removal(self, ref: OrderRef) -> Task:
+    async def removal(self, ref: OrderRef) -> StepInput:
         """What `examine` hands to the teardown's steps."""
         examined = await run(self.orders.examine, ref)
         assert examined.state is State.DELETING, examined
         assert not examined.trouble, examined.trouble
-        return Task(ref=ref, order=examined.order, plane=examined.plane)
+        return StepInput(ref=ref, order=examined.order, plane=examined.plane)
 
-    async def one_pass(self, ref: OrderRef) -> Admitted:
+    async def reconcile(self, ref: OrderRef) -> Admitted:
         """A pass as the workflow walks it, with the real steps and without Temporal."""
         admitted = await run(self.orders.admit, ref)
         assert admitted.state is State.PRESENT, admitted
@@ -287,8 +287,8 @@ class World:
         elif admitted.found is not None:
             outcome = admitted.found
         else:
-            task = Task(ref=ref, order=admitted.order, plane=admitted.plane)
-            outcome = await retried(self.projects.provision_project, task)
+            inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
+            outcome = await retried(self.projects.provision_project, inputs)
         await self.report(ref, admitted, outcome, admitted.order.paused)
         return admitted
 
@@ -308,7 +308,7 @@ class World:
         """An order that was provisioned by the product, K-ORC playing along."""
         ref = await self.order(name, project, cluster=cluster)
         async with self.korc.playing():
-            await self.passes_until(ref, reasons.PROVISIONED)
+            await self.reconcile_until(ref, reasons.PROVISIONED)
             await self.probe_gone(ref)
         return ref
 
@@ -320,12 +320,12 @@ class World:
 
         await until(gone)
 
-    async def passes_until(self, ref: OrderRef, reason: str, seconds: float = 60) -> None:
+    async def reconcile_until(self, ref: OrderRef, reason: str, seconds: float = 60) -> None:
         """Passes until the order reads so; the first is enough unless K-ORC, or this machine, is slow."""
         async with asyncio.timeout(seconds):
-            await self.one_pass(ref)
+            await self.reconcile(ref)
             while await self.reason(ref) != reason:
-                await self.one_pass(ref)
+                await self.reconcile(ref)
 
     async def removed(self, ref: OrderRef, seconds: float = 60) -> None:
         """Deletes the order and tears it down, K-ORC playing along, until it is gone."""
@@ -336,10 +336,10 @@ class World:
 
     async def torn_down(self, ref: OrderRef) -> Removal:
         """A teardown's pass: what is left, after the release if nothing is."""
-        task = await self.removal(ref)
-        removal = await retried(self.projects.remove_project, task)
+        inputs = await self.removal(ref)
+        removal = await retried(self.projects.remove_project, inputs)
         if not removal.left and not removal.held:
-            await run(self.orders.release, task)
+            await run(self.orders.release, inputs)
         return removal
 
     def project_of(self, ref: OrderRef) -> str:

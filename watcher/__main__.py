@@ -26,7 +26,7 @@ from watcher.engine import Engine
 from watcher.health import Health, serve
 from watcher.leader import Leader
 from watcher.settings import WatcherSettings
-from watcher.signals import TemporalDoorbell
+from watcher.signals import TemporalSignaller
 from worker.settings import BadSettings, load
 from worker.telemetry import Telemetry, start
 from worker.temporal import TemporalUnusable, beside, check_search_attributes, connect, follow_credentials
@@ -44,7 +44,7 @@ async def main(settings: WatcherSettings, registry: Registry, telemetry: Telemet
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     health = Health()
-    metrics.expose(health.sight)
+    metrics.expose(health.snapshot)
     server = await serve(settings.http_bind, health, telemetry.prometheus_text)
     work = asyncio.ensure_future(_work(settings, registry, telemetry, health))
     waiting = asyncio.ensure_future(stop.wait())
@@ -74,17 +74,17 @@ async def _work(settings: WatcherSettings, registry: Registry, telemetry: Teleme
     gc.collect()
     gc.freeze()
 
-    doorbell = TemporalDoorbell(client, settings.task_queue)
+    signaller = TemporalSignaller(client, settings.task_queue)
 
     async def lead() -> None:
-        engine = Engine(management, doorbell, settings.clusters_namespace, registry, rates=settings.rates)
+        engine = Engine(management, signaller, settings.clusters_namespace, registry, rates=settings.rates)
         health.engine = engine
         try:
             await engine.run()
         finally:
             health.engine = None
 
-    async with beside(follow_credentials(settings, client, doorbell.use)):
+    async with beside(follow_credentials(settings, client, signaller.use)):
         if not settings.leader_election:
             await lead()
             return

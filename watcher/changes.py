@@ -133,17 +133,17 @@ def registration(found: Object) -> object:
     return [meta.get("uid"), meta.get("resourceVersion")]
 
 
-def unspoken(found: Object) -> bool:
+def without_status(found: Object) -> bool:
     """A child that its controller has not looked at yet: nothing that the step which created it does not know."""
     return not conditions_of(found) and not _meta(found).get("deletionTimestamp")
 
 
-def standing(found: Object) -> bool:
+def not_deleted(found: Object) -> bool:
     """Whether it is there to stay."""
     return not _meta(found).get("deletionTimestamp")
 
 
-def well(found: Object) -> bool:
+def healthy(found: Object) -> bool:
     """Whether a K-ORC child is as an order that is Ready knows it: there to stay, and available as it is written now.
     Whatever becomes of a probe is well: it is asked before the managed one is made, or when that one is in trouble.
     """
@@ -158,7 +158,7 @@ def well(found: Object) -> bool:
         for c in conditions_of(found)
     )
     return (
-        standing(found)
+        not_deleted(found)
         and not unfinished
         and any(
             c.get("type") == "Available" and c.get("status") == "True" and c.get("observedGeneration") == generation
@@ -169,7 +169,7 @@ def well(found: Object) -> bool:
 
 def delivered(found: Object) -> bool:
     """Whether a PushSecret, an ExternalSecret or a Database is there to stay, and Ready as its controller says."""
-    return standing(found) and any(_ready(c) and c.get("status") == "True" for c in conditions_of(found))
+    return not_deleted(found) and any(_ready(c) and c.get("status") == "True" for c in conditions_of(found))
 
 
 def converged(found: Object) -> bool:
@@ -185,7 +185,7 @@ def converged(found: Object) -> bool:
     )  # fmt: skip
 
 
-def untold(found: Object) -> bool:
+def unreported(found: Object) -> bool:
     """Whether nothing was said of an order yet at the generation it has now, of which a deletion is one."""
     generation = _meta(found).get("generation")
     return not any(_ready(c) and c.get("observedGeneration") == generation for c in conditions_of(found))

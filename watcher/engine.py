@@ -26,15 +26,15 @@ from activities.clusters import (
     namespaces_of,
 )
 from activities.errors import ClusterError
-from watcher.handler import Ear
+from watcher.handler import EventHandler
 from watcher.index import Index
 from watcher.mapping import Source
-from watcher.metrics import Sight
+from watcher.metrics import Snapshot
 from watcher.registrations import Registrations
-from watcher.signals import Doorbell, NotTaken
+from watcher.signals import NotTaken, Signaller
 from watcher.sources import sources_of
 from watcher.stream import Pace, Stream, cluster_name
-from watcher.workqueue import Bells, Rates
+from watcher.workqueue import Rates, WorkQueue
 from workflows.api.kinds import SECRET
 from workflows.reconcile.kind import Registry
 from workflows.reconcile.order import OrderRef
@@ -55,7 +55,7 @@ class Engine:
     def __init__(
         self,
         management: Cluster,
-        doorbell: Doorbell,
+        signaller: Signaller,
         clusters_namespace: str,
         registry: Registry,
         *,
@@ -65,11 +65,11 @@ class Engine:
         self._kinds = tuple(registry.resources)
         self._sources = sources_of(registry)
         self.index = Index(registry)
-        self.bells = Bells(doorbell, self.index, rates)
+        self.queue = WorkQueue(signaller, self.index, rates)
         self.streams: list[Stream] = []
         self.engaged: dict[str, bool] = {}
         self._management = management
-        self._doorbell = doorbell
+        self._signaller = signaller
         self._clusters_namespace = clusters_namespace
         self._pace = pace or Pace()
         self._held: dict[str, tuple[list[OrderRef], list[OrderRef]]] = {}
@@ -77,13 +77,13 @@ class Engine:
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
-            group.create_task(self.bells.run())
-            group.create_task(self._ring_orphans())
-            group.create_task(self._ring_the_runless())
+            group.create_task(self.queue.run())
+            group.create_task(self._enqueue_orphans())
+            group.create_task(self._enqueue_without_run())
             registrations = Registrations(self._engage)
             group.create_task(registrations.run())
             streams = self._streams(self._management, None)
-            group.create_task(self._ring_when_listed(streams))
+            group.create_task(self._enqueue_when_listed(streams))
             for stream in streams:
                 group.create_task(stream.run())
             secrets = Stream(
@@ -103,24 +103,24 @@ class Engine:
             if stream.counts and (stream.served is None or stream.age > seconds)
         ]
 
-    def sight(self) -> Sight:
+    def snapshot(self) -> Snapshot:
         ages: dict[tuple[str, str], float] = {}
         for stream in self.streams:
             key = (stream.cluster.name, stream.kind.kind)
             if stream.served is not False:
                 ages[key] = max(ages.get(key, 0.0), stream.age)
-        census = self.index.census
-        return Sight(
+        statistics = self.index.statistics
+        return Snapshot(
             stream_ages=ages,
             clusters=dict(self.engaged),
             doubles=self.index.names.doubles(),
-            orders=census.counts(),
-            unready=census.oldest_unready(),
-            deletions=census.oldest_deletion(),
+            orders=statistics.counts(),
+            unready=statistics.oldest_unready(),
+            deletions=statistics.oldest_deletion(),
             orphans=self._orphans(),
-            pending=self.bells.pending,
-            backlog=self.bells.backlog,
-            oldest_pending=self.bells.oldest,
+            pending=self.queue.pending,
+            backlog=self.queue.backlog,
+            oldest_pending=self.queue.oldest,
             leading=True,
         )
 
@@ -133,7 +133,7 @@ class Engine:
 
         found = Counter({source.kind.kind: 0 for source in self._sources if source.is_child})
         for stream in self.streams:
-            if stream.kind.kind in found and isinstance(stream.listener, Ear):
+            if stream.kind.kind in found and isinstance(stream.listener, EventHandler):
                 found[stream.kind.kind] += stream.listener.orphans(known)
         return dict(found)
 
@@ -152,19 +152,19 @@ class Engine:
     def _stream(self, source: Source, cluster: Cluster, namespace: str | None) -> Stream:
         def cold(unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
             if (held := self._held.get(cluster.name)) is None:
-                self.bells.cold(unconverged, converged)
+                self.queue.cold(unconverged, converged)
             else:
                 held[0].extend(unconverged)
                 held[1].extend(converged)
             self._first_lists.put_nowait((source.kind.kind, cluster.name, namespace))
 
-        ring = partial(self.bells.ring, of_child=source.is_child)
-        ear = Ear(source, cluster.name, self.index, ring, cold)
+        enqueue = partial(self.queue.enqueue, of_child=source.is_child)
+        handler = EventHandler(source, cluster.name, self.index, enqueue, cold)
         return Stream(
-            cluster, source.kind, ear, namespace=namespace, metadata_only=source.metadata_only, pace=self._pace
+            cluster, source.kind, handler, namespace=namespace, metadata_only=source.metadata_only, pace=self._pace
         )
 
-    async def _ring_when_listed(self, streams: Sequence[Stream]) -> None:
+    async def _enqueue_when_listed(self, streams: Sequence[Stream]) -> None:
         """Begins with the cluster's orders once all that concerns them was listed: one that is found well before may
         lose a child that no list of ours ever had. A list that does not come holds them up for seconds only; then they
         are rung once more after it.
@@ -172,29 +172,29 @@ class Engine:
         began, name = time.monotonic(), streams[0].cluster.name
         every = [each for each in self.streams if each in streams or each.counts]
         in_time = await _answered(every, HELD_SECONDS)
-        self.bells.cold(*self._held.pop(name))
+        self.queue.cold(*self._held.pop(name))
         again = self.index.with_keystone_on(name) if name else frozenset[OrderRef]()
         if not in_time:
             await _answered(every)
             here = (ref for kind in self._kinds for ref in self.index.of_kind(kind) if name in ("", ref.cluster))
             again = again.union(here)
-        self.bells.cold((), sorted(again, key=lambda ref: ref.workflow_id))
+        self.queue.cold((), sorted(again, key=lambda ref: ref.workflow_id))
         served = sum(stream.served is True for stream in streams)
         where, took = cluster_name(name), time.monotonic() - began
         _log.info(
             "listening to %s: %d of %d kinds are served there, listed in %.1f s", where, served, len(streams), took
         )
 
-    async def _ring_orphans(self) -> None:
+    async def _enqueue_orphans(self) -> None:
         """After each first list of orders, rings the open runs whose order is not there: it vanished unheard."""
         pause = 0.5
         while True:
             kind, cluster, namespace = where = await self._first_lists.get()
             try:
-                async for ref in self._doorbell.open_runs(kind):
+                async for ref in self._signaller.open_runs(kind):
                     here = ref.cluster == cluster and namespace in (None, ref.namespace)
                     if here and ref not in self.index:
-                        self.bells.ring([ref])
+                        self.queue.enqueue([ref])
                 pause = 0.5
             except NotTaken as error:
                 _log.warning("the open runs of %s cannot be listed yet: %s", kind, error)
@@ -202,7 +202,7 @@ class Engine:
                 await asyncio.sleep(pause * random.uniform(0.5, 1))
                 pause = min(30.0, pause * 2)
 
-    async def _ring_the_runless(self) -> None:
+    async def _enqueue_without_run(self) -> None:
         """Rings orders whose run is not open: somebody ended it, and what they wait for may never be heard of.
 
         Of every order in the index a run should be open: it ends only when the order is gone, carries no finalizer of
@@ -216,13 +216,13 @@ class Engine:
             for kind in self._kinds:
                 orders = self.index.of_kind(kind)
                 try:
-                    missing |= orders - {ref async for ref in self._doorbell.open_runs(kind)} if orders else orders
+                    missing |= orders - {ref async for ref in self._signaller.open_runs(kind)} if orders else orders
                 except NotTaken as error:
                     _log.warning("the open runs of %s cannot be listed: %s", kind, error)
             runless = sorted((ref for ref in missing & before if ref in self.index), key=lambda ref: ref.workflow_id)
             if runless:
                 _log.warning("%d orders have no run and are rung, %s first", len(runless), runless[0].workflow_id)
-                self.bells.cold((), runless)
+                self.queue.cold((), runless)
             before = missing.difference(runless)
 
     async def _engage(self, name: str, changed: asyncio.Event) -> None:
@@ -267,13 +267,13 @@ class Engine:
         try:
             async with asyncio.TaskGroup() as group:
                 tasks = [group.create_task(stream.run()) for stream in streams]
-                tasks.append(group.create_task(self._ring_when_listed(streams)))
+                tasks.append(group.create_task(self._enqueue_when_listed(streams)))
                 await self._until_different(secret, changed)
                 for task in tasks:
                     task.cancel()
         finally:
             self.streams = [stream for stream in self.streams if stream not in streams]
-            self.bells.ring(self.index.drop_cluster(name))
+            self.queue.enqueue(self.index.drop_cluster(name))
             _log.info("cluster %s: no longer listening to it as it was registered", name)
 
     async def _until_different(self, secret: Object, changed: asyncio.Event) -> None:

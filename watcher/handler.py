@@ -27,17 +27,19 @@ class Listener(Protocol):
     def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
         """A page of all objects there are, the first one or the last one. A list that does not end is begun anew."""
 
-    def heard(self, type_: str, found: Object) -> None:
+    def on_event(self, type_: str, found: Object) -> None:
         """One event: ADDED, MODIFIED or DELETED."""
 
 
-class Ring(Protocol):
+class Enqueue(Protocol):
     """Rings orders; minor news are nothing to one that is Ready, and later news `of` the same take their place."""
 
-    def __call__(self, orders: Iterable[OrderRef], *, minor: bool = False, of: Hashable | None = None) -> None: ...
+    def __call__(
+        self, orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, of: Hashable | None = None
+    ) -> None: ...
 
 
-class _Sight(NamedTuple):
+class _Snapshot(NamedTuple):
     """What is kept of an object: digests of what is news of it and of what people write, which resource in Keystone it
     stood for, the orders it named, and what an order has of ours."""
 
@@ -47,12 +49,12 @@ class _Sight(NamedTuple):
     orders: frozenset[OrderRef]
     ours: tuple[bool, ...] = ()
 
-    def robbed(self, before: _Sight) -> bool:
+    def lost_ours(self, before: _Snapshot) -> bool:
         """Whether somebody took off what is ours."""
         return any(had and not has for had, has in zip(before.ours, self.ours, strict=False))
 
 
-class Ear:
+class EventHandler:
     """The listener for one kind on one cluster.
 
     ring  is called with the orders that an event is news for
@@ -64,18 +66,18 @@ class Ear:
         source: Source,
         cluster: str,
         index: Index,
-        ring: Ring,
+        enqueue: Enqueue,
         cold: Callable[[Sequence[OrderRef], Sequence[OrderRef]], None],
     ) -> None:
         self._source = source
         self._cluster = cluster
         self._index = index
-        self._ring = ring
+        self._enqueue = enqueue
         self._cold = cold
-        self._known: dict[tuple[str, str], _Sight] = {}
+        self._known: dict[tuple[str, str], _Snapshot] = {}
         self._first = True
         self._present: set[tuple[str, str]] = set()
-        self._news: set[OrderRef] = set()
+        self._changed: set[OrderRef] = set()
         self._unfinished: set[OrderRef] = set()
 
     @property
@@ -85,7 +87,7 @@ class Ear:
 
     def orphans(self, listed: Callable[[OrderRef], bool]) -> int:
         """How many objects name an order, and none that is there. Where nobody has `listed`, it might be."""
-        named = (self._concerned(key, sight.orders) for key, sight in self._known.items())
+        named = (self._concerned(key, snapshot.orders) for key, snapshot in self._known.items())
         return sum(bool(orders) and all(listed(ref) and ref not in self._index for ref in orders) for orders in named)
 
     def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
@@ -95,58 +97,60 @@ class Ear:
         for item in items:
             if key := _key(item):
                 self._present.add(key)
-            self._news |= self._seen(item)
+            self._changed |= self._seen(item)
             if self._first and self._source.is_order and not changes.converged(item):
                 self._unfinished |= self._named(item)
         if not ends:
             return
         for key in self._known.keys() - self._present:
-            self._news |= self._gone(key)
-        first, news, unfinished = self._first, self._news, self._unfinished
-        self._first, self._news, self._unfinished, self._present = False, set(), set(), set()
+            self._changed |= self._gone(key)
+        first, changed, unfinished = self._first, self._changed, self._unfinished
+        self._first, self._changed, self._unfinished, self._present = False, set(), set(), set()
         if not first:
-            self._ring(news)
+            self._enqueue(changed)
         elif self._source.is_order:
-            self._cold(_sorted(unfinished & news), _sorted(news - unfinished))
+            self._cold(_sorted(unfinished & changed), _sorted(changed - unfinished))
 
-    def heard(self, type_: str, found: Object) -> None:
+    def on_event(self, type_: str, found: Object) -> None:
         key = _key(found)
         if key is None:
             self._unreadable(found)
         elif type_ == "DELETED":
-            self._ring(self._gone(key, found), minor=self._source.minor(_finally_gone(found)))
+            self._enqueue(
+                self._gone(key, found), irrelevant_when_ready=self._source.irrelevant_when_ready(_finally_gone(found))
+            )
         else:
             before = self._known.get(key)
             orders = self._seen(found)
             untouched = self._created(type_, found) if before is None else self._untouched(before, key, found)
-            calm = untouched and not self._stray(found)
+            calm = untouched and not self._undeclared(found)
             of = (self._source.kind.kind, self._cluster, *key) if calm else None
-            self._ring(orders, minor=calm and self._source.minor(found), of=of)
+            self._enqueue(orders, irrelevant_when_ready=calm and self._source.irrelevant_when_ready(found), of=of)
 
     def _created(self, type_: str, found: Object) -> bool:
         """A creation is a write, but one that takes nothing from an order that is Ready."""
-        return type_ == "ADDED" and changes.unspoken(found)
+        return type_ == "ADDED" and changes.without_status(found)
 
-    def _untouched(self, before: _Sight, key: tuple[str, str], found: Object) -> bool:
+    def _untouched(self, before: _Snapshot, key: tuple[str, str], found: Object) -> bool:
         """Whether nobody but the controller that serves it has written to it since, and it stands for what it stood
         for: what was made anew in Keystone is well by itself, but not with what refers to it. That it is being deleted,
         which moves its generation, is no such write: what it means differs, and `minor` knows."""
         now = self._known.get(key)
-        if now is None or now.orders != before.orders or now.robbed(before):
+        if now is None or now.orders != before.orders or now.lost_ours(before):
             return False
         if any(was and was != is_ for was, is_ in zip(before.ids, now.ids, strict=True)):
             return False
-        return now.written == before.written or not changes.standing(found)
+        return now.written == before.written or not changes.not_deleted(found)
 
     def _seen(self, found: Object) -> set[OrderRef]:
         """The orders that this sight is news for. One object that cannot be read takes no other's news along."""
         key = _key(found)
         try:
-            return self._sighted(key, found) if key else self._unreadable(found)
+            return self._record(key, found) if key else self._unreadable(found)
         except (AttributeError, KeyError, TypeError, ValueError, RecursionError):
             return self._unreadable(found)
 
-    def _sighted(self, key: tuple[str, str], found: Object) -> set[OrderRef]:
+    def _record(self, key: tuple[str, str], found: Object) -> set[OrderRef]:
         """Those it named before, too, if it moved between orders."""
         before = self._known.get(key)
         named = self._named(found)
@@ -157,22 +161,27 @@ class Ear:
             self._known.pop(key, None)
             return self._count("news" if before else "foreign", self._concerned(key, before.orders) if before else ())
         facts, written = self._source.facts(found), changes.written(found)
-        ours = changes.ours(found) if self._source.is_order and changes.standing(found) else ()
-        now = _Sight(changes.digest(facts), changes.digest(written), changes.ids(found), named, ours)
+        ours = changes.ours(found) if self._source.is_order and changes.not_deleted(found) else ()
+        now = _Snapshot(changes.digest(facts), changes.digest(written), changes.ids(found), named, ours)
         self._known[key] = now
         if self._source.is_order:
             self._write_down(found, named)
-        if before is not None and before.facts == now.facts and not now.robbed(before):
+        if before is not None and before.facts == now.facts and not now.lost_ours(before):
             return self._count("unchanged")
-        if before is None and self._source.born_silent and changes.unspoken(found) and not self._stray(found):
+        if (
+            before is None
+            and self._source.ignores_creation
+            and changes.without_status(found)
+            and not self._undeclared(found)
+        ):
             orders = self._looked_up(found) - named  # whoever made it for an order knows of it
             return self._count("news" if orders else "unspoken", orders)
         orders = self._concerned(key, named | (before.orders if before else frozenset())) | self._looked_up(found)
         return self._count("news" if orders else "foreign", orders)
 
-    def _stray(self, found: Object) -> bool:
+    def _undeclared(self, found: Object) -> bool:
         """Whether it is there to stay, names an order, and is none of its declared children: a pass is to take it."""
-        if not self._source.is_child or not changes.standing(found):
+        if not self._source.is_child or not changes.not_deleted(found):
             return False
         name = str(found["metadata"]["name"])
         return not all(self._index.declares(ref, name) for ref in self._named(found))
@@ -195,9 +204,9 @@ class Ear:
         for ref in orders:
             if wants_us(self._source.kind, found):
                 ready, keeps = changes.converged(found), self._keeps(ref, found)
-                uid, untold = str(found["metadata"].get("uid") or ""), changes.untold(found)
-                self._index.put(ref, plane_of(found), uid=uid, ready=ready, untold=untold, keeps=keeps)
-                self._index.census.put(ref, found)
+                uid, unreported = str(found["metadata"].get("uid") or ""), changes.unreported(found)
+                self._index.put(ref, plane_of(found), uid=uid, ready=ready, unreported=unreported, keeps=keeps)
+                self._index.statistics.put(ref, found)
                 self._link(ref, found)
             else:
                 self._index.drop(ref)
@@ -206,7 +215,7 @@ class Ear:
     def _link(self, ref: OrderRef, found: Object | None) -> None:
         """Enqueues the orders at the other end of this order's references. A first list enqueues all orders anyway."""
         if (others := self._index.links.update(ref, found)) and not self._first:
-            self._ring(others)
+            self._enqueue(others)
 
     def _keeps(self, ref: OrderRef, found: Object) -> Keeps | None:
         try:
@@ -227,7 +236,7 @@ class Ear:
             return frozenset()
 
     def _named(self, found: Object) -> frozenset[OrderRef]:
-        return self._whatever(found, lambda: self._source.names(self._cluster, found))
+        return self._safely(found, lambda: self._source.names(self._cluster, found))
 
     def _concerned(self, key: tuple[str, str], named: Iterable[OrderRef]) -> frozenset[OrderRef]:
         """Those of the named orders that may have children where the object is, as far as it is known by now."""
@@ -235,9 +244,9 @@ class Ear:
         return frozenset(ref for ref in named if self._source.near(ref, place, self._index))
 
     def _looked_up(self, found: Object) -> frozenset[OrderRef]:
-        return self._whatever(found, lambda: self._source.looked_up(self._cluster, found, self._index))
+        return self._safely(found, lambda: self._source.looked_up(self._cluster, found, self._index))
 
-    def _whatever(self, found: Object, ask: Callable[[], Iterable[OrderRef]]) -> frozenset[OrderRef]:
+    def _safely(self, found: Object, ask: Callable[[], Iterable[OrderRef]]) -> frozenset[OrderRef]:
         """Objects of other people's may be anything: what cannot be read concerns nobody, and says so."""
         try:
             return frozenset(ask())

@@ -13,7 +13,7 @@ from aiohttp import web
 
 from watcher.engine import Engine
 from watcher.leader import Leader
-from watcher.metrics import Sight
+from watcher.metrics import Snapshot
 from worker import serving
 from worker.serving import Metrics
 
@@ -36,15 +36,15 @@ class Health:
         if self.engine is None:
             if self.leader is None:
                 return [self.phase]
-            age = time.monotonic() - self.leader.looked_at
+            age = time.monotonic() - self.leader.read_at
             return [f"the Lease was last seen {age:.0f} s ago"] if age > self.queue_seconds else []
         why = self.engine.stale(self.fresh_seconds)
-        if (oldest := self.engine.bells.oldest) > self.queue_seconds:
+        if (oldest := self.engine.queue.oldest) > self.queue_seconds:
             why.append(f"a ring waits since {oldest:.0f} s: Temporal does not take it")
         return why
 
-    def sight(self) -> Sight:
-        return self.engine.sight() if self.engine else Sight()
+    def snapshot(self) -> Snapshot:
+        return self.engine.snapshot() if self.engine else Snapshot()
 
 
 async def serve(bind: tuple[str | None, int], health: Health, metrics: Metrics) -> web.AppRunner:
@@ -52,15 +52,15 @@ async def serve(bind: tuple[str | None, int], health: Health, metrics: Metrics) 
 
     async def readyz(_: web.Request) -> web.Response:
         why = health.why_not_ready()
-        sight = health.sight()
+        snapshot = health.snapshot()
         body = {
             "ready": not why,
             "why": why,
             "role": "active" if health.engine else "standby" if health.leader else health.phase,
-            "pending_rings": sight.pending,
-            "oldest_pending_ring_seconds": round(sight.oldest_pending, 1),
-            "clusters": {name: "listening" if ok else "unusable registration" for name, ok in sight.clusters.items()}
-            | {name: f"registered twice: served as {served}" for name, served in sight.doubles},
+            "pending_rings": snapshot.pending,
+            "oldest_pending_ring_seconds": round(snapshot.oldest_pending, 1),
+            "clusters": {name: "listening" if ok else "unusable registration" for name, ok in snapshot.clusters.items()}
+            | {name: f"registered twice: served as {served}" for name, served in snapshot.doubles},
         }
         return web.json_response(body, status=503 if why else 200)
 

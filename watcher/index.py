@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from watcher.names import Names
 from watcher.references import References
-from watcher.statistics import Census
+from watcher.statistics import OrderStatistics
 from workflows.reconcile.kind import Keeps, Registry
 from workflows.reconcile.order import OrderRef
 
@@ -24,13 +24,13 @@ class Index:
     """
 
     def __init__(self, registry: Registry) -> None:
-        self.census = Census(registry)
+        self.statistics = OrderStatistics(registry)
         self.links = References([reference for kind in registry for reference in kind.references])
         self.names = Names()
         self._keystones: dict[Plane, Place] = {}
         self._references: dict[Plane, frozenset[Dependency]] = {}
         self._ready: set[OrderRef] = set()
-        self._untold: set[OrderRef] = set()
+        self._unreported: set[OrderRef] = set()
         self._keeps: dict[OrderRef, Keeps] = {}
         self._plane_of: dict[OrderRef, Plane] = {}
         self._orders_of: dict[Plane, set[OrderRef]] = {}
@@ -50,9 +50,9 @@ class Index:
         """Whether it was Ready when it was last heard of. Of one that is not, its run looks again by itself."""
         return ref in self._ready
 
-    def is_untold(self, ref: OrderRef) -> bool:
+    def is_unreported(self, ref: OrderRef) -> bool:
         """Whether nothing was said of it yet, as it is written now, when it was last heard of."""
-        return ref in self._untold
+        return ref in self._unreported
 
     def declares(self, ref: OrderRef, name: str) -> bool:
         """Whether the order declares a child of this name, as far as it is known what it declares."""
@@ -66,7 +66,7 @@ class Index:
         *,
         uid: str = "",
         ready: bool = False,
-        untold: bool = False,
+        unreported: bool = False,
         keeps: Keeps | None = None,
     ) -> None:
         self._strike(ref)
@@ -74,8 +74,8 @@ class Index:
             self.names.put(ref, uid)
         if ready:
             self._ready.add(ref)
-        if untold:
-            self._untold.add(ref)
+        if unreported:
+            self._unreported.add(ref)
         if keeps is not None:
             self._keeps[ref] = keeps
         self._plane_of[ref] = plane
@@ -88,13 +88,13 @@ class Index:
 
     def drop(self, ref: OrderRef) -> None:
         self._strike(ref)
-        self.census.drop(ref)
+        self.statistics.drop(ref)
         self.links.update(ref, None)
 
     def _strike(self, ref: OrderRef) -> None:
         self.names.drop(ref)
         self._ready.discard(ref)
-        self._untold.discard(ref)
+        self._unreported.discard(ref)
         self._keeps.pop(ref, None)
         plane = self._plane_of.pop(ref, None)
         if plane is not None:

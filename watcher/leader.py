@@ -27,12 +27,12 @@ _log = logging.getLogger(__name__)
 
 
 class Leader:
-    """Campaigns for ever, and runs `lead` while the Lease is ours. `looked_at` moves whenever the Lease was read."""
+    """Campaigns for ever, and runs `lead` while the Lease is ours. `read_at` moves whenever the Lease was read."""
 
     def __init__(
         self, cluster: Cluster, namespace: str, identity: str, *, duration: float = 15.0, renew: float = 4.0
     ) -> None:
-        self.looked_at = time.monotonic()
+        self.read_at = time.monotonic()
         self.leading = False
         self._cluster = cluster
         self._namespace = namespace
@@ -95,7 +95,7 @@ class Leader:
                     lease = await self._cluster.create(LEASE, self._written({"metadata": meta}, self._identity))
                 elif self._may_take(lease):
                     lease = await self._cluster.update(LEASE, self._written(lease, self._identity))
-                self._look(lease)
+                self._observe(lease)
         except Conflict:
             return False
         except (ClusterError, TimeoutError) as error:
@@ -107,18 +107,18 @@ class Leader:
         return self._holder == self._identity
 
     def _may_take(self, lease: Object) -> bool:
-        self._look(lease)
+        self._observe(lease)
         return self._holder in ("", self._identity) or time.monotonic() - self._seen[1] > self._duration
 
-    def _look(self, lease: Object) -> None:
-        self.looked_at = time.monotonic()
+    def _observe(self, lease: Object) -> None:
+        self.read_at = time.monotonic()
         if self._trouble:
             self._trouble = False
             _log.info("the Lease %s/%s answers again", self._namespace, NAME)
         self._holder = (lease.get("spec") or {}).get("holderIdentity") or ""
         version = lease["metadata"]["resourceVersion"]
         if version != self._seen[0]:
-            self._seen = (version, self.looked_at)
+            self._seen = (version, self.read_at)
 
     def _written(self, lease: Object, holder: str) -> Object:
         spec = lease.get("spec") or {}

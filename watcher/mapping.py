@@ -29,7 +29,7 @@ Near = Callable[[OrderRef, Place, Index], bool]
 """Whether an order that an object names can have children in that place, by what is known at the moment."""
 
 
-def nobody(*_: object) -> Iterable[OrderRef]:
+def no_orders(*_: object) -> Iterable[OrderRef]:
     """No order."""
     return ()
 
@@ -52,7 +52,7 @@ def beside_keystone(_: OrderRef, place: Place, index: Index) -> bool:
     return index.has_keystone(*place)
 
 
-def nobody_knows(_: OrderRef, __: Object) -> Keeps | None:
+def keeps_all(_: OrderRef, __: Object) -> Keeps | None:
     """Children whose names are always the same need no telling."""
     return None
 
@@ -75,17 +75,17 @@ class Source:
 
     kind: Kind
     facts: Callable[[Object], object]
-    names: Mapping = nobody
+    names: Mapping = no_orders
     near: Near = beside_plane_or_order
-    looked_up: Lookup = nobody
+    looked_up: Lookup = no_orders
     kept: Callable[[str], bool] = never
     on_targets: bool = False
     metadata_only: bool = False
-    born_silent: bool = False
+    ignores_creation: bool = False
     is_order: bool = False
     is_child: bool = False
-    minor: Callable[[Object], bool] = never
-    keeps: Callable[[OrderRef, Object], Keeps | None] = nobody_knows
+    irrelevant_when_ready: Callable[[Object], bool] = never
+    keeps: Callable[[OrderRef, Object], Keeps | None] = keeps_all
 
 
 def itself(kind: Kind) -> Mapping:

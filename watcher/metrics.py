@@ -19,9 +19,9 @@ _meter = metrics.get_meter("c5c3.watcher")
 
 RECONNECTS = _meter.create_counter("c5c3_watcher_reconnects", description="Watches begun again")
 RELISTS = _meter.create_counter("c5c3_watcher_relists", description="Lists read, the first ones included")
-RINGS = _meter.create_counter("c5c3_watcher_rings", description="Rings, by what Temporal made of them")
+SIGNALS = _meter.create_counter("c5c3_watcher_rings", description="Rings, by what Temporal made of them")
 EVENTS = _meter.create_counter("c5c3_watcher_events", description="Objects heard of, by whether that was news")
-RING_LATENCY = _meter.create_histogram(
+SIGNAL_LATENCY = _meter.create_histogram(
     "c5c3_watcher_ring_latency_seconds",
     description="From the news of an order to the ring that Temporal took, the folding included",
     explicit_bucket_boundaries_advisory=(0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300),
@@ -36,7 +36,7 @@ _ONE_SCRAPE_SECONDS = 0.1
 
 
 @dataclass
-class Sight:
+class Snapshot:
     """What the gauges show. The parts that know put their values in; an empty one is a standby."""
 
     stream_ages: dict[tuple[str, str], float] = field(default_factory=dict)
@@ -52,14 +52,14 @@ class Sight:
     leading: bool = False
 
 
-_look: Callable[[], Sight] = Sight
-_seen: tuple[float, Sight] = (0.0, Sight())
+_observe: Callable[[], Snapshot] = Snapshot
+_seen: tuple[float, Snapshot] = (0.0, Snapshot())
 
 
-def expose(look: Callable[[], Sight]) -> None:
+def expose(query: Callable[[], Snapshot]) -> None:
     """Shows what `look` answers from now on."""
-    global _look, _seen
-    _look, _seen = look, (0.0, Sight())
+    global _observe, _seen
+    _observe, _seen = query, (0.0, Snapshot())
 
 
 def cluster_label(name: str) -> str:
@@ -67,17 +67,17 @@ def cluster_label(name: str) -> str:
     return name or MANAGEMENT
 
 
-def _sight() -> Sight:
+def _snapshot() -> Snapshot:
     """One look serves all gauges of a scrape: counting is no request, but there may be thousands to count."""
     global _seen
     if time.monotonic() - _seen[0] > _ONE_SCRAPE_SECONDS:
-        _seen = (time.monotonic(), _look())
+        _seen = (time.monotonic(), _observe())
     return _seen[1]
 
 
-def _gauge(name: str, description: str, values: Callable[[Sight], Iterable[Observation]]) -> None:
+def _gauge(name: str, description: str, values: Callable[[Snapshot], Iterable[Observation]]) -> None:
     def observe(_: CallbackOptions) -> Iterable[Observation]:
-        return list(values(_sight()))
+        return list(values(_snapshot()))
 
     _meter.create_observable_gauge(name, [observe], description=description)
 
@@ -88,26 +88,26 @@ _gauge(
 )  # fmt: skip
 _gauge(
     "c5c3_watcher_cluster_engaged", "Whether a registered target cluster is listened to",
-    lambda sight: (Observation(int(engaged), {"cluster": name}) for name, engaged in sight.clusters.items()),
+    lambda snapshot: (Observation(int(engaged), {"cluster": name}) for name, engaged in snapshot.clusters.items()),
 )  # fmt: skip
 _gauge(
     "c5c3_watcher_cluster_duplicate_orders", "Orders that are served under an older name of their cluster, by both",
-    lambda sight: (
-        Observation(count, {"cluster": name, "served_as": served}) for (name, served), count in sight.doubles.items()
+    lambda snapshot: (
+        Observation(count, {"cluster": name, "served_as": served}) for (name, served), count in snapshot.doubles.items()
     ),
 )  # fmt: skip
 _gauge("c5c3_watcher_pending_rings", "Rings that Temporal has not taken yet", lambda s: [Observation(s.pending)])
 _gauge("c5c3_watcher_backlog_rings", "Orders of a cold start still to be rung", lambda s: [Observation(s.backlog)])
 _gauge(
     "c5c3_watcher_oldest_pending_ring_age_seconds", "Age of the oldest ring that Temporal has not taken",
-    lambda sight: [Observation(sight.oldest_pending)],
+    lambda snapshot: [Observation(snapshot.oldest_pending)],
 )  # fmt: skip
 _gauge("c5c3_watcher_leading", "Whether this replica is the active one", lambda s: [Observation(int(s.leading))])
 _gauge(
     "c5c3_orders", "Orders there are, by kind, whether they are Ready, and the first reason why not",
-    lambda sight: (
+    lambda snapshot: (
         Observation(count, {"kind": kind, "ready": str(ready), "reason": reason})
-        for (kind, ready, reason), count in sight.orders.items()
+        for (kind, ready, reason), count in snapshot.orders.items()
     ),
 )  # fmt: skip
 _gauge(
@@ -120,5 +120,5 @@ _gauge(
 )  # fmt: skip
 _gauge(
     "c5c3_children_without_order", "Children whose labels or owner name an order that is gone",
-    lambda sight: (Observation(count, {"kind": kind}) for kind, count in sight.orphans.items()),
+    lambda snapshot: (Observation(count, {"kind": kind}) for kind, count in snapshot.orphans.items()),
 )  # fmt: skip

@@ -34,7 +34,7 @@ class Registrations:
         for name in self._known.keys() - self._present if ends else ():
             self._gone(name)
 
-    def heard(self, type_: str, found: Object) -> None:
+    def on_event(self, type_: str, found: Object) -> None:
         if type_ == "DELETED":
             self._gone(found["metadata"]["name"])
         else:

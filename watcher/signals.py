@@ -18,7 +18,7 @@ from temporalio.service import RPCError, RPCStatusCode
 from watcher.index import Plane
 from workflows.reconcile import search
 from workflows.reconcile.naming import fairness_key
-from workflows.reconcile.order import RING, OrderRef
+from workflows.reconcile.order import CHANGED, OrderRef
 
 RPC_TIMEOUT = timedelta(seconds=10)
 
@@ -44,8 +44,8 @@ class NotTaken(Exception):
         self.everybody = everybody
 
 
-class Doorbell(Protocol):
-    async def ring(self, ref: OrderRef, plane: Plane | None) -> str:
+class Signaller(Protocol):
+    async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
         """Rings the order's run; answers what came of it, or raises NotTaken.
 
         `plane` is the one that the order names. Without it the order is not known to exist, and no run is started.
@@ -55,7 +55,7 @@ class Doorbell(Protocol):
         """The orders of a kind that have a run open. Raises NotTaken."""
 
 
-class TemporalDoorbell:
+class TemporalSignaller:
     def __init__(self, client: Client, task_queue: str) -> None:
         self._client = client
         self._task_queue = task_queue
@@ -64,7 +64,7 @@ class TemporalDoorbell:
         """Rings by another connection from now on."""
         self._client = client
 
-    async def ring(self, ref: OrderRef, plane: Plane | None) -> str:
+    async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
         if len(ref.workflow_id) > LONGEST_ID:
             text = f"its workflow id is longer than {LONGEST_ID} characters; delete it and order under a shorter name"
             raise NotTaken(text, everybody=False)
@@ -74,7 +74,7 @@ class TemporalDoorbell:
                 if plane is not None:
                     await self._start(ref, plane)
                     return "rung"
-                await self._client.get_workflow_handle(ref.workflow_id).signal(RING, rpc_timeout=RPC_TIMEOUT)
+                await self._client.get_workflow_handle(ref.workflow_id).signal(CHANGED, rpc_timeout=RPC_TIMEOUT)
                 return "signalled"
             except RPCError as error:
                 if plane is None and error.status == RPCStatusCode.NOT_FOUND and "amespace" not in error.message:
@@ -88,7 +88,7 @@ class TemporalDoorbell:
             ref.kind,
             id=ref.workflow_id,
             task_queue=self._task_queue,
-            start_signal=RING,
+            start_signal=CHANGED,
             id_reuse_policy=WorkflowIDReusePolicy.ALLOW_DUPLICATE,
             retry_policy=REBIRTH,
             priority=Priority(fairness_key=fairness_key("/".join(plane))),

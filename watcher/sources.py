@@ -16,14 +16,14 @@ from workflows.api.korc import GROUP
 from workflows.reconcile.child import Seen
 from workflows.reconcile.kind import Beside, Children, Keeps, OrderKind, Registry
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import OrderSeen, Task
+from workflows.reconcile.steps import OrderSeen, StepInput
 
 _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]] = {
-    kinds.KORC_USER: (changes.user, changes.well),
+    kinds.KORC_USER: (changes.user, changes.healthy),
     kinds.PUSH_SECRET: (changes.delivery, changes.delivered),
     kinds.EXTERNAL_SECRET: (changes.delivery, changes.delivered),
-    kinds.VAULT_DYNAMIC_SECRET: (changes.served, changes.standing),
-    kinds.SECRET: (changes.secret, changes.standing),
+    kinds.VAULT_DYNAMIC_SECRET: (changes.served, changes.not_deleted),
+    kinds.SECRET: (changes.secret, changes.not_deleted),
 }
 """The fields that count as a change, and the test for a healthy child, of kinds that differ from the default."""
 
@@ -56,14 +56,14 @@ def _keeps(kind: OrderKind, ref: OrderRef, found: Object) -> Keeps | None:
     if kind.keeps is None:
         return None
     order = OrderSeen(spec=found.get("spec") or {}, status=found.get("status") or {})
-    declared, marks = kind.keeps(Task(ref=ref, order=order), Seen(now=datetime.now(UTC))), kind.marks(ref, "")
+    declared, marks = kind.keeps(StepInput(ref=ref, order=order), Seen(now=datetime.now(UTC))), kind.marks(ref, "")
     prefix, others = marks.prefix, tuple(each.partition("/")[2] for each in marks.also)
     return lambda name: declared(name) or not (name.startswith(prefix) or name in others)
 
 
 def _children(registry: Registry, resource: Kind) -> Source:
     declared = [(kind, each) for kind in registry for each in kind.children if each.resource == resource]
-    default = (changes.child, changes.well) if resource.group == GROUP else (changes.served, changes.delivered)
+    default = (changes.child, changes.healthy) if resource.group == GROUP else (changes.served, changes.delivered)
     facts, healthy = _SPECIAL.get(resource, default)
     keystone = any(each.beside is Beside.KEYSTONE for _, each in declared)
     source = Source(
@@ -72,9 +72,9 @@ def _children(registry: Registry, resource: Kind) -> Source:
         mapping.either(*(one for kind, each in declared for one in _mappings(kind, each))),
         near=mapping.beside_keystone if keystone else mapping.beside_plane_or_order,
         on_targets=keystone or any(kind.on_targets and each.beside is Beside.ORDER for kind, each in declared),
-        born_silent=True,
+        ignores_creation=True,
         is_child=True,
-        minor=healthy,
+        irrelevant_when_ready=healthy,
     )
     if resource is not kinds.SECRET:
         return source

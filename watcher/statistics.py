@@ -36,7 +36,7 @@ def reasons_of(registry: Registry) -> frozenset[str]:
     )
 
 
-class Standing(NamedTuple):
+class OrderState(NamedTuple):
     """How an order stands, and since when (epoch seconds) it is not Ready, or being deleted."""
 
     ready: bool
@@ -45,19 +45,19 @@ class Standing(NamedTuple):
     since: float
 
 
-class Census:
+class OrderStatistics:
     """The orders there are. Whoever hears of one says so here."""
 
     def __init__(self, registry: Registry) -> None:
         self._registry = registry
         self._reasons = reasons_of(registry)
         self._holds = {reference.hold for reference in registry.references}
-        self._standing: dict[OrderRef, Standing] = {}
+        self._states: dict[OrderRef, OrderState] = {}
         self._begun: dict[OrderRef, float] = {}
 
     def put(self, ref: OrderRef, found: Object) -> None:
-        before = self._standing.get(ref)
-        now = self._standing[ref] = self.standing(ref.kind, found, before)
+        before = self._states.get(ref)
+        now = self._states[ref] = self.state_of(ref.kind, found, before)
         if before is None and now.reason == NOT_OBSERVED and not _condition(found, "Ready"):
             # A new one. Creations are told in whole seconds: what was heard at once began now.
             age = time.time() - _seconds(found["metadata"].get("creationTimestamp"))
@@ -68,24 +68,24 @@ class Census:
             metrics.TIME_TO_READY.record(time.monotonic() - begun, {"kind": ref.kind})
 
     def drop(self, ref: OrderRef) -> None:
-        self._standing.pop(ref, None)
+        self._states.pop(ref, None)
         self._begun.pop(ref, None)
 
     def counts(self) -> Counter[tuple[str, bool, str]]:
         """How many orders of a kind are Ready or not, by reason. A kind without any is counted as well."""
         none = Counter({(kind, True, ALL_READY): 0 for kind in self._registry.resources})
-        none.update((ref.kind, each.ready, each.reason) for ref, each in self._standing.items())
+        none.update((ref.kind, each.ready, each.reason) for ref, each in self._states.items())
         return none
 
     def oldest_unready(self) -> dict[tuple[str, str], float]:
         """Seconds since the first of a kind and reason ceased to be Ready, or was created."""
-        return _oldest((ref, each) for ref, each in self._standing.items() if not each.ready and not each.deleting)
+        return _oldest((ref, each) for ref, each in self._states.items() if not each.ready and not each.deleting)
 
     def oldest_deletion(self) -> dict[tuple[str, str], float]:
         """Seconds since the first of a kind was deleted that is still here."""
-        return _oldest((ref, each) for ref, each in self._standing.items() if each.deleting)
+        return _oldest((ref, each) for ref, each in self._states.items() if each.deleting)
 
-    def standing(self, kind: str, found: Object, before: Standing | None = None) -> Standing:
+    def state_of(self, kind: str, found: Object, before: OrderState | None = None) -> OrderState:
         """How an order says that it stands. `before` is how it stood when it was heard of last."""
         meta = found["metadata"]
         unmet = [
@@ -97,19 +97,19 @@ class Census:
         reason = reason if reason in self._reasons else OTHER
         if meta.get("deletionTimestamp"):
             since = _seconds(meta["deletionTimestamp"])
-            return Standing(False, True, reason if reason in self._holds else DELETING, since)
+            return OrderState(False, True, reason if reason in self._holds else DELETING, since)
         if changes.converged(found):
-            return Standing(True, False, ALL_READY, 0.0)
+            return OrderState(True, False, ALL_READY, 0.0)
         ready = _condition(found, "Ready")
         if not ready:
-            return Standing(False, False, NOT_OBSERVED, _seconds(meta.get("creationTimestamp")))
+            return OrderState(False, False, NOT_OBSERVED, _seconds(meta.get("creationTimestamp")))
         if ready.get("status") != "True":
-            return Standing(False, False, reason, _seconds(ready.get("lastTransitionTime")))
+            return OrderState(False, False, reason, _seconds(ready.get("lastTransitionTime")))
         # Ready as it was written before; when it was edited is nowhere said.
-        return Standing(False, False, NOT_OBSERVED, before.since if before and not before.ready else time.time())
+        return OrderState(False, False, NOT_OBSERVED, before.since if before and not before.ready else time.time())
 
 
-def _oldest(orders: Iterable[tuple[OrderRef, Standing]]) -> dict[tuple[str, str], float]:
+def _oldest(orders: Iterable[tuple[OrderRef, OrderState]]) -> dict[tuple[str, str], float]:
     """The first of each kind and reason, in seconds until now."""
     now, oldest = time.time(), dict[tuple[str, str], float]()
     for ref, each in orders:

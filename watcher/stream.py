@@ -135,7 +135,7 @@ class Stream:
             begins = False
             del page  # before the next one is waited for
         self._version = version
-        self._heard()
+        self._subscriptions()
 
     async def _watch(self) -> None:
         seconds = int(self._pace.watch * random.uniform(1, 1.5)) or 1
@@ -146,12 +146,12 @@ class Stream:
         async for event in events:
             found: Object = event["object"]
             if event["type"] != "BOOKMARK":
-                self.listener.heard(event["type"], found)
+                self.listener.on_event(event["type"], found)
             # After the listener, so that what it could not take is heard again, and is stale meanwhile.
             self._version = found["metadata"].get("resourceVersion") or self._version
-            self._heard()
+            self._subscriptions()
 
-    def _heard(self) -> None:
+    def _subscriptions(self) -> None:
         self.fresh_at = time.monotonic()
         if self.trouble:
             _log.info("%s: heard again", self)

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 
 from watcher import metrics
 from watcher.index import Index
-from watcher.signals import Doorbell, NotTaken
+from watcher.signals import NotTaken, Signaller
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.times import doubled
 
@@ -67,39 +67,39 @@ class _Wanted:
     due: float
     fold: float
     of_child: bool = True
-    minor: bool = True
-    unwell: set[Hashable] = field(default_factory=set)
+    irrelevant_when_ready: bool = True
+    unhealthy: set[Hashable] = field(default_factory=set)
     attempts: int = 0
     refused_at: float = 0.0
     alone: bool = False
 
-    def hear(self, *, of_child: bool, minor: bool, of: Hashable | None) -> None:
+    def add(self, *, of_child: bool, irrelevant_when_ready: bool, of: Hashable | None) -> None:
         self.of_child = self.of_child and of_child
         if of is None:
-            self.minor = self.minor and minor
-        elif minor:
-            self.unwell.discard(of)
+            self.irrelevant_when_ready = self.irrelevant_when_ready and irrelevant_when_ready
+        elif irrelevant_when_ready:
+            self.unhealthy.discard(of)
         else:
-            self.unwell.add(of)
+            self.unhealthy.add(of)
 
     def merge(self, other: _Wanted) -> None:
         """Stands for the other's news as well."""
         self.fold = min(self.fold, other.fold)
         self.of_child = self.of_child and other.of_child
-        self.minor = self.minor and other.minor
-        self.unwell |= other.unwell
+        self.irrelevant_when_ready = self.irrelevant_when_ready and other.irrelevant_when_ready
+        self.unhealthy |= other.unhealthy
 
 
-class Bells:
+class WorkQueue:
     """The rings that are due, one per order. `ring` and `cold` may be called at any time; `run` does the work."""
 
-    def __init__(self, doorbell: Doorbell, index: Index, rates: Rates | None = None) -> None:
-        self._doorbell = doorbell
+    def __init__(self, signaller: Signaller, index: Index, rates: Rates | None = None) -> None:
+        self._signaller = signaller
         self._index = index
         self._rates = rates or Rates()
         self._wanted: dict[OrderRef, _Wanted] = {}
-        self._ringing: dict[OrderRef, _Wanted] = {}
-        self._rung_at: dict[OrderRef, float] = {}
+        self._in_flight: dict[OrderRef, _Wanted] = {}
+        self._signalled_at: dict[OrderRef, float] = {}
         self._queue: list[tuple[float, int, OrderRef]] = []
         self._count = itertools.count()
         self._backlog: dict[OrderRef, bool] = {}
@@ -111,7 +111,7 @@ class Bells:
 
     @property
     def pending(self) -> int:
-        return len(self._wanted) + len(self._ringing)
+        return len(self._wanted) + len(self._in_flight)
 
     @property
     def backlog(self) -> int:
@@ -120,12 +120,17 @@ class Bells:
     @property
     def oldest(self) -> float:
         """Age in seconds of the oldest ring that Temporal has not taken, but for orders that it refuses alone."""
-        waiting = itertools.chain(self._wanted.values(), self._ringing.values())
+        waiting = itertools.chain(self._wanted.values(), self._in_flight.values())
         since = min((wanted.since for wanted in waiting if not wanted.alone), default=None)
         return 0.0 if since is None else time.monotonic() - since
 
-    def ring(
-        self, orders: Iterable[OrderRef], *, of_child: bool = False, minor: bool = False, of: Hashable | None = None
+    def enqueue(
+        self,
+        orders: Iterable[OrderRef],
+        *,
+        of_child: bool = False,
+        irrelevant_when_ready: bool = False,
+        of: Hashable | None = None,
     ) -> None:
         """Rings each order when it is due. Minor news are nothing to an order that is Ready.
 
@@ -134,17 +139,19 @@ class Bells:
         now = time.monotonic()
         fold = self._rates.fold_child if of_child else self._rates.fold
         for ref in map(self._index.names.served, orders):
-            if not minor and of is None:  # any other ring may yet be forgotten, and a first list's is owed
+            if (
+                not irrelevant_when_ready and of is None
+            ):  # any other ring may yet be forgotten, and a first list's is owed
                 self._backlog.pop(ref, None)
-            due = max(now, self._rung_at.get(ref, 0.0) + fold)
+            due = max(now, self._signalled_at.get(ref, 0.0) + fold)
             wanted = self._wanted.get(ref)
             if wanted is None:
                 wanted = _Wanted(now, due, fold)
-                wanted.hear(of_child=of_child, minor=minor, of=of)
+                wanted.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, of=of)
                 self._want(ref, wanted)
                 continue
-            metrics.RINGS.add(1, {"outcome": "folded"})
-            wanted.hear(of_child=of_child, minor=minor, of=of)
+            metrics.SIGNALS.add(1, {"outcome": "folded"})
+            wanted.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, of=of)
             if fold < wanted.fold:
                 wanted.fold = fold
                 if not wanted.attempts and due < wanted.due:
@@ -165,8 +172,8 @@ class Bells:
                 ref = await self._next()
                 await bucket.take()
                 await self._slots.acquire()
-                self._ringing[ref] = self._wanted.pop(ref)
-                group.create_task(self._ring(ref))
+                self._in_flight[ref] = self._wanted.pop(ref)
+                group.create_task(self._send(ref))
 
     async def _next(self) -> OrderRef:
         """Waits until a ring is due. It stays wanted, so that news meanwhile folds into it."""
@@ -175,7 +182,7 @@ class Bells:
             while self._queue:
                 due, _, ref = self._queue[0]
                 wanted = self._wanted.get(ref)
-                if wanted is None or wanted.due != due or ref in self._ringing:
+                if wanted is None or wanted.due != due or ref in self._in_flight:
                     heapq.heappop(self._queue)  # moved since; it is queued anew where it moved to
                     continue
                 if due > time.monotonic():
@@ -185,9 +192,9 @@ class Bells:
                     wanted.due = time.monotonic() + _HELD_SECONDS
                     heapq.heappush(self._queue, (wanted.due, next(self._count), ref))
                     continue
-                if wanted.minor and not wanted.unwell and self._index.is_ready(ref):
+                if wanted.irrelevant_when_ready and not wanted.unhealthy and self._index.is_ready(ref):
                     del self._wanted[ref]
-                    metrics.RINGS.add(1, {"outcome": "forgotten"})
+                    metrics.SIGNALS.add(1, {"outcome": "forgotten"})
                     continue
                 return ref
             pause = max(0.0, self._queue[0][0] - time.monotonic()) if self._queue else None
@@ -199,30 +206,30 @@ class Bells:
 
     def _waits(self, ref: OrderRef, wanted: _Wanted) -> bool:
         held = time.monotonic() - wanted.since < self._rates.hold
-        return wanted.of_child and held and self._index.is_untold(ref)
+        return wanted.of_child and held and self._index.is_unreported(ref)
 
-    async def _ring(self, ref: OrderRef) -> None:
-        wanted = self._ringing[ref]
-        rung_at = time.monotonic()
+    async def _send(self, ref: OrderRef) -> None:
+        wanted = self._in_flight[ref]
+        signalled_at = time.monotonic()
         try:
-            outcome = await self._doorbell.ring(ref, self._index.plane(ref))
+            outcome = await self._signaller.send_signal(ref, self._index.plane(ref))
         except NotTaken as error:
             self._keep(ref, wanted, error)
         else:
-            metrics.RING_LATENCY.record(time.monotonic() - wanted.since)
+            metrics.SIGNAL_LATENCY.record(time.monotonic() - wanted.since)
             self._taken(outcome)
         finally:
             self._slots.release()
-            del self._ringing[ref]
-            self._rung_at[ref] = rung_at
-            self._forget_later(ref, rung_at)
+            del self._in_flight[ref]
+            self._signalled_at[ref] = signalled_at
+            self._forget_later(ref, signalled_at)
             if again := self._wanted.get(ref):
-                again.due = max(again.due, rung_at + again.fold)
+                again.due = max(again.due, signalled_at + again.fold)
                 self._want(ref, again)
 
     def _want(self, ref: OrderRef, wanted: _Wanted) -> None:
         self._wanted[ref] = wanted
-        if ref not in self._ringing:
+        if ref not in self._in_flight:
             heapq.heappush(self._queue, (wanted.due, next(self._count), ref))
             self._wake.set()
 
@@ -234,7 +241,7 @@ class Bells:
         wanted.alone = wanted.alone or not error.everybody or 0 < wanted.refused_at < self._taken_at
         wanted.due, wanted.attempts, wanted.refused_at = now + limit * random.uniform(0.5, 1), wanted.attempts + 1, now
         self._wanted[ref] = wanted
-        metrics.RINGS.add(1, {"outcome": "refused"})
+        metrics.SIGNALS.add(1, {"outcome": "refused"})
         known = wanted.attempts > 1 if wanted.alone else str(error) == self._refused
         text, more = "the ring for %s was not taken and is kept: %s", {"order": ref.workflow_id}
         _log.log(logging.DEBUG if known else logging.WARNING, text, ref.workflow_id, error, extra=more)
@@ -242,7 +249,7 @@ class Bells:
             self._refused = str(error)
 
     def _taken(self, outcome: str) -> None:
-        metrics.RINGS.add(1, {"outcome": outcome})
+        metrics.SIGNALS.add(1, {"outcome": outcome})
         self._taken_at = time.monotonic()
         if not self._refused:
             return
@@ -253,15 +260,15 @@ class Bells:
                 wanted.due = min(wanted.due, time.monotonic())
                 self._want(ref, wanted)
 
-    def _forget_later(self, ref: OrderRef, rung_at: float) -> None:
+    def _forget_later(self, ref: OrderRef, signalled_at: float) -> None:
         """Keeps the time of a ring for as long as news folds after it."""
 
         def forget() -> None:
-            if self._rung_at.get(ref) == rung_at:
-                del self._rung_at[ref]
+            if self._signalled_at.get(ref) == signalled_at:
+                del self._signalled_at[ref]
 
         longest = max(self._rates.fold, self._rates.fold_child)
-        asyncio.get_running_loop().call_later(max(0.0, rung_at + longest - time.monotonic()) + 0.05, forget)
+        asyncio.get_running_loop().call_later(max(0.0, signalled_at + longest - time.monotonic()) + 0.05, forget)
 
     async def _feed(self) -> None:
         """Moves the backlog to the rings that are due, as long as few of those wait."""
@@ -278,7 +285,7 @@ class Bells:
             if not self._backlog[ref]:
                 await asyncio.sleep(1 / self._rates.cold)
             if self._backlog.pop(ref, None) is not None:
-                self.ring([ref])
+                self.enqueue([ref])
 
 
 class _Bucket:

@@ -113,7 +113,7 @@ async def _serve(settings: WorkerSettings, registry: Registry, told: telemetry.T
         for watching in _watching(settings, client, worker):
             await held.enter_async_context(temporal.beside(watching))
         _log.info("serving orders from task queue %s as %s", settings.task_queue, identity)
-        await _until_told(worker, stop, settings.graceful_shutdown_seconds)
+        await _until_stopped(worker, stop, settings.graceful_shutdown_seconds)
 
 
 def _watching(settings: WorkerSettings, client: Client, worker: Worker) -> list[Coroutine[Any, Any, None]]:
@@ -128,7 +128,7 @@ def _watching(settings: WorkerSettings, client: Client, worker: Worker) -> list[
     return watching
 
 
-async def _until_told(worker: Worker, stop: asyncio.Event, grace: int) -> None:
+async def _until_stopped(worker: Worker, stop: asyncio.Event, grace: int) -> None:
     """Runs the worker until it fails or is told to stop; then running steps finish, within the grace."""
     running = asyncio.create_task(worker.run())
     told = asyncio.create_task(stop.wait())

@@ -31,7 +31,7 @@ def activities_over(
     """The shared activities, and those of every kind in the registry."""
     runner = StepRunner(clusters, openbao, registry, functions)
     orders = Orders(clusters, runner)
-    return [orders.admit, orders.examine, orders.report, orders.release, orders.settle, *runner.activities.values()]
+    return [orders.admit, orders.examine, orders.report, orders.release, orders.poll, *runner.activities.values()]
 
 
 def build(

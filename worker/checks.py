@@ -29,7 +29,7 @@ _log = logging.getLogger(__name__)
 REFERENCE_LEASE = "c5c3.openstack.c5c3.io"
 """Lease by which the reference operator elects its leader (contracts 9.2)."""
 _RENEWED_WITHIN = 10.0  # the reference renews every 2 s and gives up leading after 10
-_LOOK_SECONDS = 1.0
+_POLL_SECONDS = 1.0
 
 
 class CannotStart(Exception):
@@ -70,7 +70,7 @@ async def _answers(cluster: Cluster, settings: WorkerSettings, patience: float) 
             if not error.passing or asyncio.get_running_loop().time() >= end:
                 raise CannotStart(f"the management cluster cannot be used: {error}; check {where}") from None
             _log.warning("waiting for the management cluster: %s", error)
-        await asyncio.sleep(_LOOK_SECONDS)
+        await asyncio.sleep(_POLL_SECONDS)
 
 
 async def _unserved(cluster: Cluster, kinds: Sequence[Kind], namespace: str) -> str:
@@ -114,7 +114,7 @@ async def renewal(cluster: Cluster, namespace: str, name: str) -> tuple[str, boo
     _log.info("looking whether %s renews the Lease %s/%s", holder, namespace, name)
     end = asyncio.get_running_loop().time() + _RENEWED_WITHIN
     while asyncio.get_running_loop().time() < end:
-        await asyncio.sleep(_LOOK_SECONDS)
+        await asyncio.sleep(_POLL_SECONDS)
         now = await _lease(cluster, namespace, name)
         if now.get("holderIdentity") and now != first:
             return str(now["holderIdentity"]), True

@@ -33,7 +33,7 @@ from workflows.reconcile.search import ALL as SEARCH
 _log = logging.getLogger(__name__)
 
 _LONGEST_PAUSE = 10.0
-_LOOK_SECONDS = 30.0
+_POLL_SECONDS = 30.0
 _NOT_OFFERED = frozenset({RPCStatusCode.UNIMPLEMENTED, RPCStatusCode.PERMISSION_DENIED})
 
 
@@ -114,7 +114,7 @@ async def follow_credentials(settings: ConnectionSettings, client: Client, use: 
     Whoever holds the client is given the new one by `use`. What cannot be used is said, and looked at again.
     """
     while True:
-        await asyncio.sleep(_LOOK_SECONDS)
+        await asyncio.sleep(_POLL_SECONDS)
         held = client.service_client.config
         try:
             now = await asyncio.to_thread(credentials.read, settings)

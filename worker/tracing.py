@@ -23,7 +23,7 @@ from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 from worker.tracing_workflow import HEADER, WorkflowTracing
 from workflows.reconcile.order import OrderRef
 
-_SAME_PASS = timedelta(seconds=60)
+_SAME_RECONCILIATION = timedelta(seconds=60)
 _propagator = TraceContextTextMapPropagator()
 _tracer = trace.get_tracer("c5c3.steps")
 
@@ -95,11 +95,11 @@ def _context(headers: Mapping[str, Payload]) -> Context:
     return _propagator.extract({"traceparent": value}, Context()) if value else Context()
 
 
-def _place(info: activity.Info, ring: Context) -> tuple[Context, list[Link]]:
+def _place(info: activity.Info, trigger: Context) -> tuple[Context, list[Link]]:
     """In the ring's trace; an attempt long after the step was scheduled (a look, an outage) is a root linked to it."""
-    if datetime.now(UTC) - info.scheduled_time < _SAME_PASS:
-        return ring, []
-    return Context(), [Link(span)] if (span := trace.get_current_span(ring).get_span_context()).is_valid else []
+    if datetime.now(UTC) - info.scheduled_time < _SAME_RECONCILIATION:
+        return trigger, []
+    return Context(), [Link(span)] if (span := trace.get_current_span(trigger).get_span_context()).is_valid else []
 
 
 def _attributes(info: activity.Info) -> dict[str, str | int]:

@@ -26,7 +26,7 @@ from temporalio.worker import (
 HEADER = "traceparent"
 """Temporal header with the W3C trace context of whoever rang, as a JSON string."""
 
-_SAME_PASS = timedelta(seconds=60)
+_SAME_RECONCILIATION = timedelta(seconds=60)
 """Steps that start later than this were caused by a look of our own, not by the ring."""
 
 
@@ -35,31 +35,31 @@ class WorkflowTracing(WorkflowInboundInterceptor):
 
     def __init__(self, next: WorkflowInboundInterceptor) -> None:
         super().__init__(next)
-        self.ring: Payload | None = None
-        self._heard = False
-        self._heard_at: datetime | None = None
+        self.trigger: Payload | None = None
+        self._subscriptions = False
+        self._received_at: datetime | None = None
 
     def init(self, outbound: WorkflowOutboundInterceptor) -> None:
         super().init(_Outbound(outbound, self))
 
     async def execute_workflow(self, input: ExecuteWorkflowInput) -> Any:
-        if not self._heard:  # signals that came with the start, or before it, are handled first and are newer
-            self._rung(input.headers)
+        if not self._subscriptions:  # signals that came with the start, or before it, are handled first and are newer
+            self._signalled(input.headers)
         return await super().execute_workflow(input)
 
     async def handle_signal(self, input: HandleSignalInput) -> None:
-        self._rung(input.headers)
+        self._signalled(input.headers)
         await super().handle_signal(input)
 
     async def handle_update_handler(self, input: HandleUpdateInput) -> Any:
-        self._rung(input.headers)
+        self._signalled(input.headers)
         return await super().handle_update_handler(input)
 
-    def _rung(self, headers: Mapping[str, Payload]) -> None:
+    def _signalled(self, headers: Mapping[str, Payload]) -> None:
         """A ring without a header (the command line's) ends the previous trace too."""
-        self.ring = headers.get(HEADER)
-        self._heard = True
-        self._heard_at = workflow.now()
+        self.trigger = headers.get(HEADER)
+        self._subscriptions = True
+        self._received_at = workflow.now()
 
     def cause(self) -> Payload:
         """The trace that a step starting now belongs to.
@@ -68,11 +68,11 @@ class WorkflowTracing(WorkflowInboundInterceptor):
         a replay-safe id can say is that these steps belong together.
         """
         now = workflow.now()
-        if self.ring is None or self._heard_at is None or now - self._heard_at > _SAME_PASS:
+        if self.trigger is None or self._received_at is None or now - self._received_at > _SAME_RECONCILIATION:
             made = f"00-{workflow.uuid4().hex}-{workflow.uuid4().hex[:16]}-01"
-            self.ring = workflow.payload_converter().to_payload(made)
-            self._heard_at = now
-        return self.ring
+            self.trigger = workflow.payload_converter().to_payload(made)
+            self._received_at = now
+        return self.trigger
 
 
 class _Outbound(WorkflowOutboundInterceptor):

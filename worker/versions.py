@@ -16,14 +16,14 @@ from temporalio.service import RPCError, RPCStatusCode
 
 _log = logging.getLogger("worker")
 
-_LOOK_SECONDS = 30.0
-_FIRST_LOOK_SECONDS = 3.0  # a deployment is there once its first worker has polled
+_POLL_SECONDS = 30.0
+_FIRST_POLL_SECONDS = 3.0  # a deployment is there once its first worker has polled
 
 
 async def follow(client: Callable[[], Client], deployment: str, build: str) -> None:
     """Looks for as long as the worker runs, by whatever client it has."""
     said, served = "", False
-    pause = _FIRST_LOOK_SECONDS
+    pause = _FIRST_POLL_SECONDS
     while True:
         await asyncio.sleep(pause)
         try:
@@ -38,7 +38,7 @@ async def follow(client: Callable[[], Client], deployment: str, build: str) -> N
         if words != said:
             _log.log(level, "%s", words)
             said, served = words, served or level == logging.INFO
-        pause = _LOOK_SECONDS
+        pause = _POLL_SECONDS
 
 
 async def _routing(client: Client, deployment: str, build: str, served: bool) -> tuple[int, str]:

@@ -23,7 +23,7 @@ from tests.world import retried, run, until
 from workflows.api.kinds import CONTROL_PLANE, EVENT, KINDS, PUSH_SECRET, SECRET, SECRET_STORE
 from workflows.keystoneservice import delivery, manifests
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Nudge, Task
+from workflows.reconcile.steps import RotationRequest, StepInput
 
 pytestmark = pytest.mark.api
 
@@ -103,7 +103,7 @@ async def test_the_admins_identity_is_refused_before_anything_is_created_and_sta
 ) -> None:
     ref = await ordered(registered, userName="Ädmin", adopt=True)
     audit = Audit(registered.world.stack)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogNotDeclared", "ServiceAccountCollision")
     assert "Delete this order" in await registered.message(ref, "AccountReady")
     assert await registered.children() == []
@@ -117,12 +117,12 @@ async def test_an_account_that_the_plane_takes_for_its_admin_keeps_all_and_is_to
 ) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     before, status = await registered.versions(), await registered.status(ref)
     edit = {"spec": {"korc": {"adminCredential": {"userName": "IMAGES"}}}}
     await registered.admin.patch(CONTROL_PLANE, registered.world.plane_ns, "cp", edit)
     assert await registered.moved(ref)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogNotDeclared", "ServiceAccountCollision")
     assert "identity of its own" in await registered.message(ref, "AccountReady")
     assert await registered.versions() == before
@@ -145,7 +145,7 @@ async def test_an_unready_store_holds_the_account_alone_and_heals(registered: Re
     ref = await registered.order()
     async with registered.playing():
         for _ in range(3):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
         assert await registered.reasons(ref) == ("CatalogRegistered", "SecretStoreNotReady")
         message = await registered.message(ref, "AccountReady")
         for part in ("SecretStore", "openbao-tenant-store", registered.world.order_ns, "sealed"):
@@ -159,7 +159,7 @@ async def test_an_unready_store_holds_the_account_alone_and_heals(registered: Re
         assert not await registered.moved(ref)
         await registered.store(True)
         assert await registered.moved(ref)
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
 
 
 async def test_a_store_that_is_being_deleted_is_not_ready_whatever_it_says(registered: Registered) -> None:
@@ -180,19 +180,19 @@ async def test_a_store_that_is_being_deleted_is_not_ready_whatever_it_says(regis
 
 async def test_a_missing_store_and_one_of_no_kind_are_said(registered: Registered) -> None:
     ref = await ordered(registered)
-    task = await registered.world.task(ref)
-    assert task.plane is not None
+    inputs = await registered.world.inputs(ref)
+    assert inputs.plane is not None
     for store, reason in (
         ({"kind": "SecretStore", "name": "nowhere"}, "SecretStoreNotReady"),
         ({"kind": "ClusterSecretStore", "name": "nowhere"}, "SecretStoreNotReady"),
         ({"kind": "Vault", "name": "x"}, "ServiceAccountError"),
     ):
-        spec = task.plane.spec.model_copy(
-            update={"secret_store_ref": type(task.plane.spec.secret_store_ref).model_validate(store)}
+        spec = inputs.plane.spec.model_copy(
+            update={"secret_store_ref": type(inputs.plane.spec.secret_store_ref).model_validate(store)}
         )
-        elsewhere = task.model_copy(update={"plane": task.plane.model_copy(update={"spec": spec})})
+        elsewhere = inputs.model_copy(update={"plane": inputs.plane.model_copy(update={"spec": spec})})
         (found,) = (await retried(registered.steps.provision_account, elsewhere)).verdicts
-        assert (found.reason, found.again) == (reason, 10)
+        assert (found.reason, found.requeue_after) == (reason, 10)
     assert await registered.children() == []
 
 
@@ -207,17 +207,17 @@ async def test_a_kubernetes_failure_is_an_error_and_no_verdict(registered: Regis
             raise ClusterError(f"doing {plural}", 403, "Forbidden", "no right")
 
     meddled.before = refuse
-    task = await registered.world.task(ref)
+    inputs = await registered.world.inputs(ref)
     async with registered.korc.playing():
-        met = [error async for error in _errors(registered.through(meddled), task)]
+        met = [error async for error in _errors(registered.through(meddled), inputs)]
     assert f"doing {plural}" in met[0].message
     assert met[0].non_retryable
 
 
-async def _errors(accounts: Runner, task: Task) -> AsyncIterator[ApplicationError]:
+async def _errors(accounts: Runner, inputs: StepInput) -> AsyncIterator[ApplicationError]:
     for _ in range(5):
         try:
-            await run(accounts.provision_account, task)
+            await run(accounts.provision_account, inputs)
         except ApplicationError as error:
             yield error
             return
@@ -237,7 +237,7 @@ async def test_another_domain_is_imported_and_swept_and_the_planes_own_is_not(re
             ref = await registered.order(name, catalog=None, account={"project": project, **more})
             handle = registered.name(ref, "domain") if name == "other" else "cp-domain-default"
             registered.korc.keystone.add("Project", handle, "p")
-            await registered.passes_until_ready(ref)
+            await registered.reconcile_until_ready(ref)
             assert await registered.names("Domain") == (["Domain/domain"] if name == "other" else [])
             await registered.removed(ref)
             assert await registered.names("Domain") == []
@@ -251,12 +251,12 @@ async def test_a_plane_that_renames_its_admin_domain_in_place_moves_no_account(r
     registered.korc.keystone.add("Domain", "Other")
     ref = await registered.order(catalog=None, account={**ACCOUNT, "domainName": "Other"})
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
         before = await registered.versions()
         for name in ("Other", "Default"):
             edit = {"spec": {"korc": {"adminCredential": {"domainName": name}}}}
             await registered.admin.patch(CONTROL_PLANE, registered.world.plane_ns, "cp", edit)
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
             assert (await registered.reasons(ref))[1] == "AccountProvisioned"
             assert await registered.versions() == before
 
@@ -269,7 +269,7 @@ async def test_a_same_named_project_and_user_are_collisions_with_their_remedies(
     project = registered.korc.keystone.add("Project", "cp-domain-default", "imaging")
     async with registered.playing():
         for _ in range(3):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "ServiceAccountCollision"
         assert "project.create" in await registered.message(ref, "AccountReady")
         assert await registered.names("Project", "User", "Secret") == ["Project/project-probe", "User/user-probe"]
@@ -278,11 +278,11 @@ async def test_a_same_named_project_and_user_are_collisions_with_their_remedies(
         user = registered.korc.keystone.add("User", "cp-domain-default", "images")
         ref = await registered.order(catalog=None, account={"project": {"name": "imaging"}})
         for _ in range(3):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "ServiceAccountCollision"
         assert "spec.account.adopt" in await registered.message(ref, "AccountReady")
         await registered.edit(ref, account={"project": {"name": "imaging"}, "adopt": True})
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
         # K-ORC only records the first password of a user it has taken over: the second is sent.
         assert registered.korc.keystone.passwords[user] == delivery.password_name(ref, 2)
         assert await delivered(registered, ref) == await password(registered, ref, 2)
@@ -295,10 +295,10 @@ async def test_a_same_named_project_and_user_are_collisions_with_their_remedies(
 async def test_consent_that_is_given_later_to_what_was_never_taken_over_rotates_nothing(registered: Registered) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
         await registered.edit(ref, account={**ACCOUNT, "adopt": True})
-        await registered.one_pass(ref)
-        await registered.passes_until_ready(ref)
+        await registered.reconcile(ref)
+        await registered.reconcile_until_ready(ref)
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 1
 
 
@@ -318,7 +318,7 @@ async def test_terminal_errors_are_told_project_then_user_then_role(registered: 
             await project.available(its_name)
             await applied(registered, ref)
         found = await registered.account(ref)
-        assert (found.reason, found.again) == ("ServiceAccountsFailed", 10)
+        assert (found.reason, found.requeue_after) == ("ServiceAccountsFailed", 10)
         assert text in found.message
         assert ("'member'" in found.message) == suffix.startswith("role")
 
@@ -364,17 +364,17 @@ async def test_roles_that_keystone_takes_for_one_are_bound_once(registered: Regi
 async def test_a_removed_role_is_swept_assignment_first_and_holds_the_block(registered: Registered) -> None:
     ref = await ordered(registered, roles=["reader", "member"])
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     await registered.edit(ref, account={**ACCOUNT, "roles": ["reader"]})
     audit = Audit(registered.world.stack)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     slug = manifests.role_slug("member")
     assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
     asked = await audit.asked(registered.world.plane_ns)
     assert not [one for one in asked if one.verb == "delete"], "Keystone has not responded yet"
     audit = Audit(registered.world.stack)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     assert [one.name for one in await audit.asked(registered.world.plane_ns) if one.verb == "delete"] == [
         registered.name(ref, suffix) for suffix in (f"assign-{slug}", f"assign-{slug}-probe", f"role-{slug}")
     ]
@@ -386,10 +386,10 @@ async def test_a_removed_role_is_swept_assignment_first_and_holds_the_block(regi
 async def test_a_schedule_is_said_to_be_deferred_exactly_once(registered: Registered, mode: str) -> None:
     ref = await ordered(registered, rotation={"mode": mode})
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
         await nudge(registered, ref)
-        await registered.one_pass(ref)
-        await registered.passes_until_ready(ref)
+        await registered.reconcile(ref)
+        await registered.reconcile_until_ready(ref)
     found = await events(registered, ref)
     assert len(found) == (mode == "Scheduled")
     for each in found:
@@ -416,13 +416,13 @@ async def test_it_is_said_also_when_the_step_that_made_the_user_fails_later(regi
             raise ClusterError(str(call), 403, "Forbidden", "no right")
 
     meddled.before = refuse
-    task = await registered.world.task(ref)
+    inputs = await registered.world.inputs(ref)
     with pytest.raises(ApplicationError):
-        await run(registered.through(meddled).provision_account, task)
+        await run(registered.through(meddled).provision_account, inputs)
     registered.through(None)
     assert "User/user" in await registered.names()
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     assert len(await events(registered, ref)) == 1
 
 
@@ -433,18 +433,18 @@ async def test_it_is_said_also_when_the_step_that_made_the_user_fails_later(regi
 async def test_a_password_is_made_once_and_a_nudge_makes_one_new(registered: Registered) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     first = await password(registered, ref)
     assert first is not None
     assert re.fullmatch(r"[A-Za-z0-9_-]{43}", first)
     for _ in range(2):
-        await registered.one_pass(ref)
+        await registered.reconcile(ref)
     assert await password(registered, ref) == first
     await nudge(registered, ref)
     assert await registered.moved(ref)
     # Nobody answers yet: one new Secret, one new reference, and the old password stays.
     for _ in range(2):
-        await registered.one_pass(ref)
+        await registered.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
         assert await registered.names("Secret") == [
             "Secret/images-credentials", "Secret/password-v1", "Secret/password-v2", "Secret/source",
@@ -458,12 +458,12 @@ async def test_a_password_is_made_once_and_a_nudge_makes_one_new(registered: Reg
     # Applied, and not delivered yet: never Ready with the password of before.
     async with registered.korc.playing():
         while delivery.password_name(ref, 1) in await _secret_names(registered):
-            await registered.one_pass(ref)
-    await registered.one_pass(ref)
+            await registered.reconcile(ref)
+    await registered.reconcile(ref)
     assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
     assert await delivered(registered, ref) == first
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     assert await delivered(registered, ref) == second
     hand, name = registered.hand(ref, "user")
     assert (await hand.there(name))["metadata"]["annotations"][manifests.GENERATION] == "2"
@@ -479,7 +479,7 @@ async def _secret_names(registered: Registered) -> list[str]:
 async def test_a_nudge_between_look_and_write_survives_for_the_next_attempt(registered: Registered) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     hand, user = registered.hand(ref, "user")
     # Something else is to be written to the User; the nudge comes right before that.
     edit = {"spec": {"cloudCredentialsRef": {"secretName": "edited", "cloudName": "admin"}}}
@@ -493,7 +493,7 @@ async def test_a_nudge_between_look_and_write_survives_for_the_next_attempt(regi
     meddled.before = meddle
     registered.through(meddled)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     registered.through(None)
     assert nudged
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 2
@@ -504,18 +504,18 @@ async def test_a_nudge_between_look_and_write_survives_for_the_next_attempt(regi
 async def test_a_wrong_mark_is_ignored_and_a_missing_one_written(registered: Registered) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
         before = await registered.versions()
         await nudge(registered, ref, "17")
-        await registered.one_pass(ref)
+        await registered.reconcile(ref)
         changed = set((await registered.versions()).items()) - set(before.items())
         assert [each.partition("/")[0] for each, _ in changed] == ["User"]
         hand, name = registered.hand(ref, "user")
         await registered.admin.patch(
             hand.kind, registered.world.plane_ns, name, {"metadata": {"annotations": {manifests.GENERATION: None}}}
         )
-        await registered.one_pass(ref)
-        await registered.passes_until_ready(ref)
+        await registered.reconcile(ref)
+        await registered.reconcile_until_ready(ref)
         assert (await hand.there(name))["metadata"]["annotations"][manifests.GENERATION] == "1"
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 1
 
@@ -526,15 +526,15 @@ async def test_the_nudge_of_a_person_at_the_workflow_is_one_generation_however_o
 ) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
-    ask = Nudge(task=await registered.world.task(ref), generation=1)
+        await registered.reconcile_until_ready(ref)
+    ask = RotationRequest(inputs=await registered.world.inputs(ref), generation=1)
     for _ in range(3):
         await retried(registered.steps.nudge_account, ask)
     async with registered.playing():
-        await registered.one_pass(ref)
-        await registered.passes_until_ready(ref)
+        await registered.reconcile(ref)
+        await registered.reconcile_until_ready(ref)
         await retried(registered.steps.nudge_account, ask)
-        await registered.one_pass(ref)
+        await registered.reconcile(ref)
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 2
     # K-ORC writes the User between its look and its write: tried again, and not written over.
     meddled, met = Meddled(registered.world.clusters.management), list[Object]()
@@ -545,7 +545,7 @@ async def test_the_nudge_of_a_person_at_the_workflow_is_one_generation_however_o
             met.append(await hand.transient(name, "503"))
 
     meddled.before = meddle
-    ask = Nudge(task=await registered.world.task(ref), generation=2)
+    ask = RotationRequest(inputs=await registered.world.inputs(ref), generation=2)
     await retried(registered.through(meddled).nudge_account, ask)
     hand, name = registered.hand(ref, "user")
     live = await hand.there(name)
@@ -555,7 +555,7 @@ async def test_the_nudge_of_a_person_at_the_workflow_is_one_generation_however_o
 
 async def test_a_nudge_of_an_account_that_is_not_there_or_not_ours_is_refused(registered: Registered) -> None:
     ref = await ordered(registered)
-    ask = Nudge(task=await registered.world.task(ref), generation=1)
+    ask = RotationRequest(inputs=await registered.world.inputs(ref), generation=1)
     with pytest.raises(ApplicationError) as caught:
         await run(registered.steps.nudge_account, ask)
     assert (caught.value.type, caught.value.non_retryable) == ("NoUser", True)
@@ -565,15 +565,15 @@ async def test_a_nudge_of_an_account_that_is_not_there_or_not_ours_is_refused(re
 async def test_a_password_that_is_lost_is_replaced_and_delivered(registered: Registered) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
         for generation in (1, 2):
             name = delivery.password_name(ref, generation)
             live = await registered.admin.get(SECRET, registered.world.plane_ns, name)
             assert live is not None
             await registered.admin.delete(SECRET, registered.world.plane_ns, name, live["metadata"]["uid"])
             assert await registered.moved(ref)
-            await registered.one_pass(ref)
-            await registered.passes_until_ready(ref)
+            await registered.reconcile(ref)
+            await registered.reconcile_until_ready(ref)
             assert await delivered(registered, ref) == await password(registered, ref, generation + 1)
 
 
@@ -585,7 +585,7 @@ async def test_a_password_that_is_lost_before_it_is_applied_is_made_anew(registe
     assert live is not None
     await registered.admin.delete(SECRET, registered.world.plane_ns, name, live["metadata"]["uid"])
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     # The user may have come out of a backup, and K-ORC only have recorded what was made anew.
     assert await delivered(registered, ref) == await password(registered, ref, 2)
 
@@ -597,16 +597,16 @@ async def test_a_password_that_cannot_be_told_at_publish_is_a_wait(
 ) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
-    task, name = await registered.world.task(ref), delivery.password_name(ref, 1)
+        await registered.reconcile_until_ready(ref)
+    inputs, name = await registered.world.inputs(ref), delivery.password_name(ref, 1)
     live = await registered.admin.get(SECRET, registered.world.plane_ns, name)
     assert live is not None
     if data is None:
         await registered.admin.delete(SECRET, registered.world.plane_ns, name, live["metadata"]["uid"])
     else:
         await registered.admin.update(SECRET, {**live, "data": data})
-    (found,) = (await run(registered.steps.publish_account, task)).verdicts
-    assert (found.reason, found.again) == ("WaitingForServiceAccounts", 10)
+    (found,) = (await run(registered.steps.publish_account, inputs)).verdicts
+    assert (found.reason, found.requeue_after) == ("WaitingForServiceAccounts", 10)
     assert name in found.message
 
 
@@ -614,23 +614,23 @@ async def test_a_user_that_is_made_anew_finds_no_password_of_before(registered: 
     ref = await ordered(registered)
     hand, name = registered.hand(ref, "user")
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
         for _ in range(2):
             await nudge(registered, ref)
-            await registered.one_pass(ref)
-            await registered.passes_until_ready(ref)
+            await registered.reconcile(ref)
+            await registered.reconcile_until_ready(ref)
         third = await password(registered, ref, 3)
         live = await hand.there(name)
         await registered.admin.delete(hand.kind, registered.world.plane_ns, name, live["metadata"]["uid"])
-        await registered.one_pass(ref)
-        await registered.passes_until_ready(ref)
+        await registered.reconcile(ref)
+        await registered.reconcile_until_ready(ref)
         assert await registered.names("Secret") == [
             "Secret/images-credentials", "Secret/password-v1", "Secret/source",
         ]  # fmt: skip
         for _ in range(2):
             await nudge(registered, ref)
-            await registered.one_pass(ref)
-            await registered.passes_until_ready(ref)
+            await registered.reconcile(ref)
+            await registered.reconcile_until_ready(ref)
         assert await password(registered, ref, 3) not in (None, third)
 
 
@@ -638,13 +638,13 @@ async def test_an_assignment_in_a_project_that_is_no_more_is_made_anew(registere
     """As a newer K-ORC leaves it when a project vanishes: the Project has another id, and nothing else moves."""
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
         bound, assign = registered.hand(ref, f"assign-{manifests.role_slug('reader')}")
         hand, name = registered.hand(ref, "project")
         first = await bound.there(assign)
         await hand.available(name, "another")
         assert await registered.moved(ref)
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
         second = await bound.there(assign)
     assert second["metadata"]["uid"] != first["metadata"]["uid"]
     assert second["status"]["resource"]["projectID"] == "another"
@@ -656,7 +656,7 @@ async def test_a_user_that_took_the_name_of_one_that_vanished_is_left_alone(regi
     keystone, row = registered.korc.keystone, ("User", ("cp-domain-default", "images"))
     registered.korc.newer = True
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
         del keystone.rows[row]
         theirs = keystone.add("User", *row[1])
         hand, name = registered.hand(ref, "user")
@@ -669,7 +669,7 @@ async def test_a_user_that_took_the_name_of_one_that_vanished_is_left_alone(regi
 
         await until(taken_over)
         for _ in range(4):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "ServiceAccountCollision"
     await registered.removed(ref)
     assert keystone.rows[row] == theirs
@@ -682,7 +682,7 @@ async def test_a_user_that_took_the_name_of_one_that_vanished_is_left_alone(regi
 async def test_what_is_delivered_is_what_the_contract_lists(registered: Registered) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     key = f"openstack/keystone/{ref.namespace}/{ref.name}/service-accounts/credentials"
     assert list(registered.eso.bao) == [key]
     held = registered.eso.bao[key]
@@ -702,20 +702,20 @@ async def test_a_push_that_fails_is_told_in_the_words_of_external_secrets(regist
     registered.eso.sealed = "could not write: OpenBao is sealed"
     async with registered.playing():
         for _ in range(4):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
         assert registered.eso.sealed in await registered.message(ref, "AccountReady")
         assert not await registered.moved(ref)
         registered.eso.sealed = ""
         await registered.eso.push(registered.name(ref, "backup"))
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
 
 
 @pytest.mark.row("A20")
 async def test_a_push_that_was_taken_back_for_want_of_its_source_is_made_anew(registered: Registered) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     before, _ = await registered.delivery(ref)
     assert before is not None
     meta, brought = before["metadata"], dict(registered.eso.bao)
@@ -724,7 +724,7 @@ async def test_a_push_that_was_taken_back_for_want_of_its_source_is_made_anew(re
     status = {"status": {"conditions": gone}}
     await registered.admin.patch(PUSH_SECRET, ref.namespace, meta["name"], status, sub="status")
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     after, _ = await registered.delivery(ref)
     assert after is not None
     assert after["metadata"]["uid"] != meta["uid"]
@@ -734,28 +734,28 @@ async def test_a_push_that_was_taken_back_for_want_of_its_source_is_made_anew(re
 async def test_a_consumer_secret_that_was_edited_is_not_ready(registered: Registered) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     live = await registered.admin.get(SECRET, ref.namespace, "images-credentials")
     assert live is not None
     edited = {**live, "data": {**live["data"], "password": b64encode(b"mine").decode()}}
     await registered.admin.update(SECRET, edited)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
     assert "images-credentials" in await registered.message(ref, "AccountReady")
     await registered.eso.fetch("images-credentials")
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert (await registered.world.conditions(ref))["Ready"]["status"] == "True"
 
 
 async def test_a_key_that_somebody_adds_to_the_source_is_not_written_against(registered: Registered) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     name = delivery.source_name(ref)
     body = {"data": {"note": b64encode(b"mine").decode()}}
     await registered.admin.patch(SECRET, ref.namespace, name, body)
     audit = Audit(registered.world.stack)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert writes(await audit.asked(registered.world.plane_ns, registered.world.order_ns)) == []
     assert (await registered.world.conditions(ref))["Ready"]["status"] == "True"
 
@@ -788,7 +788,7 @@ async def test_a_strangers_object_is_refused_never_written_and_outlives_the_orde
         await registered.korc.of("Domain").available(name, "theirs")
     async with registered.korc.playing():
         for _ in range(4):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
             if (push := (await registered.delivery(ref))[0]) and what != "backup":
                 await registered.eso.push(push["metadata"]["name"])
     assert (await registered.reasons(ref))[1] == "ServiceAccountError", await registered.status(ref)
@@ -823,11 +823,11 @@ async def test_a_latched_user_that_has_its_name_is_asked_about_before_it_is_woke
 async def test_a_password_that_was_emptied_is_replaced_by_the_next(registered: Registered) -> None:
     ref = await ordered(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
         edit = {"data": {"password": ""}}
         await registered.admin.patch(SECRET, registered.world.plane_ns, delivery.password_name(ref, 1), edit)
-        await registered.one_pass(ref)
-        await registered.passes_until_ready(ref)
+        await registered.reconcile(ref)
+        await registered.reconcile_until_ready(ref)
         assert (await registered.status(ref))["account"]["passwordGeneration"] == 2
         assert await delivered(registered, ref) == await password(registered, ref, 2)
     assert await password(registered, ref, 1) is None
@@ -862,7 +862,7 @@ async def test_a_korc_without_assignments_serves_accounts_without_roles_and_take
     ref = await ordered(registered, roles=[])
     without_assignments(registered)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     await registered.removed(ref)
     await registered.left_nothing()
 
@@ -872,13 +872,13 @@ async def test_a_korc_without_assignments_is_named_where_roles_are_declared_and_
     meddled = without_assignments(registered)
     async with registered.playing():
         for _ in range(6):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "ServiceAccountError"
         message = await registered.message(ref, "AccountReady")
         for part in ("'reader'", "RoleAssignment", "Install a K-ORC", "declare no roles"):
             assert part in message
         meddled.before = None
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
 
 
 @pytest.mark.row("S20", "A15")
@@ -886,10 +886,10 @@ async def test_a_role_that_is_refused_hides_neither_user_nor_project(registered:
     """K-ORC takes names of 64 bytes at most, which no rule of an order says: what is there is told all the same."""
     ref = await ordered(registered, roles=[])
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     await registered.edit(ref, account={"roles": ["r" * 65]})
     with pytest.raises(ApplicationError) as caught:
-        await run(registered.steps.provision_account, await registered.world.task(ref))
+        await run(registered.steps.provision_account, await registered.world.inputs(ref))
     ids = {kind: (await registered.korc.of(kind).there(registered.name(ref, kind.lower())))["status"]["id"]
            for kind in ("User", "Project")}  # fmt: skip
     (known,) = caught.value.details
@@ -901,6 +901,6 @@ async def test_a_role_that_is_refused_hides_neither_user_nor_project(registered:
 async def test_what_could_not_be_created_is_named(registered: Registered) -> None:
     ref = await ordered(registered, project={"name": "p" * 65, "create": True})
     with pytest.raises(ApplicationError) as caught:
-        await run(registered.steps.provision_account, await registered.world.task(ref))
+        await run(registered.steps.provision_account, await registered.world.inputs(ref))
     probe = f"{registered.world.plane_ns}/{registered.name(ref, 'project-probe')}"
     assert caught.value.message.startswith(f"creating Project {probe}: 422 ")

@@ -88,7 +88,7 @@ async def test_nothing_is_created_while_the_probe_is_pending(registered: Registe
     ):
         await say
         found = await registered.catalog(ref)
-        assert (found.reason, found.again) == ("ProbingForCollision", 10)
+        assert (found.reason, found.requeue_after) == ("ProbingForCollision", 10)
         assert await registered.names() == ["Service/service-probe"]
     assert "bad filter" in found.message
 
@@ -121,7 +121,7 @@ async def test_a_row_that_exists_is_a_collision_and_untouched_also_by_the_deleti
     strangers = registered.korc.keystone.add("Service", "image", ref.name)
     async with registered.playing():
         for _ in range(3):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
     assert (await registered.reasons(ref))[0] == "ServiceCollision"
     assert await registered.names() == ["Service/service-probe"]
     assert not await registered.moved(ref)
@@ -133,10 +133,10 @@ async def test_adopt_cures_it_and_the_row_goes_with_the_order(registered: Regist
     ref = await ordered(registered)
     registered.korc.keystone.add("Service", "image", ref.name)
     async with registered.playing():
-        await registered.one_pass(ref)
-        await registered.one_pass(ref)
+        await registered.reconcile(ref)
+        await registered.reconcile(ref)
         await registered.edit(ref, catalog={**CATALOG, "adopt": True})
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     assert "Service/service-probe" not in await registered.names()
     await registered.removed(ref)
     assert registered.korc.keystone.of("Service") == []
@@ -146,9 +146,9 @@ async def test_adopt_cures_it_and_the_row_goes_with_the_order(registered: Regist
 async def test_an_own_service_settles_the_verdict_and_a_probe_that_was_left_goes(registered: Registered) -> None:
     ref = await ordered(registered)
     await done(registered, ref)
-    task = await registered.world.task(ref)
-    assert task.plane is not None
-    reg = manifests.Registration(order=ref, uid=task.order.uid, plane=task.plane)
+    inputs = await registered.world.inputs(ref)
+    assert inputs.plane is not None
+    reg = manifests.Registration(order=ref, uid=inputs.order.uid, plane=inputs.plane)
     entry = Catalog.model_validate(CATALOG)
     hand, probe = registered.hand(ref, "service-probe")
     audit = Audit(registered.world.stack)
@@ -168,7 +168,7 @@ async def test_terminal_errors_are_told_the_services_first(registered: Registere
     service, endpoint = registered.hand(ref, "service"), registered.hand(ref, "endpoint-public")
     await endpoint[0].terminal(endpoint[1], "Expected HTTP 201 but got 400: bad url")
     found = await registered.catalog(ref)
-    assert (found.reason, found.again) == ("CatalogFailed", 10)
+    assert (found.reason, found.requeue_after) == ("CatalogFailed", 10)
     assert "bad url" in found.message
     await service[0].terminal(service[1], "invalid configuration: no such type", "UnrecoverableError")
     assert "no such type" in (await registered.catalog(ref)).message
@@ -202,7 +202,7 @@ async def test_available_for_an_older_generation_does_not_count(registered: Regi
 async def test_a_removed_interface_is_swept_and_holds_the_block_until_it_is_gone(registered: Registered) -> None:
     ref = await ordered(registered)
     await done(registered, ref)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     others = manifests.labels(ref)
     hand, _ = registered.hand(ref, "endpoint-public")
     spec = (await hand.there(registered.name(ref, "endpoint-public")))["spec"]
@@ -214,17 +214,17 @@ async def test_a_removed_interface_is_swept_and_holds_the_block_until_it_is_gone
         meta = {"name": name, "namespace": registered.world.plane_ns, "labels": labels}
         await registered.admin.create(hand.kind, {"metadata": meta, "spec": spec})
     await registered.edit(ref, catalog={**CATALOG, "endpoints": CATALOG["endpoints"][:1]})
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     going = registered.name(ref, "endpoint-internal")
     assert (await registered.reasons(ref))[0] == "WaitingForCatalog"
     assert going in await registered.message(ref, "CatalogReady")
     assert (await hand.there(going))["metadata"]["deletionTimestamp"]
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert (await registered.reasons(ref))[0] == "WaitingForCatalog"
     assert not await registered.moved(ref)
     await hand.let_go(going)
     assert await registered.moved(ref)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert (await registered.reasons(ref))[0] == "CatalogRegistered"
     for name in strangers:
         assert "deletionTimestamp" not in (await hand.there(name))["metadata"]
@@ -239,7 +239,7 @@ async def test_an_interface_that_was_dropped_before_anything_was_reported_is_swe
     await managed(registered, ref)
     await registered.edit(ref, catalog={**CATALOG, "endpoints": CATALOG["endpoints"][:1]})
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     assert await registered.names("Endpoint") == ["Endpoint/endpoint-public"]
 
 
@@ -247,18 +247,18 @@ async def test_a_block_that_was_added_and_removed_before_anything_was_reported_i
     await registered.plane()
     ref = await registered.order(catalog=None)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
         await registered.edit(ref, catalog=CATALOG)
         await registered.catalog(ref)
         await registered.edit(ref, catalog=None)
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     assert await registered.names("Service", "Endpoint") == []
     assert registered.korc.keystone.of("Service") == []
 
 
 @pytest.mark.row("C11")
 @pytest.mark.parametrize("status", [403, 500])
-async def test_a_kubernetes_failure_says_what_was_being_done_and_is_retried_if_it_may_pass(
+async def test_a_kubernetes_failure_says_what_was_being_done_and_is_retried_if_it_may_reconciliation(
     registered: Registered, status: int
 ) -> None:
     ref = await ordered(registered)
@@ -269,9 +269,9 @@ async def test_a_kubernetes_failure_says_what_was_being_done_and_is_retried_if_i
             raise ClusterError("creating Service", status, "Refused", "by the test")
 
     meddled.before = refuse
-    task = await registered.world.task(ref)
+    inputs = await registered.world.inputs(ref)
     with pytest.raises(ApplicationError) as caught:
-        await run(registered.through(meddled).provision_catalog, task)
+        await run(registered.through(meddled).provision_catalog, inputs)
     assert caught.value.non_retryable is (status == 403)
     assert "creating Service" in caught.value.message
     registered.through(None)
@@ -330,7 +330,7 @@ async def test_a_strangers_object_is_refused_never_written_and_outlives_the_orde
     theirs = await registered.admin.create(hand.kind, {"metadata": meta, "spec": spec})
     async with registered.korc.playing():
         for _ in range(3):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
     assert (await registered.reasons(ref))[0] == "CatalogError"
     assert "was not created by this order" in await registered.message(ref, "CatalogReady")
     assert name in await registered.message(ref, "CatalogReady")

@@ -20,7 +20,7 @@ from tests.world import REGISTRATIONS, World, retried, run
 from workflows.api.kinds import LEASE
 from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Task
+from workflows.reconcile.steps import StepInput
 
 pytestmark = [pytest.mark.api, pytest.mark.row("P14")]
 
@@ -36,7 +36,7 @@ async def two(world: World) -> AsyncIterator[tuple[OrderRef, OrderRef]]:
     await world.plane()
     one, other = await world.order("first", "finance"), await world.order("second", "Fínance")
     for ref in (one, other):
-        await world.one_pass(ref)
+        await world.reconcile(ref)
         await world.korc.absent(world.probe_of(ref))
     yield one, other
 
@@ -45,9 +45,9 @@ class Killed(BaseException):
     """The worker dies here."""
 
 
-async def decide(world: World, ref: OrderRef, task: Task, cluster: Meddled | None = None) -> str:
+async def decide(world: World, ref: OrderRef, inputs: StepInput, cluster: Meddled | None = None) -> str:
     projects = world.projects if cluster is None else Runner(Clusters(cluster, REGISTRATIONS))
-    (verdict,) = (await retried(projects.provision_project, task)).verdicts
+    (verdict,) = (await retried(projects.provision_project, inputs)).verdicts
     return verdict.reason
 
 
@@ -72,7 +72,7 @@ async def test_one_held_back_at_each_of_its_writes(world: World, two: tuple[Orde
             written += 1
 
     meddled.before = hold
-    tasks = {ref: await world.task(ref) for ref in two}
+    tasks = {ref: await world.inputs(ref) for ref in two}
     slowly = asyncio.create_task(decide(world, slow, tasks[slow], meddled))
     done = asyncio.create_task(reached.wait())
     await asyncio.wait([slowly, done], return_when=asyncio.FIRST_COMPLETED)
@@ -97,9 +97,9 @@ async def test_both_at_once_again_and_again(world: World) -> None:
         refs = [await world.order(f"order-{turn}-{side}", f"name-{turn}") for side in "ab"]
         tasks = {}
         for ref in refs:
-            await world.one_pass(ref)
+            await world.reconcile(ref)
             await world.korc.absent(world.probe_of(ref))
-            tasks[ref] = await world.task(ref)
+            tasks[ref] = await world.inputs(ref)
         found = await asyncio.gather(*(decide(world, ref, tasks[ref]) for ref in refs))
         assert sorted(found) == sorted([reasons.COLLISION, reasons.WAITING]), turn
         assert len(await made_by(world, *refs)) == 1
@@ -110,21 +110,21 @@ async def test_the_loser_waits_without_passes_and_gets_it_once_the_winner_is_gon
 ) -> None:
     winner, loser = two
     for ref in two:
-        await world.one_pass(ref)
+        await world.reconcile(ref)
     assert await world.reason(loser) == reasons.COLLISION
     message = (await world.conditions(loser))["ProjectReady"]["message"]
     assert "c5c3-claim-" in message
     before = [each["metadata"]["resourceVersion"] for each in await world.children()]
-    task = await world.task(loser)
-    (verdict,) = (await retried(world.projects.provision_project, task)).verdicts
-    assert (await world.projects.look(task)).outcome.verdicts == (verdict,)
-    assert (await world.projects.look(task)).due is False
+    inputs = await world.inputs(loser)
+    (verdict,) = (await retried(world.projects.provision_project, inputs)).verdicts
+    assert (await world.projects.check(inputs)).outcome.verdicts == (verdict,)
+    assert (await world.projects.check(inputs)).due is False
     assert [each["metadata"]["resourceVersion"] for each in await world.children()] == before
     await world.removed(winner)
     assert await world.leases() == []
-    assert (await world.projects.look(await world.task(loser))).due
+    assert (await world.projects.check(await world.inputs(loser))).due
     await world.korc.let_go(world.project_of(winner))
-    await world.one_pass(loser)
+    await world.reconcile(loser)
     assert await made_by(world, winner, loser) == [loser]
     (lease,) = await world.leases()
     assert lease["spec"]["holderIdentity"] == loser.workflow_id
@@ -137,22 +137,22 @@ async def test_the_same_name_in_another_case_is_the_same_claim_and_a_neighbour_i
         for index, name in enumerate(("Straße", "STRAßE", "Strasse", "straßé", "straß"))
     ]
     for ref in refs:
-        await world.one_pass(ref)
+        await world.reconcile(ref)
         await world.korc.absent(world.probe_of(ref))
-        await world.one_pass(ref)
+        await world.reconcile(ref)
     assert await made_by(world, *refs) == [refs[0], refs[2], refs[4]]
 
 
 async def test_a_claim_of_nobodys_is_a_collision_that_names_the_lease(world: World) -> None:
     await world.plane()
     ref = await world.order()
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     await world.korc.absent(world.probe_of(ref))
-    task = await world.task(ref)
-    assert task.plane is not None
-    lease = manifests.claim(task.plane, ref.name)
+    inputs = await world.inputs(ref)
+    assert inputs.plane is not None
+    lease = manifests.claim(inputs.plane, ref.name)
     await world.admin.create(LEASE, {"metadata": {"name": lease, "namespace": world.plane_ns}, "spec": {}})
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     found = (await world.conditions(ref))["ProjectReady"]
     assert found["reason"] == reasons.COLLISION
     assert f"{world.plane_ns}/{lease}" in found["message"]
@@ -163,7 +163,7 @@ async def test_a_claim_survives_a_crash_between_it_and_the_project(world: World)
     """The second attempt finds its own claim and goes on."""
     await world.plane()
     ref = await world.order()
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     await world.korc.absent(world.probe_of(ref))
     meddled = Meddled(world.clusters.management)
 
@@ -173,8 +173,8 @@ async def test_a_claim_survives_a_crash_between_it_and_the_project(world: World)
 
     meddled.before = die
     with pytest.raises(Killed):
-        await run(Runner(Clusters(meddled, REGISTRATIONS)).provision_project, await world.task(ref))
+        await run(Runner(Clusters(meddled, REGISTRATIONS)).provision_project, await world.inputs(ref))
     assert len(await world.leases()) == 1
     async with world.korc.playing():
-        await world.passes_until(ref, reasons.PROVISIONED)
+        await world.reconcile_until(ref, reasons.PROVISIONED)
     assert len(await world.leases()) == 1

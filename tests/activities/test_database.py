@@ -14,7 +14,7 @@ import pytest
 import pytest_asyncio
 from temporalio.exceptions import ApplicationError
 
-from activities import databasejob
+from activities import mariadbcontext
 from activities.cluster import Cluster
 from activities.clusters import Clusters
 from activities.errors import ClusterError, NotServed, OpenBaoError, UsersStay
@@ -67,9 +67,9 @@ async def test_without_an_assignment_nothing_is_read_or_written_beyond_the_plane
     await ordering.plane(assigned=False)
     ref = await ordering.order()
     audit = Audit(world.stack)
-    admitted = await ordering.one_pass(ref)
+    admitted = await ordering.reconcile(ref)
     assert await both(ordering, ref) == ("NamespaceNotAssigned", "NamespaceNotAssigned")
-    assert {v.again for v in admitted.refused} == {60}
+    assert {v.requeue_after for v in admitted.refused} == {60}
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert [(one.verb, one.resource) for one in asked if one.namespace == world.plane_ns] == [("get", "controlplanes")]
     assert [one.split(" ->")[0] for one in writes(asked)] == [f"patch mariadbdatabases/status {ref.key}"]
@@ -91,9 +91,9 @@ async def test_planes_that_issue_nothing_are_refused_on_both_conditions(ordering
     }
     await ordering.plane(**specs[shape])
     ref = await ordering.order()
-    admitted = await ordering.one_pass(ref)
+    admitted = await ordering.reconcile(ref)
     assert await both(ordering, ref) == ("DynamicCredentialsUnavailable", "DynamicCredentialsUnavailable")
-    assert {v.again for v in admitted.refused} == {600}
+    assert {v.requeue_after for v in admitted.refused} == {600}
     assert await ordering.children() == []
     assert (await ordering.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
     assert ordering.vault.calls == []
@@ -103,12 +103,12 @@ async def test_planes_that_issue_nothing_are_refused_on_both_conditions(ordering
 async def test_a_plane_that_is_not_onboarded_yet_is_waited_for(ordering: Ordering) -> None:
     await ordering.plane(credentials=False)
     ref = await ordering.order()
-    admitted = await ordering.one_pass(ref)
+    admitted = await ordering.reconcile(ref)
     assert await both(ordering, ref) == ("WaitingForDBCredentials", "WaitingForDBCredentials")
-    assert {v.again for v in admitted.refused} == {10}
+    assert {v.requeue_after for v in admitted.refused} == {10}
     await ordering.flip("True")
     async with ordering.neighbours():
-        await ordering.passes_until(ref, reasons.DELIVERED)
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
 
 
 @pytest.mark.row("M06")
@@ -120,7 +120,7 @@ async def test_clusters_that_are_not_there(ordering: Ordering, caplog: pytest.Lo
     keystone = {"mode": "Managed", "targetClusterRef": {"name": "edge-9"}}
     await ordering.plane(services={"keystone": keystone})
     ref = await ordering.order()
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert await both(ordering, ref) == ("TargetClusterUnavailable", "WaitingForCredentials")
     assert "edge-9" in (await ordering.conditions(ref))["DatabaseReady"]["message"]
 
@@ -129,15 +129,15 @@ async def test_clusters_that_are_not_there(ordering: Ordering, caplog: pytest.Lo
 async def test_a_server_that_is_not_ready(ordering: Ordering) -> None:
     await ordering.plane(mariadb=False)
     ref = await ordering.order()
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert await both(ordering, ref) == ("ClusterNotReady", "WaitingForCredentials")
     await ordering.server("False")
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert await both(ordering, ref) == ("ClusterNotReady", "WaitingForCredentials")
     assert await ordering.children() == []
     await ordering.server()
     async with ordering.neighbours():
-        await ordering.passes_until(ref, reasons.DELIVERED)
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
 
 
 @pytest.mark.row("M08")
@@ -146,16 +146,16 @@ async def test_reserved_schemas_are_refused_and_nothing_is_written(ordering: Ord
     await ordering.plane()
     ref = await ordering.order(databaseName=schema)
     audit = Audit(ordering.world.stack)
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert await both(ordering, ref) == ("DatabaseNameReserved", "WaitingForCredentials")
     asked = await audit.asked(ordering.world.plane_ns)
     assert writes(asked) == []
-    looked = await ordering.databases.look(await ordering.task(ref))
-    assert (looked.due, [v.again for v in looked.outcome.verdicts]) == (False, [600, 600])
+    looked = await ordering.databases.check(await ordering.inputs(ref))
+    assert (looked.due, [v.requeue_after for v in looked.outcome.verdicts]) == (False, [600, 600])
     assert ordering.vault.calls == []
 
 
-async def test_a_whole_pass_writes_each_thing_once_and_in_order(ordering: Ordering) -> None:
+async def test_a_whole_reconciliation_writes_each_thing_once_and_in_order(ordering: Ordering) -> None:
     world = ordering.world
     await ordering.plane()
     audit = Audit(world.stack)
@@ -171,7 +171,7 @@ async def test_a_whole_pass_writes_each_thing_once_and_in_order(ordering: Orderi
     assert data["username"].startswith("v-user")
     # And a pass over what is there reads what the contract lists, and no more.
     audit, calls = Audit(world.stack), len(ordering.vault.calls)
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert writes(asked) == []
     assert sorted(one.resource for one in asked) == sorted(READS)
@@ -195,7 +195,7 @@ async def test_status_says_it_all_and_keeps_it_and_there_are_no_events(ordering:
         "secretKeys": ["host", "port", "database", "username", "password"],
     }
     await ordering.without_server()
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert await both(ordering, ref) == ("ClusterNotReady", "WaitingForCredentials")
     after = await ordering.status(ref)
     assert {key: after[key] for key in told} == told
@@ -213,7 +213,7 @@ async def test_a_schema_that_somebody_made_by_hand_is_left_alone_and_outlives_th
     ref = await ordering.order(deletionPolicy=policy)
     async with ordering.neighbours():
         for _ in range(2):
-            await ordering.one_pass(ref)
+            await ordering.reconcile(ref)
             assert await both(ordering, ref) == ("DatabaseCollision", "WaitingForCredentials")
         assert await ordering.database(ref) is None
         assert ordering.vault.roles == {}
@@ -232,10 +232,10 @@ async def test_an_answer_that_is_lost_makes_no_schema_somebody_elses(ordering: O
     async with ordering.neighbours():
         await run(ordering.orders.admit, ref)
         with pytest.raises(ApplicationError, match="gave no answer"):
-            await run(ordering.databases.provision_database, await ordering.task(ref))
+            await run(ordering.databases.provision_database, await ordering.inputs(ref))
         assert await ordering.database(ref) is None, "no answer is no yes"
         ordering.vault.refuse.clear()
-        await ordering.passes_until(ref, reasons.DELIVERED)
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
 
 
 @pytest.mark.row("M09")
@@ -247,7 +247,7 @@ async def test_an_order_that_was_served_before_schemas_were_claimed_is_not_asked
     await ordering.admin.patch(LEASE, ordering.world.plane_ns, claim["metadata"]["name"], unkeyed)
     ordering.vault.schemas["reports"] = ""
     audit, calls = Audit(ordering.world.stack), len(ordering.vault.calls)
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered")
     assert writes(await audit.asked(ordering.world.plane_ns, ordering.world.order_ns)) == []
     database = await ordering.database(ref)
@@ -256,7 +256,7 @@ async def test_an_order_that_was_served_before_schemas_were_claimed_is_not_asked
         DATABASE, ordering.world.plane_ns, database["metadata"]["name"], database["metadata"]["uid"]
     )
     async with ordering.neighbours():
-        await ordering.passes_until(ref, reasons.DELIVERED)
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
     await ordering.delete(ref)
     await ordering.taken_down(ref)
     assert "run" not in ordering.vault.calls[calls:], "mariadb-operator drops the schema, by the Database's policy"
@@ -292,7 +292,7 @@ async def test_an_order_that_only_collided_takes_nothing_of_the_other_orders(ord
     claims = await ordering.world.leases()
     other = await ordering.order("other", databaseName="reports", deletionPolicy=policy)
     async with ordering.neighbours():
-        await ordering.one_pass(other)
+        await ordering.reconcile(other)
         assert (await ordering.reasons(other))["DatabaseReady"] == "DatabaseCollision"
     await ordering.delete(other)
     await ordering.taken_down(other)
@@ -309,7 +309,7 @@ async def test_a_schema_that_was_made_anew_with_its_database_goes_with_the_order
     await ordering.admin.delete(DATABASE, ordering.world.plane_ns, live["metadata"]["name"], live["metadata"]["uid"])
     ordering.vault.schemas.clear()  # mariadb-operator drops it with the Database
     async with ordering.neighbours():
-        await ordering.passes_until(ref, reasons.DELIVERED)
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
     assert ordering.vault.schemas.keys() == {"reports"}
     await ordering.delete(ref)
     await ordering.taken_down(ref)
@@ -354,13 +354,13 @@ async def test_an_order_that_was_restored_without_its_claim_learns_how_it_gets_i
     ordering.vault.schemas["reports"] = "the uid that the order had"
     ref = await ordering.order()
     async with ordering.neighbours():
-        await ordering.one_pass(ref)
+        await ordering.reconcile(ref)
         said = (await ordering.conditions(ref))["DatabaseReady"]
         assert said["reason"] == "DatabaseCollision"
         found = re.search(r"ALTER DATABASE `reports` COMMENT '([^']+)'", said["message"])
         assert found is not None
         ordering.vault.schemas["reports"] = found[1]
-        await ordering.passes_until(ref, reasons.DELIVERED)
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
 
 
 @pytest.mark.row("M26")
@@ -391,7 +391,7 @@ async def test_a_strangers_database_of_the_childs_name_is_left_alone(ordering: O
         DATABASE, {"metadata": {"name": name, "namespace": world.plane_ns}, "spec": spec}
     )
     async with ordering.neighbours(database=False):
-        await ordering.passes_until(ref, reasons.COLLISION, reasons.DATABASE_READY)
+        await ordering.reconcile_until(ref, reasons.COLLISION, reasons.DATABASE_READY)
     assert await ordering.database(ref) == theirs
 
 
@@ -411,8 +411,8 @@ async def test_other_databases_are_gone_through_only_for_an_order_that_has_none(
     ref = await ordering.ready()
     assert None in listed
     listed.clear()
-    await ordering.one_pass(ref)
-    await run(ordering.databases.provision_database, await ordering.task(ref))
+    await ordering.reconcile(ref)
+    await run(ordering.databases.provision_database, await ordering.inputs(ref))
     assert set(listed) == {f"{manifests.prefix(ref)}database"}
 
 
@@ -422,7 +422,7 @@ async def test_a_policy_edit_reaches_the_live_database(ordering: Ordering) -> No
     ref = await ordering.ready()
     for policy, cleanup in (("Delete", "Delete"), ("Retain", "Skip")):
         await ordering.edit(ref, deletionPolicy=policy)
-        await ordering.one_pass(ref)
+        await ordering.reconcile(ref)
         live = await ordering.database(ref)
         assert live is not None
         assert live["spec"]["cleanupPolicy"] == cleanup
@@ -439,23 +439,23 @@ async def test_an_authority_comes_with_tls_and_goes_without_it(ordering: Orderin
     await ordering.plane()
     ref = await ordering.ready()
     await tls("verify-full")
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert await both(ordering, ref) == ("DatabaseProvisioned", "WaitingForCABundle")
     assert "ca.crt" not in await ordering.delivered(ref)
     bundle = {"metadata": {"name": "ca", "namespace": world.plane_ns}, "data": {"ca.crt": b64encode(b"PEM").decode()}}
     await ordering.admin.create(SECRET, bundle)
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert (await ordering.delivered(ref))["ca.crt"] == "PEM"
     assert (await ordering.status(ref))["secretKeys"][-1] == "ca.crt"
     await asyncio.sleep(1)  # the last requests may still be on their way into the log
     audit = Audit(world.stack)
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert writes(asked) == []
     assert sorted(one.resource for one in asked) == sorted((*READS, "secrets")), "and the authority"
     await ordering.admin.patch(SECRET, ref.namespace, delivered_name(ref), {"data": {"theirs": "a2VwdA=="}})
     await tls("disabled")
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     data = await ordering.delivered(ref)
     assert "ca.crt" not in data
     assert data["theirs"] == "kept"
@@ -506,7 +506,7 @@ async def test_keystone_on_another_cluster_and_in_another_namespace(ordering: Or
 
     async with ordering.neighbours(database=False):
         playing = asyncio.create_task(schema())
-        await ordering.passes_until(ref, reasons.DELIVERED)
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
         await playing
     assert await ordering.admin.get(DATABASE, world.plane_ns, name) is None
     assert (await ordering.delivered(ref))["host"] == f"mariadb.{world.order_ns}.svc"
@@ -526,8 +526,8 @@ async def test_a_refreshed_credential_is_delivered_and_said_once(
         ref = await ordering.ready()
         assert text not in caplog.text
         user = await ordering.issue(manifests.credentials_name(ref))
-        await ordering.one_pass(ref)
-        await ordering.one_pass(ref)
+        await ordering.reconcile(ref)
+        await ordering.reconcile(ref)
     assert (await ordering.delivered(ref))["username"] == user
     (said,) = [record for record in caplog.records if record.message == text]
     assert said.__dict__["username"] == user
@@ -540,7 +540,7 @@ async def test_a_refreshed_credential_is_delivered_while_a_replica_of_the_server
     ref = await ordering.ready()
     await ordering.server("False")
     user = await ordering.issue(manifests.credentials_name(ref))
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert (await ordering.delivered(ref))["username"] == user
     assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered")
 
@@ -558,7 +558,7 @@ async def test_a_refreshed_credential_is_delivered_whatever_else_is_wrong(orderi
     else:
         ordering.vault.refuse["login"] = OpenBaoError("OpenBao answered 403 to POST auth: permission denied", 403)
     with suppress(ApplicationError):
-        await run(ordering.databases.provision_database, await ordering.task(ref))
+        await run(ordering.databases.provision_database, await ordering.inputs(ref))
     assert (await ordering.delivered(ref))["username"] == user
 
 
@@ -576,16 +576,16 @@ async def test_the_time_of_a_refresh_is_that_of_the_user_that_is_delivered(order
 
     user = await ordering.write(name)
     saying = asyncio.create_task(later())
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     await saying
     assert (await ordering.status(ref))["credentialsRefreshedAt"] == when
     # One that never says it holds nothing up for long, and what it says in the end is read by the next pass.
     user = await ordering.write(name)
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert (await ordering.delivered(ref))["username"] == user
     assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered")
     await ordering.say(name, "2031-01-02T00:00:00Z")
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert (await ordering.status(ref))["credentialsRefreshedAt"] == "2031-01-02T00:00:00Z"
 
 
@@ -593,10 +593,10 @@ async def test_a_wait_does_not_log_in_at_each_look(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.order()
     async with ordering.neighbours(external=False):
-        await ordering.one_pass(ref)
+        await ordering.reconcile(ref)
     assert (await ordering.reasons(ref))["DatabaseReady"] == "WaitingForCredentials"
     calls = len(ordering.vault.calls)
-    looked = await ordering.databases.look(await ordering.task(ref))
+    looked = await ordering.databases.check(await ordering.inputs(ref))
     assert not looked.due
     assert [v.reason for v in looked.outcome.verdicts] == ["WaitingForCredentials", "WaitingForCredentials"]
     live = await ordering.conditions(ref)
@@ -620,7 +620,7 @@ async def test_a_client_certificate_of_a_former_authority_is_issued_anew_once(
     async def fail() -> None:
         with suppress(ApplicationError):
             if step == "provision":
-                await run(ordering.databases.provision_database, await ordering.task(ref))
+                await run(ordering.databases.provision_database, await ordering.inputs(ref))
             else:
                 await ordering.torn_down(ref)
 
@@ -630,7 +630,7 @@ async def test_a_client_certificate_of_a_former_authority_is_issued_anew_once(
     before = await certificate()
     await fail()
     assert await certificate() == before, "a new one would not help"
-    monkeypatch.setattr(databasejob, "_NEW", timedelta())
+    monkeypatch.setattr(mariadbcontext, "_NEW", timedelta())
     await fail()
     assert await certificate() == ""
 
@@ -642,7 +642,7 @@ async def test_openbao_refusing_is_an_error_of_its_own_kind_and_the_session_is_c
         ordering.vault.refuse["write"] = OpenBaoError("OpenBao answered 400 to POST x: no", 400)
         await run(ordering.orders.admit, ref)
         with pytest.raises(ApplicationError) as caught:
-            await run(ordering.databases.provision_database, await ordering.task(ref))
+            await run(ordering.databases.provision_database, await ordering.inputs(ref))
     assert (caught.value.type, caught.value.non_retryable) == ("OpenBaoError", True)
     assert ordering.vault.calls[-4:] == ["read", "run", "write", "close"]
     assert await ordering.database(ref) is None, "no Database before its role"
@@ -662,7 +662,7 @@ async def test_a_role_that_openbao_stores_otherwise_is_an_error(
     async with ordering.neighbours():
         await run(ordering.orders.admit, ref)
         with pytest.raises(ApplicationError, match="otherwise than it was written"):
-            await run(ordering.databases.provision_database, await ordering.task(ref))
+            await run(ordering.databases.provision_database, await ordering.inputs(ref))
 
 
 @pytest.mark.row("M29")
@@ -676,7 +676,7 @@ async def test_a_step_that_fails_once_the_role_may_be_there_tells_its_name(
 
     async def told() -> tuple[object, ...]:
         with pytest.raises(ApplicationError) as caught:
-            await run(ordering.databases.provision_database, await ordering.task(ref))
+            await run(ordering.databases.provision_database, await ordering.inputs(ref))
         return tuple(caught.value.details)
 
     async with ordering.neighbours():
@@ -757,18 +757,18 @@ async def test_kinds_that_nobody_serves_hold_a_deletion_only_where_the_plane_nee
     static: dict[str, Any] = {"infrastructure": {"database": database}}
     await ordering.plane(mariadb=False, **far, **static)
     ref = await ordering.order()
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert await both(ordering, ref) == ("DynamicCredentialsUnavailable", "DynamicCredentialsUnavailable")
     await ordering.delete(ref)
     dynamic = {"infrastructure": {"database": {"credentialsMode": "Dynamic"}}}
     await ordering.admin.patch(CONTROL_PLANE, ordering.world.plane_ns, "cp", {"spec": dynamic})
     with pytest.raises(ApplicationError, match="is its CRD there"):
         await ordering.torn_down(ref)
-    task = await ordering.task(ref)
+    inputs = await ordering.inputs(ref)
     with pytest.raises(NotServed):
-        await ordering.databases.look_removal(task)
+        await ordering.databases.check_removal(inputs)
     await ordering.admin.patch(CONTROL_PLANE, ordering.world.plane_ns, "cp", {"spec": static})
-    assert (await ordering.databases.look_removal(await ordering.task(ref))).left == ()
+    assert (await ordering.databases.check_removal(await ordering.inputs(ref))).left == ()
     await ordering.torn_down(ref)
     assert await ordering.find(ref) is None
 
@@ -781,7 +781,7 @@ async def test_a_role_is_said_to_be_left_once_whatever_is_there_of_the_order(
     await ordering.plane()
     ref = await ordering.order()
     async with ordering.neighbours(database=False):
-        await ordering.passes_until(ref, reasons.WAITING_FOR_DATABASE, reasons.DATABASE_READY)
+        await ordering.reconcile_until(ref, reasons.WAITING_FOR_DATABASE, reasons.DATABASE_READY)
     held = await ordering.database(ref)
     assert held is not None
     hold = {"metadata": {"finalizers": ["example.org/hold"]}}
@@ -868,8 +868,8 @@ async def test_a_name_too_long_for_a_label_is_released_at_once(ordering: Orderin
     await ordering.plane()
     short = await ordering.order(finalizers=(manifests.FINALIZER,))
     await ordering.delete(short)
-    task = (await ordering.task(short)).model_copy(update={"ref": ref})
-    assert not (await run(ordering.databases.remove_database, task)).left
+    inputs = (await ordering.inputs(short)).model_copy(update={"ref": ref})
+    assert not (await run(ordering.databases.remove_database, inputs)).left
     assert ordering.vault.calls == []
 
 
@@ -878,16 +878,16 @@ async def test_a_dropped_user_is_not_ready_until_it_is_replaced(ordering: Orderi
     ref = await ordering.ready()
     ordering.vault.dropped.add((await ordering.delivered(ref))["username"])
     ordering.vault.refuse["check"] = OpenBaoError("permission denied", 403)
-    await ordering.one_pass(ref)
+    await ordering.reconcile(ref)
     assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered"), "a failed check proves nothing"
     ordering.vault.refuse.clear()
     audit = Audit(ordering.world.stack)
     for _ in range(2):
-        await ordering.one_pass(ref)
+        await ordering.reconcile(ref)
         assert await both(ordering, ref) == ("WaitingForCredentials", "WaitingForCredentials")
     assert [one.split(" ")[1] for one in writes(await audit.asked(ordering.world.plane_ns))] == ["externalsecrets"]
     user = await ordering.issue(manifests.credentials_name(ref))
-    await ordering.passes_until(ref, reasons.DELIVERED)
+    await ordering.reconcile_until(ref, reasons.DELIVERED)
     assert (await ordering.delivered(ref))["username"] == user
 
 
@@ -900,7 +900,7 @@ async def test_a_deletion_names_the_mariadb_that_holds_it(ordering: Ordering) ->
     await ordering.delete(ref)
     removal = await ordering.torn_down(ref)
     assert removal.left[-1].startswith(f"MariaDB {namespace}/mariadb to be Ready (PodNotReady")
-    assert await ordering.databases.look_removal(await ordering.task(ref)) == removal
+    assert await ordering.databases.check_removal(await ordering.inputs(ref)) == removal
 
 
 async def test_a_deletion_removes_the_role_of_an_interrupted_check(ordering: Ordering) -> None:

@@ -18,9 +18,9 @@ async def test_without_an_assignment_nothing_is_read_or_written_beyond_the_plane
     await world.plane(assigned=False)
     ref = await world.order()
     audit = Audit(world.stack)
-    admitted = await world.one_pass(ref)
+    admitted = await world.reconcile(ref)
     (verdict,) = admitted.refused
-    assert (verdict.reason, verdict.again) == ("NamespaceNotAssigned", 60)
+    assert (verdict.reason, verdict.requeue_after) == ("NamespaceNotAssigned", 60)
     for word in ("spec.namespaceAssignments", world.order_ns, "the management cluster"):
         assert word in verdict.message
     assert not (await world.live(ref))["metadata"].get("finalizers")
@@ -54,7 +54,7 @@ async def test_a_withdrawn_assignment_freezes_the_order_with_its_project(world: 
     await world.admin.patch(KORC_PROJECT, world.plane_ns, world.project_of(ref), meta)
     project = await world.korc.get(world.project_of(ref))
     audit = Audit(world.stack)
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     asked = await audit.asked(world.plane_ns)
     assert [(one.verb, one.resource) for one in asked] == [("get", "controlplanes")]
     assert await world.korc.get(world.project_of(ref)) == project
@@ -72,12 +72,12 @@ async def test_a_withdrawn_assignment_freezes_the_order_with_its_project(world: 
 @pytest.mark.row("P07")
 async def test_on_a_target_cluster_a_plane_that_is_not_there_reads_like_one_that_does_not_assign(world: World) -> None:
     dangling = await world.order(cluster=TARGET)
-    await world.one_pass(dangling)
+    await world.reconcile(dangling)
     without = await world.conditions(dangling)
     first = await run(world.orders.admit, dangling)
     await world.plane(clusters=("",))
     with_plane = await run(world.orders.admit, dangling)
-    await world.one_pass(dangling)
+    await world.reconcile(dangling)
     assert with_plane.refused == first.refused
     assert [v.reason for v in first.refused] == ["NamespaceNotAssigned"]
     assert await world.conditions(dangling) == without
@@ -89,15 +89,15 @@ async def test_on_a_target_cluster_a_plane_that_is_not_there_reads_like_one_that
 @pytest.mark.row("P13")
 async def test_at_home_a_plane_that_is_not_there_is_named_and_the_order_heals_when_it_comes(world: World) -> None:
     ref = await world.order()
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     ready = (await world.conditions(ref))["ProjectReady"]
     assert ready["reason"] == "ControlPlaneNotFound"
     assert f"{world.plane_ns}/cp" in ready["message"]
-    assert (await run(world.orders.admit, ref)).refused[0].again == 10
+    assert (await run(world.orders.admit, ref)).refused[0].requeue_after == 10
     assert not (await world.live(ref))["metadata"].get("finalizers")
     await world.plane()
     async with world.korc.playing():
-        await world.passes_until(ref, reasons.PROVISIONED)
+        await world.reconcile_until(ref, reasons.PROVISIONED)
 
 
 @pytest.mark.row("P13")
@@ -116,7 +116,7 @@ async def test_a_plane_is_named_by_a_name_and_never_by_a_path(world: World) -> N
 async def test_an_unready_admin_credential_is_waited_for_past_the_finalizer_and_keeps_the_status(world: World) -> None:
     await world.plane(credential=False)
     ref = await world.order()
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     ready = (await world.conditions(ref))["ProjectReady"]
     assert ready["reason"] == "WaitingForAdminCredential"
     assert f"{world.plane_ns}/cp" in ready["message"]
@@ -127,13 +127,13 @@ async def test_an_unready_admin_credential_is_waited_for_past_the_finalizer_and_
     assert await world.names() == []
     await world.credential(True)
     async with world.korc.playing():
-        await world.passes_until(ref, reasons.PROVISIONED)
+        await world.reconcile_until(ref, reasons.PROVISIONED)
     status = (await world.live(ref))["status"]
     assert (status["projectName"], status["domainName"]) == (ref.name, "Default")
     assert status["projectID"] == world.korc.keystone[ref.name]
     # Lost again later: what is known stays, the condition says what is missing.
     await world.credential(False)
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     frozen = (await world.live(ref))["status"]
     assert await world.reason(ref) == "WaitingForAdminCredential"
     assert {key: frozen[key] for key in ("projectID", "projectName", "domainName")} == {
@@ -148,7 +148,7 @@ async def test_the_observed_generation_follows_the_order(world: World) -> None:
     # Writing out the default is no rename, and still a new generation.
     await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"spec": {"projectName": ref.name}})
     before = await world.conditions(ref)
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     live = await world.live(ref)
     assert live["metadata"]["generation"] == 2
     assert live["status"]["observedGeneration"] == 2

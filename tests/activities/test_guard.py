@@ -15,13 +15,13 @@ from temporalio.testing import ActivityEnvironment
 from activities.cluster import Cluster
 from activities.clusters import Clusters
 from activities.errors import Moved
-from activities.guard import Pen
+from activities.guard import WriteGuard
 from activities.openbao import OpenBao
 from tests.runner import Runner
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import STEP_DEADLINE, OrderSeen, Task
+from workflows.reconcile.steps import STEP_DEADLINE, OrderSeen, StepInput
 
 SLOW = 0.3
 
@@ -43,13 +43,13 @@ class SlowClusters:
         return self.management
 
 
-def task(kind: str) -> Task:
+def inputs(kind: str) -> StepInput:
     ref = OrderRef(kind=kind, cluster="" if kind == "KeystoneService" else "edge", namespace="team-a", name="o")
     order = OrderSeen(uid="u", generation=1, plane_key="openstack/cp", spec={"account": {"userName": "u"}})
-    return Task(ref=ref, order=order, plane=PLANE)
+    return StepInput(ref=ref, order=order, plane=PLANE)
 
 
-class Standing:
+class Phase:
     """One order, and its plane as it is by now."""
 
     def __init__(self, plane: dict[str, Any] | None, *, deleting: bool) -> None:
@@ -81,19 +81,19 @@ _PROJECTS = Runner(_CLUSTERS)
     ],
     ids=lambda each: getattr(each, "__name__", each),
 )
-async def test_a_pen_is_lent_when_the_step_begins_however_long_it_reads_first(
-    monkeypatch: pytest.MonkeyPatch, kind: str, step: Callable[[Task], Awaitable[Any]]
+async def test_a_guard_is_lent_when_the_step_begins_however_long_it_reads_first(
+    monkeypatch: pytest.MonkeyPatch, kind: str, step: Callable[[StepInput], Awaitable[Any]]
 ) -> None:
     """Temporal gives the step up that long after its beginning, and by then its last write must be over."""
     left: list[float] = []
 
-    def pen(*given: Any, **how: Any) -> Pen:
-        left.append(Pen(*given, **how).left)
+    def guard(*given: Any, **how: Any) -> WriteGuard:
+        left.append(WriteGuard(*given, **how).left)
         raise Lent
 
-    monkeypatch.setattr("activities.runner.Pen", pen)
+    monkeypatch.setattr("activities.runner.WriteGuard", guard)
     with pytest.raises(Lent):
-        await ActivityEnvironment().run(step, task(kind))
+        await ActivityEnvironment().run(step, inputs(kind))
     assert left[0] < STEP_DEADLINE.total_seconds() - SLOW / 2
 
 
@@ -107,15 +107,15 @@ _ALLOWED = plane_with(korc={"serviceRegistrations": {"allowedNamespaces": ["team
 
 async def lifted(made: str, plane: dict[str, Any] | None, *, deleting: bool = False) -> None:
     """By the second attempt of a step: a removal's first one looks at no plane."""
-    cluster = cast(Cluster, Standing(plane, deleting=deleting))
+    cluster = cast(Cluster, Phase(plane, deleting=deleting))
     clusters = SimpleNamespace(management=cluster, get=AsyncMock(return_value=cluster))
     environment = ActivityEnvironment()
     environment.info = replace(environment.info, attempt=2)
 
     async def step() -> None:
-        pen = (await Runner(cast(Clusters, clusters))._writing(task(made), deleting=deleting)).pen
-        assert pen is not None
-        await pen.lift()
+        guard = (await Runner(cast(Clusters, clusters))._writing(inputs(made), deleting=deleting)).guard
+        assert guard is not None
+        await guard.check()
 
     await environment.run(step)
 
@@ -125,7 +125,7 @@ async def lifted(made: str, plane: dict[str, Any] | None, *, deleting: bool = Fa
     ("made", "consents"), [("KeystoneService", _ALLOWED), ("MariaDBDatabase", _ASSIGNED)], ids=["service", "other"]
 )
 @pytest.mark.parametrize("now", [plane_with(), None], ids=["consents no more", "is gone"])
-async def test_a_pen_writes_nothing_once_the_plane_consents_no_more_but_for_a_removal(
+async def test_a_guard_writes_nothing_once_the_plane_consents_no_more_but_for_a_removal(
     made: str, consents: dict[str, Any], now: dict[str, Any] | None
 ) -> None:
     """A step's later attempts come minutes after its pass was admitted."""

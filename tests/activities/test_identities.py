@@ -58,7 +58,7 @@ async def test_another_identity_is_made_anew_and_the_one_before_is_taken_back(re
     keystone = registered.korc.keystone
     before = {each: await uid(registered, ref, each) for each in ("user", "service")}
     await put_back(registered, ref, account=OTHER, catalog=ENTRY)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert await registered.reasons(ref) == ("WaitingForCatalog", "WaitingForServiceAccounts")
     assert "service 'images' of type 'image'" in await registered.message(ref, "CatalogReady")
     assert "project 'imaging', user 'images'" in await registered.message(ref, "AccountReady")
@@ -66,7 +66,7 @@ async def test_another_identity_is_made_anew_and_the_one_before_is_taken_back(re
     assert "passwordGeneration" not in status
     assert keystone.of("User") == ["images"], "nothing is renamed, and nothing made before the former is gone"
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     assert (keystone.of("User"), keystone.of("Project")) == (["newer"], ["other"])
     assert [row[1] for row in keystone.rows if row[0] == "Service"] == [("image", "newer")]
     assert await claims(registered, ref) == 3, "the names of before are free"
@@ -86,7 +86,7 @@ async def test_what_exists_under_the_new_name_is_a_collision_and_left_alone(regi
     await put_back(registered, ref, account={**ACCOUNT, "userName": "newer"})
     async with registered.playing():
         for _ in range(8):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
     assert (await registered.reasons(ref))[1] == "ServiceAccountCollision"
     assert keystone.rows["User", ("cp-domain-default", "newer")] == theirs
     assert theirs not in keystone.passwords
@@ -107,11 +107,11 @@ async def test_two_orders_that_trade_names_do_not_wait_for_each_other(
     await put_back(registered, two, account={"userName": "one", "project": {"name": "one", "create": True}})
     async with registered.playing():
         for ref in (one, two):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
         async with asyncio.timeout(60):
             while {(await registered.world.conditions(ref))["Ready"]["status"] for ref in (one, two)} != {"True"}:
                 for ref in (one, two):
-                    await registered.one_pass(ref)
+                    await registered.reconcile(ref)
                 await asyncio.sleep(0.2)
     assert registered.korc.keystone.of("User") == ["one", "two"]
 
@@ -125,7 +125,7 @@ async def test_a_project_that_is_created_or_referenced_now_is_another(registered
     ref = await registered.ready(catalog=None, account={"project": projects[not create]})
     await put_back(registered, ref, account={"project": projects[create]})
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     assert registered.korc.keystone.of("Project") == (["given", "made"] if create else ["given"])
 
 
@@ -137,7 +137,7 @@ async def test_another_domain_is_another_user(registered: Registered) -> None:
         before = await uid(registered, ref, "user")
         await put_back(registered, ref, account={**ACCOUNT, **({"domainName": domain} if domain else {})})
         async with registered.playing():
-            await registered.passes_until_ready(ref)
+            await registered.reconcile_until_ready(ref)
         assert await uid(registered, ref, "user") != before
         handle = manifests.domain_name(ref) if domain else "cp-domain-default"
         assert [row[1] for row in registered.korc.keystone.rows if row[0] == "User"] == [(handle, "images")]
@@ -155,8 +155,8 @@ async def test_a_child_that_somebody_renamed_is_put_right_in_place(registered: R
         else:  # and of an order that was found so at this generation nothing has to
             await registered.admin.delete_all(LEASE, registered.world.plane_ns, manifests.labels(ref))
         async with registered.playing():
-            await registered.one_pass(ref)
-            await registered.passes_until_ready(ref)
+            await registered.reconcile(ref)
+            await registered.reconcile_until_ready(ref)
         live = await registered.admin.get(KORC_USER, registered.world.plane_ns, name)
         assert live is not None
         assert (live["metadata"]["uid"], live["spec"]["resource"]["name"]) == (before, "images")
@@ -168,6 +168,6 @@ async def test_a_block_that_goes_and_comes_back_as_it_was_is_left_alone(register
     before = await registered.versions()
     await put_back(registered, ref, account=ACCOUNT, catalog=CATALOG)
     assert (await registered.admin.get(KEYSTONE_SERVICE, ref.namespace, ref.name) or {})["metadata"]["generation"] > 1
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogRegistered", "AccountProvisioned")
     assert await registered.versions() == before

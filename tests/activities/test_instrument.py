@@ -17,7 +17,7 @@ from tests.conftest import Told
 from tests.runner import Runner
 from workflows.api.controlplane import ControlPlane
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import OrderSeen, Task
+from workflows.reconcile.steps import OrderSeen, StepInput
 from workflows.registry import REGISTRY
 
 DURATION = "c5c3_operator_reconcile_duration_seconds"
@@ -115,13 +115,13 @@ PLANE = ControlPlane.model_validate({
 })  # fmt: skip
 
 
-def task_of(order: kube.Object) -> Task:
+def task_of(order: kube.Object) -> StepInput:
     meta = order["metadata"]
     seen = OrderSeen(
         uid=meta["uid"], generation=1, resource_version=meta["resourceVersion"], plane_key="openstack/cp",
         finalized=True, spec=order["spec"], status={},
     )  # fmt: skip
-    return Task(ref=REF, order=seen, plane=PLANE)
+    return StepInput(ref=REF, order=seen, plane=PLANE)
 
 
 async def order_with(stack: Stack, project: str) -> kube.Object:

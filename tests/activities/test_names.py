@@ -51,10 +51,10 @@ async def test_longer_names_get_a_reason_and_go_at_once_where_no_rule_stops_them
     for name in ("x" * 64, "y" * 63 + ".z" * 95):
         await world.target.create(KEYSTONE_PROJECT, an_order(world, name))
         ref = OrderRef(kind="KeystoneProject", cluster=TARGET, namespace=world.order_ns, name=name)
-        admitted = await world.one_pass(ref)
+        admitted = await world.reconcile(ref)
         (verdict,) = admitted.refused
         assert verdict.reason == reasons.ERROR
-        assert verdict.again is None
+        assert verdict.requeue_after is None
         assert "63" in verdict.message
         assert (await world.conditions(ref))["ProjectReady"]["reason"] == reasons.ERROR
         assert not (await world.live(ref))["metadata"].get("finalizers")
@@ -79,9 +79,9 @@ async def test_a_cluster_name_too_long_is_said_never_looked_at_again_and_holds_n
         await world.assign(long, fits)
         audit = Audit(world.stack)
         ref = (await world.order(cluster=long)).model_copy(update={"cluster": long})
-        admitted = await world.one_pass(ref)
+        admitted = await world.reconcile(ref)
         (verdict,) = admitted.refused
-        assert (verdict.reason, verdict.again) == ("ClusterNameTooLong", None)
+        assert (verdict.reason, verdict.requeue_after) == ("ClusterNameTooLong", None)
         assert long in verdict.message
         assert await world.reason(ref) == "ClusterNameTooLong"
         assert not (await world.live(ref))["metadata"].get("finalizers")

@@ -25,7 +25,7 @@ from workflows.keystoneproject import manifests, reasons
 from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.kind import Registry
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import State, Task, Wait
+from workflows.reconcile.steps import State, StepInput, Wait
 from workflows.reconcile.verdict import Outcome, Verdict
 
 pytestmark = pytest.mark.api
@@ -205,7 +205,7 @@ async def test_without_its_condition_ready_is_not_true_and_a_wiped_status_comes_
     admitted = await run(world.orders.admit, ref)
     await world.report(ref, admitted, Outcome(verdicts=()))
     assert (await world.conditions(ref))["Ready"]["status"] == "False"
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     after = (await world.live(ref))["status"]
     assert {k: after[k] for k in ("projectID", "projectName", "domainName", "observedGeneration")} == {
         k: before[k] for k in ("projectID", "projectName", "domainName", "observedGeneration")
@@ -213,7 +213,7 @@ async def test_without_its_condition_ready_is_not_true_and_a_wiped_status_comes_
     assert (await world.conditions(ref))["Ready"]["status"] == "True"
 
 
-async def test_a_status_is_written_only_onto_the_version_it_was_judged_on(world: World) -> None:
+async def test_a_status_is_written_only_onto_the_version_it_was_decided_on(world: World) -> None:
     await world.plane()
     ref = await world.order()
     seen = await run(world.orders.admit, ref)
@@ -244,10 +244,10 @@ async def test_a_status_is_written_only_onto_the_version_it_was_judged_on(world:
 async def test_release_writes_nothing_when_our_finalizer_is_not_there(world: World) -> None:
     ref = await world.order(finalizers=("example.org/hold",))
     await world.delete(ref)
-    task = await world.removal(ref)
-    assert not task.order.finalized
+    inputs = await world.removal(ref)
+    assert not inputs.order.finalized
     audit = Audit(world.stack)
-    await run(world.orders.release, task)
+    await run(world.orders.release, inputs)
     assert writes(await audit.asked(world.order_ns)) == []
     assert (await world.live(ref))["metadata"]["finalizers"] == ["example.org/hold"]
 
@@ -342,7 +342,7 @@ async def looks(
     )
     said: ApplicationError | None = None
     try:
-        await environment.run((orders or world.orders).settle, wait)
+        await environment.run((orders or world.orders).poll, wait)
     except ApplicationError as error:
         said = error
     if said is not None:
@@ -355,8 +355,8 @@ async def waiting(world: World, ref: OrderRef) -> Wait:
     admitted = await run(world.orders.admit, ref)
     verdicts = admitted.refused
     if not verdicts:
-        task = Task(ref=ref, order=admitted.order, plane=admitted.plane)
-        verdicts = (await run(world.projects.provision_project, task)).verdicts
+        inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
+        verdicts = (await run(world.projects.provision_project, inputs)).verdicts
     return Wait(
         ref=ref, generation=admitted.order.generation, paused=admitted.order.paused, verdicts=verdicts, every=10,
         refresh=600 if ref.cluster else None, words="waits for the test",
@@ -366,7 +366,7 @@ async def waiting(world: World, ref: OrderRef) -> Wait:
 async def test_a_look_writes_nothing_and_says_when_the_next_is(world: World) -> None:
     await world.plane()
     ref = await world.order()
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     await world.korc.waits_for(world.probe_of(ref), "Domain/x")
     wait = await waiting(world, ref)
     audit = Audit(world.stack)
@@ -380,10 +380,10 @@ async def test_a_look_writes_nothing_and_says_when_the_next_is(world: World) -> 
     ]  # fmt: skip
 
 
-async def test_what_calls_for_a_pass(world: World) -> None:
+async def test_what_calls_for_a_reconciliation(world: World) -> None:
     await world.plane()
     ref = await world.order()
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     await world.korc.waits_for(world.probe_of(ref), "Domain/x")
     wait = await waiting(world, ref)
     assert await looks(world, ref, wait) is not None
@@ -421,7 +421,7 @@ async def test_a_frozen_order_and_a_missing_finalizer_are_noticed(world: World) 
     await world.plane()
     assert await looks(world, ref, wait) is None
     async with world.korc.playing():
-        await world.passes_until(ref, reasons.PROVISIONED)
+        await world.reconcile_until(ref, reasons.PROVISIONED)
     wait = await waiting(world, ref)
     assert await looks(world, ref, wait) is not None
     await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"metadata": {"finalizers": None}})
@@ -442,7 +442,7 @@ async def test_an_order_on_a_target_cluster_is_refreshed_in_any_case(world: Worl
     assert await looks(world, ref, wait, age=600) is None
 
 
-async def test_a_missing_child_calls_for_a_pass_of_a_converged_order(world: World) -> None:
+async def test_a_missing_child_calls_for_a_reconciliation_of_a_converged_order(world: World) -> None:
     await world.plane()
     ref = await world.ready(cluster=TARGET)
     wait = await waiting(world, ref)

@@ -39,8 +39,8 @@ async def test_a_new_order_that_is_paused_gets_nothing_but_its_status(world: Wor
     ref = await world.order()
     await pause(world, ref, where)
     audit = Audit(world.stack)
-    await world.one_pass(ref)
-    await world.one_pass(ref)
+    await world.reconcile(ref)
+    await world.reconcile(ref)
     asked = writes(await audit.asked(world.plane_ns, world.order_ns))
     assert only_status(asked), asked
     assert len(asked) == 1
@@ -52,7 +52,7 @@ async def test_a_new_order_that_is_paused_gets_nothing_but_its_status(world: Wor
     assert not (await world.live(ref))["metadata"].get("finalizers")
     await pause(world, ref, where, None)
     async with world.korc.playing():
-        await world.passes_until(ref, reasons.PROVISIONED)
+        await world.reconcile_until(ref, reasons.PROVISIONED)
     assert (await world.conditions(ref))["Ready"]["status"] == "True"
 
 
@@ -64,14 +64,14 @@ async def test_a_served_order_is_still_looked_at_but_not_repaired_nor_deleted(wo
     edit = {"spec": {"cloudCredentialsRef": {"secretName": "elsewhere"}}}
     await world.admin.patch(KORC_PROJECT, world.plane_ns, world.project_of(ref), edit)
     audit = Audit(world.stack)
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     conditions = await world.conditions(ref)
     assert conditions["ProjectReady"]["reason"] == reasons.WAITING
     assert "c5c3.io/paused" in conditions["Ready"]["message"]
     assert only_status(writes(await audit.asked(world.plane_ns, world.order_ns)))
     await world.delete(ref)
-    task = await world.removal(ref)
-    assert "c5c3.io/paused" in task.order.paused
+    inputs = await world.removal(ref)
+    assert "c5c3.io/paused" in inputs.order.paused
     assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
     await pause(world, ref, where, None)
     assert (await world.removal(ref)).order.paused == ""
@@ -80,15 +80,15 @@ async def test_a_served_order_is_still_looked_at_but_not_repaired_nor_deleted(wo
 async def test_a_pause_that_comes_after_the_look_holds_the_first_write(world: World) -> None:
     await world.plane()
     ref = await world.order()
-    task = await world.task(ref)
+    inputs = await world.inputs(ref)
     await world.annotate(ref, "c5c3.io/paused", "true")
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.provision_project, task)
+        await run(world.projects.provision_project, inputs)
     assert caught.value.type == "OrderMoved"
     assert await world.names() == []
     await world.annotate(ref, "c5c3.io/paused", None)
     async with world.korc.playing():
-        await world.passes_until(ref, reasons.PROVISIONED)
+        await world.reconcile_until(ref, reasons.PROVISIONED)
     await world.delete(ref)
     removal = await world.removal(ref)
     await world.annotate(ref, "c5c3.io/paused", "true")
@@ -105,20 +105,20 @@ async def test_a_pause_of_the_plane_that_comes_after_the_look_holds_the_first_wr
     """Of every step, not only of the next: it looks at the plane as it does at its order."""
     await world.plane()
     project = await world.order()
-    task = await world.task(project)
+    inputs = await world.inputs(project)
     await pause(world, project, "plane")
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.provision_project, task)
+        await run(world.projects.provision_project, inputs)
     assert caught.value.type == "OrderMoved"
     assert await world.names() == []
     await world.delete_plane()
     await registered.plane()
     service = await registered.order()
-    task = await world.task(service)
+    inputs = await world.inputs(service)
     await pause(world, service, "plane")
     for step in (world.services.provision_catalog, world.services.provision_account):
         with pytest.raises(ApplicationError) as caught:
-            await run(step, task)
+            await run(step, inputs)
         assert caught.value.type == "OrderMoved"
     assert await registered.children() == []
 
@@ -128,11 +128,11 @@ async def test_with_the_plane_gone_a_paused_order_is_still_not_torn_down(world: 
     ref = await world.ready()
     await world.delete(ref)
     await world.delete_plane()
-    task = await world.removal(ref)
+    inputs = await world.removal(ref)
     await world.annotate(ref, "c5c3.io/paused", "true")
     assert "c5c3.io/paused" in (await world.removal(ref)).order.paused
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.remove_project, task)
+        await run(world.projects.remove_project, inputs)
     assert caught.value.type == "OrderMoved"
     live = await world.korc.there(world.project_of(ref))
     assert "deletionTimestamp" not in live["metadata"]
@@ -148,11 +148,11 @@ async def test_any_other_value_is_no_pause(world: World) -> None:
 
 async def test_who_is_not_assigned_does_not_learn_from_a_pause_that_the_plane_exists(world: World) -> None:
     ref = await world.order(cluster=TARGET)
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     before = await world.conditions(ref)
     await world.plane(clusters=())
     await pause(world, ref, "plane")
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     assert await world.conditions(ref) == before
 
 
@@ -161,12 +161,12 @@ async def test_a_paused_order_that_lost_the_name_rests(world: World) -> None:
     await world.plane()
     winner, loser = await world.order("first", "finance"), await world.order("second", "finance")
     for ref in (winner, loser):
-        await world.one_pass(ref)
+        await world.reconcile(ref)
         await world.korc.absent(world.probe_of(ref))
-        await world.one_pass(ref)
+        await world.reconcile(ref)
     await pause(world, loser, "order")
-    await world.one_pass(loser)
+    await world.reconcile(loser)
     assert await world.reason(loser) == reasons.COLLISION
-    task = await world.task(loser)
-    paused = await run(world.projects.provision_project, task)
-    assert (await world.projects.look(task)).outcome == paused
+    inputs = await world.inputs(loser)
+    paused = await run(world.projects.provision_project, inputs)
+    assert (await world.projects.check(inputs)).outcome == paused

@@ -44,7 +44,7 @@ def _short_lingering(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def provision(world: World, ref: OrderRef) -> Outcome:
-    return await retried(world.projects.provision_project, await world.task(ref))
+    return await retried(world.projects.provision_project, await world.inputs(ref))
 
 
 async def verdict(world: World, ref: OrderRef) -> Verdict:
@@ -68,7 +68,7 @@ async def test_nothing_is_created_while_the_probe_is_pending(world: World) -> No
     await world.plane()
     ref = await world.order()
     found = await verdict(world, ref)
-    assert (found.reason, found.again) == (reasons.PROBING, 10)
+    assert (found.reason, found.requeue_after) == (reasons.PROBING, 10)
     for say in (
         world.korc.notice(world.probe_of(ref)),
         world.korc.waits_for(world.probe_of(ref), "Domain/cp-domain-default"),
@@ -121,7 +121,7 @@ async def test_a_project_that_is_not_available_yet_is_waited_for(world: World) -
     assert (await verdict(world, ref)).reason == reasons.WAITING
     await world.korc.waits_for(name, "Domain/cp-domain-default")
     found = await verdict(world, ref)
-    assert (found.reason, found.again) == (reasons.WAITING, 10)
+    assert (found.reason, found.requeue_after) == (reasons.WAITING, 10)
     assert "Domain/cp-domain-default" in found.message
     # Available, but for a generation that is no more.
     await world.korc.available(name, generation=0)
@@ -129,7 +129,7 @@ async def test_a_project_that_is_not_available_yet_is_waited_for(world: World) -
     await world.korc.available(name)
     outcome = await provision(world, ref)
     assert outcome.verdicts[0].reason == reasons.PROVISIONED
-    assert outcome.verdicts[0].again is None
+    assert outcome.verdicts[0].requeue_after is None
     live = await world.korc.there(name)
     assert outcome.fields == {
         "projectID": live["status"]["id"],
@@ -148,7 +148,7 @@ async def test_a_terminal_error_reads_failed_with_the_words_of_korc(world: World
     await world.korc.terminal(name, text, reason)
     before = await world.korc.get(name)
     found = await verdict(world, ref)
-    assert (found.reason, found.again) == (reasons.FAILED, 10)
+    assert (found.reason, found.requeue_after) == (reasons.FAILED, 10)
     assert text in found.message
     assert await world.korc.get(name) == before
     # A latch of an older generation says nothing of this one.
@@ -172,7 +172,7 @@ async def test_a_name_that_korc_does_not_take_reads_error_with_the_limit(world: 
     await world.plane()
     ref = await world.order(project="x" * 65)
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.provision_project, await world.task(ref))
+        await run(world.projects.provision_project, await world.inputs(ref))
     assert caught.value.non_retryable
     assert "64" in caught.value.message
     assert "name" in caught.value.message
@@ -183,22 +183,22 @@ async def test_a_name_that_korc_does_not_take_reads_error_with_the_limit(world: 
 async def test_an_api_server_that_refuses_the_child_is_an_error_and_never_a_verdict(world: World) -> None:
     await world.plane()
     ref = await world.order()
-    task = await world.task(ref)
-    plane = task.plane
+    inputs = await world.inputs(ref)
+    plane = inputs.plane
     assert plane is not None
     elsewhere = plane.model_copy(update={"metadata": plane.metadata.model_copy(update={"namespace": "no-such-place"})})
     with pytest.raises(ApplicationError, match="no-such-place"):
-        await run(world.projects.provision_project, task.model_copy(update={"plane": elsewhere}))
+        await run(world.projects.provision_project, inputs.model_copy(update={"plane": elsewhere}))
 
 
 async def test_an_existing_project_is_a_collision_and_nothing_is_written_over_it(world: World) -> None:
     await world.plane()
     ref = await world.order()
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     await world.korc.available(world.probe_of(ref), "f00d")
     audit = Audit(world.stack)
     found = await verdict(world, ref)
-    assert (found.reason, found.again) == (reasons.COLLISION, 10)
+    assert (found.reason, found.requeue_after) == (reasons.COLLISION, 10)
     assert "reporting" in found.message
     assert "Default" in found.message
     assert await world.names() == [world.probe_of(ref)]
@@ -246,7 +246,7 @@ async def test_on_an_external_plane_the_waits_are_classified(world: World, text:
     await provision(world, ref)
     await world.korc.transient(world.probe_of(ref), text)
     found = await verdict(world, ref)
-    assert (found.reason, found.again) == (reason, 10)
+    assert (found.reason, found.requeue_after) == (reason, 10)
     assert f"https://keystone.example.org/v3: {text}" in found.message
     await world.korc.absent(world.probe_of(ref))
     await provision(world, ref)
@@ -341,8 +341,8 @@ async def test_a_project_that_appears_between_look_and_apply_is_not_overwritten(
     ref = await world.order()
     await provision(world, ref)
     await world.korc.absent(world.probe_of(ref))
-    task = await world.task(ref)
-    plane = task.plane
+    inputs = await world.inputs(ref)
+    plane = inputs.plane
     assert plane is not None
     theirs = await world.child(world.project_of(ref), FOREIGN)
     body = manifests.project(ref, plane, "reporting")
@@ -354,8 +354,8 @@ async def test_a_project_that_appears_between_look_and_apply_is_not_overwritten(
 async def test_an_apply_lands_on_the_object_that_was_read_or_on_none(world: World) -> None:
     await world.plane()
     ref = await world.order()
-    task = await world.task(ref)
-    plane = task.plane
+    inputs = await world.inputs(ref)
+    plane = inputs.plane
     assert plane is not None
     body = manifests.project(ref, plane, "reporting")
     meta = (await projection.apply_onto(world.clusters.management, KORC_PROJECT, body, None))["metadata"]
@@ -512,7 +512,7 @@ def _progressing(live: dict[str, Any]) -> str | None:
     return next((c["reason"] for c in conditions if c["type"] == "Progressing"), None)
 
 
-async def test_a_clear_that_is_refused_reads_so_and_one_that_meets_trouble_waits_for_the_next_pass(
+async def test_a_clear_that_is_refused_reads_so_and_one_that_meets_trouble_waits_for_the_next_reconciliation(
     world: World,
 ) -> None:
     await world.plane()
@@ -520,7 +520,7 @@ async def test_a_clear_that_is_refused_reads_so_and_one_that_meets_trouble_waits
     name = await managed(world, ref)
     await world.korc.available(name, "known")
     await world.korc.terminal(name, words.REFUSED.replace("creating", "updating"), id_="known")
-    task = await world.task(ref)
+    inputs = await world.inputs(ref)
     for status in (403, 404, 409, 429, 500, 503, 504):
         meddled = Meddled(world.clusters.management)
 
@@ -532,11 +532,11 @@ async def test_a_clear_that_is_refused_reads_so_and_one_that_meets_trouble_waits
         step = Runner(Clusters(meddled, REGISTRATIONS)).provision_project
         if status == 403:
             with pytest.raises(ApplicationError) as caught:
-                await run(step, task)
+                await run(step, inputs)
             assert caught.value.type == TRANSPORT_RETRY_FAILED
             assert caught.value.non_retryable
         else:
-            assert (await run(step, task)).verdicts[0].reason == reasons.FAILED
+            assert (await run(step, inputs)).verdicts[0].reason == reasons.FAILED
         live = await world.korc.there(name)
         assert _progressing(live) == "InvalidConfiguration"
         assert UNLATCHED_AT not in live["metadata"].get("annotations", {})

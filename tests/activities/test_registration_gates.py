@@ -64,7 +64,7 @@ async def test_a_vanished_order_ends_quietly_and_no_other_error_reads_so(registe
 @pytest.mark.row("S02", "S03", "S04")
 async def test_a_dangling_plane_is_named_on_declared_blocks_and_heals(registered: Registered) -> None:
     ref = await registered.order(catalog=None)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogNotDeclared", "ControlPlaneNotFound")
     assert f"{registered.world.plane_ns}/cp" in await registered.message(ref, "AccountReady")
     live = await registered.world.live(ref)
@@ -77,7 +77,7 @@ async def test_a_dangling_plane_is_named_on_declared_blocks_and_heals(registered
     await registered.plane()
     assert await registered.moved(ref)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     assert await registered.reasons(ref) == ("CatalogNotDeclared", "AccountProvisioned")
     assert "catalog" not in await registered.status(ref)
 
@@ -87,7 +87,7 @@ async def test_an_unlisted_namespace_gets_nothing_and_is_told_the_field(register
     await registered.plane(listed=False)
     ref = await registered.order()
     audit = Audit(registered.world.stack)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert await registered.reasons(ref) == ("NamespaceNotAllowed", "NamespaceNotAllowed")
     for type_ in ("CatalogReady", "AccountReady"):
         message = await registered.message(ref, type_)
@@ -101,7 +101,7 @@ async def test_an_unlisted_namespace_gets_nothing_and_is_told_the_field(register
     # An absent block equals an empty list.
     body = {"spec": {"korc": {"serviceRegistrations": None}}}
     await registered.admin.patch(CONTROL_PLANE, registered.world.plane_ns, "cp", body)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert await registered.reasons(ref) == ("NamespaceNotAllowed", "NamespaceNotAllowed")
     assert not await registered.moved(ref)
     await registered.listed(registered.world.order_ns)
@@ -127,17 +127,17 @@ async def test_the_planes_own_and_its_services_namespaces_may_register(registere
 async def test_an_unready_admin_credential_is_waited_for_and_keeps_what_is_known(registered: Registered) -> None:
     await registered.plane(credential=False)
     ref = await registered.order()
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert await registered.reasons(ref) == ("WaitingForAdminCredential", "WaitingForAdminCredential")
     assert await registered.children() == []
     await registered.world.credential(True)
     assert await registered.moved(ref)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     before = await registered.status(ref)
     await registered.world.credential(False)
     audit = Audit(registered.world.stack)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     after = await registered.status(ref)
     assert (after["catalog"], after["account"]) == (before["catalog"], before["account"])
     asked = await audit.asked(registered.world.plane_ns, registered.world.order_ns)
@@ -150,17 +150,17 @@ async def test_what_was_taken_out_of_a_frozen_order_is_swept_when_it_thaws(regis
     await registered.plane()
     ref = await registered.ready()
     await registered.listed()
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     frozen = await registered.versions()
     await registered.edit(ref, account=None)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert await registered.reasons(ref) == ("NamespaceNotAllowed", "AccountNotDeclared")
     assert await registered.versions() == frozen
     assert "account" not in await registered.status(ref)
     await registered.listed(registered.world.order_ns)
     assert await registered.moved(ref)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     assert await registered.reasons(ref) == ("CatalogRegistered", "AccountNotDeclared")
     assert await registered.names() == [
         "Endpoint/endpoint-internal",
@@ -224,16 +224,16 @@ async def test_a_name_that_is_no_label_value_is_said_creates_nothing_and_goes_at
 ) -> None:
     await registered.plane()
     ref = await stored_before_the_rules(registered, "n" * length)
-    admitted = await registered.one_pass(ref)
+    admitted = await registered.reconcile(ref)
     if length == 63:
         assert not admitted.refused
         return
     audit = Audit(registered.world.stack)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogError", "ServiceAccountError")
     for type_ in ("CatalogReady", "AccountReady"):
         assert "63" in await registered.message(ref, type_)
-    assert [verdict.again for verdict in admitted.refused] == [None, None], "nothing but a new order cures it"
+    assert [verdict.requeue_after for verdict in admitted.refused] == [None, None], "nothing but a new order cures it"
     assert not (await registered.world.live(ref))["metadata"].get("finalizers")
     assert await registered.children() == []
     # One that carries our finalizer all the same, from whoever put it there, is released at once, plane or no plane.
@@ -264,8 +264,8 @@ async def test_a_new_order_that_is_paused_gets_nothing_but_its_status(registered
     ref = await registered.order()
     await pause(registered, ref, where)
     audit = Audit(registered.world.stack)
-    await registered.one_pass(ref)
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
+    await registered.reconcile(ref)
     asked = writes(await audit.asked(registered.world.plane_ns, registered.world.order_ns))
     assert status_only(asked), asked
     assert len(asked) == 1
@@ -278,7 +278,7 @@ async def test_a_new_order_that_is_paused_gets_nothing_but_its_status(registered
     await pause(registered, ref, where, None)
     assert await registered.moved(ref)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
 
 
 @pytest.mark.row("P16")
@@ -296,7 +296,7 @@ async def test_a_served_order_that_is_paused_is_looked_at_and_not_repaired_nor_r
     _, external = await registered.delivery(ref)
     assert external is not None
     before = await registered.versions()
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert await registered.versions() == before
     assert await registered.reasons(ref) == ("WaitingForCatalog", "WaitingForServiceAccounts")
     assert "c5c3.io/paused" in await registered.message(ref, "Ready")
@@ -310,17 +310,17 @@ async def test_a_served_order_that_is_paused_is_looked_at_and_not_repaired_nor_r
 async def test_a_pause_that_comes_after_the_look_holds_the_first_write_of_every_step(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.order()
-    task = await registered.world.task(ref)
+    inputs = await registered.world.inputs(ref)
     await pause(registered, ref, "order")
     for step in (registered.steps.provision_catalog, registered.steps.provision_account):
         with pytest.raises(ApplicationError) as caught:
-            await run(step, task)
+            await run(step, inputs)
         assert caught.value.type == "OrderMoved"
     assert await registered.children() == []
     await pause(registered, ref, "order", None)
     async with registered.playing():
-        await registered.passes_until_ready(ref)
-    task = await registered.world.task(ref)
+        await registered.reconcile_until_ready(ref)
+    inputs = await registered.world.inputs(ref)
     push, _ = await registered.delivery(ref)
     assert push is not None
     await registered.admin.patch(
@@ -329,7 +329,7 @@ async def test_a_pause_that_comes_after_the_look_holds_the_first_write_of_every_
     )  # fmt: skip
     await pause(registered, ref, "order")
     with pytest.raises(ApplicationError) as caught:
-        await run(registered.steps.publish_account, task)
+        await run(registered.steps.publish_account, inputs)
     assert caught.value.type == "OrderMoved"
     await pause(registered, ref, "order", None)
     await registered.world.delete(ref)

@@ -53,11 +53,11 @@ async def test_every_child_carries_its_marks_from_its_creation(registered: Regis
         registered.eso.namespace = namespace
     meddled, made = Meddled(registered.world.clusters.management), list[Call]()
 
-    async def hear(call: Call) -> None:
+    async def subscribe(call: Call) -> None:
         if call.method in ("POST", "PATCH") and call.plural not in ("keystoneservices", "events") and not call.sub:
             made.append(call)
 
-    meddled.before = hear
+    meddled.before = subscribe
     registered.through(meddled)
     ref = await registered.ready(namespace=namespace)
     uid = (await registered.world.live(ref))["metadata"]["uid"]
@@ -132,7 +132,7 @@ async def test_deletion_asks_dependents_first_and_waits_for_the_last(registered:
             pass
     assert "got 403" in removal.left[0]
     assert user in removal.left[0]
-    assert await registered.world.services.look_removal(await registered.world.removal(ref)) == removal
+    assert await registered.world.services.check_removal(await registered.world.removal(ref)) == removal
     await hand.let_go(user)
     assert (await registered.torn_down(ref)).left == ()
     assert await registered.world.find(ref) is None
@@ -153,10 +153,10 @@ async def test_with_the_plane_gone_the_deletes_are_issued_and_the_order_goes(reg
 
     meddled.before = stumble
     # What may pass is tried again before anything is left behind.
-    task = await registered.world.removal(ref)
+    inputs = await registered.world.removal(ref)
     with pytest.raises(ApplicationError):
-        await run_attempt(1, registered.through(meddled).remove_registration, task)
-    assert (await run_attempt(6, registered.steps.remove_registration, task)).left == ()
+        await run_attempt(1, registered.through(meddled).remove_registration, inputs)
+    assert (await run_attempt(6, registered.steps.remove_registration, inputs)).left == ()
     registered.through(None)
     assert (await registered.torn_down(ref)).left == ()
     assert await registered.world.find(ref) is None
@@ -225,14 +225,14 @@ async def test_the_claims_of_a_removed_block_are_free_for_others(registered: Reg
     kept = {"catalog": {"user", "project"}, "account": {"service"}}[block]
     await registered.edit(first, **{block: None})
     async with registered.playing():
-        await registered.passes_until_ready(first)
+        await registered.reconcile_until_ready(first)
         assert {each["metadata"]["labels"]["c5c3.io/claims"] for each in await registered.leases()} == kept
         spec: dict[str, Any] = {"catalog": None, "account": None}
         spec[block] = {"catalog": {**CATALOG, "serviceName": "images"}, "account": {**ACCOUNT, "userName": "images"}}[
             block
         ]
         second = await registered.order("second", **spec)
-        await registered.passes_until_ready(second)
+        await registered.reconcile_until_ready(second)
 
 
 @pytest.mark.row("A24")
@@ -246,7 +246,7 @@ async def test_a_claim_outlives_the_name_of_the_planes_domain(registered: Regist
     await registered.admin.patch(CONTROL_PLANE, world.plane_ns, "cp", renamed)
     await registered.edit(ref, account={**ACCOUNT, "roles": ["reader", "member"]})
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     assert sorted(each["metadata"]["name"] for each in await registered.leases()) == before
 
 
@@ -262,9 +262,9 @@ async def test_adopt_does_not_take_over_what_another_order_keeps_without_a_claim
     account = {**ACCOUNT, "adopt": True, "userName": first.name, "project": {"name": "elsewhere", "create": True}}
     second = await registered.order("second", catalog=catalog, account=account)
     async with registered.playing():
-        await registered.one_pass(second)
+        await registered.reconcile(second)
         while await registered.reasons(second) != ("ServiceCollision", "ServiceAccountCollision"):
-            await registered.one_pass(second)
+            await registered.reconcile(second)
     assert "which is not this order's" in await registered.message(second, "AccountReady")
 
 
@@ -277,7 +277,7 @@ async def test_a_converged_order_is_read_once_and_never_written(registered: Regi
     ref = await registered.ready()
     before = (await registered.world.live(ref))["metadata"]["resourceVersion"]
     audit = Audit(registered.world.stack)
-    admitted = await registered.one_pass(ref)
+    admitted = await registered.reconcile(ref)
     assert admitted.found is not None, "the look of admit is the whole pass"
     asked = await audit.asked(registered.world.plane_ns, registered.world.order_ns)
     assert writes(asked) == []
@@ -292,7 +292,9 @@ async def test_a_converged_order_is_read_once_and_never_written(registered: Regi
 
 
 @pytest.mark.row("S25")
-async def test_every_wait_ends_by_its_own_look_and_no_look_calls_for_a_pass_in_vain(registered: Registered) -> None:
+async def test_every_wait_ends_by_its_own_look_and_no_look_calls_for_a_reconciliation_in_vain(
+    registered: Registered,
+) -> None:
     await registered.plane()
     ref = await registered.order()
     slug = manifests.role_slug("reader")
@@ -327,7 +329,7 @@ async def test_every_wait_ends_by_its_own_look_and_no_look_calls_for_a_pass_in_v
     async def walk() -> None:
         """Passes until one finds what the last one did; probes that were dropped go."""
         for _ in range(3):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
             for suffix in ("service-probe", "project-probe", "user-probe"):
                 hand, name = registered.hand(ref, suffix)
                 live = await hand.get(name)
@@ -359,7 +361,7 @@ async def killed_at(registered: Registered, ref: OrderRef, at: int, moment: str)
     setattr(meddled, moment, die)
     registered.through(meddled)
     try:
-        await registered.one_pass(ref)
+        await registered.reconcile(ref)
     except Killed:
         return True
     finally:
@@ -379,7 +381,7 @@ async def test_a_worker_that_dies_at_any_write_loses_and_doubles_nothing(
         while True:
             ref = await registered.order()
             died = await killed_at(registered, ref, at, moment)
-            await registered.passes_until_ready(ref)
+            await registered.reconcile_until_ready(ref)
             names = [each for each in await registered.names() if not each.startswith("Lease")]
             expected = expected or names
             assert names == expected, f"killed {moment} write {at}"
@@ -418,8 +420,8 @@ async def test_a_worker_that_dies_in_a_rotation_makes_one_generation_of_it(
             await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
             died = await killed_at(registered, ref, at, moment)
             generation += 1
-            await registered.one_pass(ref)
-            await registered.passes_until_ready(ref)
+            await registered.reconcile(ref)
+            await registered.reconcile_until_ready(ref)
             status = await registered.status(ref)
             assert status["account"]["passwordGeneration"] == generation
             new = await registered.secret(registered.world.plane_ns, delivery.password_name(ref, generation))
@@ -457,11 +459,11 @@ async def test_of_two_orders_one_held_back_at_each_of_its_writes_exactly_one_cre
     slow = await registered.order("first", **_blocks("glance"))
     quick = await registered.order("second", **_blocks("Glance"))
     for ref in (slow, quick):
-        await registered.one_pass(ref)
+        await registered.reconcile(ref)
         for suffix in ("service-probe", "user-probe", "project-probe"):
             hand, name = registered.hand(ref, suffix)
             await hand.absent(name)
-    tasks = {ref: await registered.world.task(ref) for ref in (slow, quick)}
+    tasks = {ref: await registered.world.inputs(ref) for ref in (slow, quick)}
     reached, go, written = asyncio.Event(), asyncio.Event(), 0
     meddled = Meddled(registered.world.clusters.management)
 
@@ -514,13 +516,13 @@ async def test_a_project_order_and_a_registration_claim_the_same_project(registe
     await registered.world.assign("")
     async with registered.playing():
         first = await registered.world.order("finance", "Imaging")
-        await registered.world.one_pass(first)
-        await registered.world.passes_until(first, "ProjectProvisioned")
+        await registered.world.reconcile(first)
+        await registered.world.reconcile_until(first, "ProjectProvisioned")
         # What K-ORC would say of the name is left out: the claim decides alone.
         del registered.korc.keystone.rows["Project", ("cp-domain-default", "Imaging")]
         ref = await registered.order(catalog=None)
         for _ in range(3):
-            await registered.one_pass(ref)
+            await registered.reconcile(ref)
     assert (await registered.reasons(ref))[1] == "ServiceAccountCollision"
     assert "c5c3-claim-" in await registered.message(ref, "AccountReady")
 
@@ -687,7 +689,7 @@ async def test_a_registration_of_the_reference_is_carried_on_with_no_write_but_t
     before = await registered.versions()
     audit = Audit(registered.world.stack)
     for _ in range(3):
-        await registered.one_pass(ref)
+        await registered.reconcile(ref)
     beside = {f"Secret/{left.p}source", f"PushSecret/{left.p}backup", "ExternalSecret/images-credentials"}
     after = await registered.versions()
     assert {name for name in after if after[name] != before.get(name)} == beside
@@ -705,8 +707,8 @@ async def test_a_registration_of_the_reference_is_carried_on_with_no_write_but_t
         hand, user = registered.hand(ref, "user")
         mark = {"metadata": {"annotations": {manifests.GENERATION: ""}}}
         await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
-        await registered.one_pass(ref)
-        await registered.passes_until_ready(ref)
+        await registered.reconcile(ref)
+        await registered.reconcile_until_ready(ref)
         assert (await registered.status(ref))["account"]["passwordGeneration"] == 2
     await registered.removed(ref)
     await registered.left_nothing()
@@ -721,7 +723,7 @@ async def test_and_back_what_we_leave_is_what_the_reference_would_write(register
     await registered.plane()
     ref = await registered.order(account={**ACCOUNT, "userName": "images"})
     async with registered.playing():
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     uid = (await registered.world.live(ref))["metadata"]["uid"]
     expected = Reference(registered, uid)
     data = await registered.secret(registered.world.plane_ns, f"{expected.p}password-v1")
@@ -790,26 +792,26 @@ async def test_no_value_of_a_secret_is_in_any_answer_status_event_or_log(
                     if key in ("password", "clouds.yaml"):
                         secrets.update((value, b64decode(value).decode()))
 
-    async def one_pass() -> None:
-        task = await registered.world.task(ref)
-        outcome = await run(registered.steps.provision_account, task)
-        known = task.order.model_copy(update={"status": {**task.order.status, **outcome.fields}})
-        published = await run(registered.steps.publish_account, task.model_copy(update={"order": known}))
-        look = await registered.world.services.look(task)
-        for each in (task, outcome, published, look.outcome):
+    async def reconcile() -> None:
+        inputs = await registered.world.inputs(ref)
+        outcome = await run(registered.steps.provision_account, inputs)
+        known = inputs.order.model_copy(update={"status": {**inputs.order.status, **outcome.fields}})
+        published = await run(registered.steps.publish_account, inputs.model_copy(update={"order": known}))
+        look = await registered.world.services.check(inputs)
+        for each in (inputs, outcome, published, look.outcome):
             answers.append(json.dumps([p.data.decode() for p in await pydantic_data_converter.encode([each])]))
         await gather()
 
     async with registered.playing():
         for turn in range(3):
-            await registered.passes_until_ready(ref)
-            await one_pass()
+            await registered.reconcile_until_ready(ref)
+            await reconcile()
             if turn == 1:
                 hand, user = registered.hand(ref, "user")
                 mark = {"metadata": {"annotations": {manifests.GENERATION: ""}}}
                 await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
-                await one_pass()
-                await registered.one_pass(ref)
+                await reconcile()
+                await registered.reconcile(ref)
     assert len({each for each in secrets if len(each) == 43}) == 2, "both generations"
     live = json.dumps(await registered.world.live(ref))
     events = json.dumps((await registered.admin.list(EVENT, ref.namespace))["items"])

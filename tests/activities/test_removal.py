@@ -47,9 +47,9 @@ async def without_id(world: World, name: str = "reporting", *, tagged: bool = Fa
     """An order whose managed Project K-ORC has taken up, and that has no id yet."""
     await world.plane()
     ref = await world.order(name)
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     await world.korc.absent(world.probe_of(ref))
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     await world.korc.let_go(world.probe_of(ref))
     if not tagged:
         await untagged(world, ref)
@@ -100,7 +100,7 @@ async def test_references_hold_the_deletion_assignments_first(world: World, clus
     audit = Audit(world.stack)
     removal = await remove(world, ref)
     (verdict,) = removal.held
-    assert (verdict.type, verdict.status, verdict.again) == ("ProjectReady", False, 60)
+    assert (verdict.type, verdict.status, verdict.requeue_after) == ("ProjectReady", False, 60)
     assert verdict.reason == reasons.REFERENCED_BY_ASSIGNMENTS
     assert "'a', 'b'" in verdict.message
     assert "'c'" not in verdict.message
@@ -108,7 +108,7 @@ async def test_references_hold_the_deletion_assignments_first(world: World, clus
     assert ref.namespace in verdict.message
     assert removal.left == ()
     assert writes(await audit.asked(world.plane_ns, world.order_ns)) == []
-    assert (await world.projects.look_removal(await world.removal(ref))) == removal
+    assert (await world.projects.check_removal(await world.removal(ref))) == removal
     # An assignment that is itself being deleted holds still.
     await home.patch(KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, "a", {"metadata": {"finalizers": ["example.org/x"]}})
     for name in ("a", "b"):
@@ -136,7 +136,7 @@ async def test_references_hold_the_deletion_assignments_first(world: World, clus
 async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(world: World) -> None:
     await world.plane()
     ref = await world.ready()
-    plane = (await world.task(ref)).plane
+    plane = (await world.inputs(ref)).plane
     assert plane is not None
     await world.clusters.management.create(KORC_PROJECT, manifests.probe(ref, plane, ref.name))
     await world.korc.available(world.probe_of(ref))
@@ -160,7 +160,7 @@ async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(
     assert "openstack.k-orc.cloud/user" in removal.left[0]
     # Deletes that were issued are not issued again.
     assert [one.name for one in await audit.asked(world.plane_ns) if one.verb == "delete"] == deleted
-    assert (await world.projects.look_removal(await world.removal(ref))).left == removal.left
+    assert (await world.projects.check_removal(await world.removal(ref))).left == removal.left
     await world.korc.let_go(world.probe_of(ref))
     await world.korc.let_go(world.project_of(ref))
     assert (await world.torn_down(ref)) == Removal()
@@ -275,9 +275,9 @@ async def test_with_an_id_it_is_simply_deleted(world: World) -> None:
 async def test_what_korc_never_took_up_is_simply_deleted(world: World) -> None:
     await world.plane()
     ref = await world.order()
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     await world.korc.absent(world.probe_of(ref))
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     await world.korc.let_go(world.probe_of(ref))
     await world.delete(ref)
     assert await world.torn_down(ref) == Removal()
@@ -287,9 +287,9 @@ async def test_what_korc_never_took_up_is_simply_deleted(world: World) -> None:
 async def test_what_korc_takes_up_between_look_and_delete_is_not_deleted_by_name(world: World) -> None:
     await world.plane()
     ref = await world.order()
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     await world.korc.absent(world.probe_of(ref))
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     await world.korc.let_go(world.probe_of(ref))
     await untagged(world, ref)
     await world.delete(ref)
@@ -300,11 +300,11 @@ async def test_what_korc_takes_up_between_look_and_delete_is_not_deleted_by_name
             await world.korc.notice(world.project_of(ref))
 
     meddled.before = slip_in
-    task = await world.removal(ref)
-    removal = await run(Runner(Clusters(meddled, REGISTRATIONS)).remove_project, task)
+    inputs = await world.removal(ref)
+    removal = await run(Runner(Clusters(meddled, REGISTRATIONS)).remove_project, inputs)
     assert await policy(world, ref) == (None, False)
     assert "being created at this moment" in removal.left[0]
-    assert (await world.projects.look_removal(task)).left == removal.left
+    assert (await world.projects.check_removal(inputs)).left == removal.left
     await world.korc.available(world.project_of(ref))
     await remove(world, ref)
     assert await policy(world, ref) == (None, True)
@@ -341,7 +341,7 @@ async def test_what_is_being_created_at_this_moment_is_waited_for(world: World) 
     assert "being created at this moment" in removal.left[0]
     assert await policy(world, ref) == (None, False)
     assert await world.names() == [world.project_of(ref)]
-    assert (await world.projects.look_removal(await world.removal(ref))).left == removal.left
+    assert (await world.projects.check_removal(await world.removal(ref))).left == removal.left
     await world.korc.available(world.project_of(ref))
     await remove(world, ref)
     assert await policy(world, ref) == (None, True)
@@ -382,9 +382,9 @@ async def test_one_that_failed_is_deleted_only_after_a_fresh_probe(world: World,
 
 async def test_a_probe_older_than_the_failure_decides_nothing(world: World) -> None:
     ref = await without_id(world)
-    task = await world.task(ref)
-    assert task.plane is not None
-    await world.clusters.management.create(KORC_PROJECT, manifests.probe(ref, task.plane, ref.name))
+    inputs = await world.inputs(ref)
+    assert inputs.plane is not None
+    await world.clusters.management.create(KORC_PROJECT, manifests.probe(ref, inputs.plane, ref.name))
     await world.korc.absent(world.probe_of(ref))
     old = (await world.korc.there(world.probe_of(ref)))["metadata"]["uid"]
     await asyncio.sleep(1.1)
@@ -405,7 +405,7 @@ async def test_a_server_that_does_not_answer_never_looks_like_nothing_left(world
     await world.plane()
     ref = await world.ready()
     await world.delete(ref)
-    task = await world.removal(ref)
+    inputs = await world.removal(ref)
     for verb in ("GET", "DELETE"):
         meddled = Meddled(world.clusters.management)
 
@@ -415,7 +415,7 @@ async def test_a_server_that_does_not_answer_never_looks_like_nothing_left(world
 
         meddled.before = refuse
         with pytest.raises(ApplicationError) as caught:
-            await run(Runner(Clusters(meddled, REGISTRATIONS)).remove_project, task)
+            await run(Runner(Clusters(meddled, REGISTRATIONS)).remove_project, inputs)
         assert not caught.value.non_retryable
     assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
 
@@ -424,18 +424,18 @@ async def test_a_removal_writes_nothing_for_an_order_that_is_another_by_now(worl
     await world.plane()
     ref = await world.ready()
     await world.delete(ref)
-    task = await world.removal(ref)
-    await run(world.orders.release, task)
+    inputs = await world.removal(ref)
+    await run(world.orders.release, inputs)
     assert await world.find(ref) is None
     await world.order()
     before = await world.children()
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.remove_project, task)
+        await run(world.projects.remove_project, inputs)
     assert caught.value.type == "OrderMoved"
     assert await world.children() == before
     # Nor is the new order's finalizer taken.
-    await world.task(ref)
-    await run(world.orders.release, task)
+    await world.inputs(ref)
+    await run(world.orders.release, inputs)
     assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
 
 
@@ -443,20 +443,20 @@ async def test_the_children_of_an_order_that_went_unseen_go_unless_another_has_c
     await world.plane()
     ref = await world.ready()
     await world.delete(ref)
-    task = (await world.removal(ref)).model_copy(update={"gone": True})
+    inputs = (await world.removal(ref)).model_copy(update={"gone": True})
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.remove_project, task)
+        await run(world.projects.remove_project, inputs)
     assert caught.value.type == "OrderMoved", "it is there yet"
-    await run(world.orders.release, task)
+    await run(world.orders.release, inputs)
     assert await world.find(ref) is None
     before = await world.children()
     await world.order()
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.remove_project, task)
+        await run(world.projects.remove_project, inputs)
     assert caught.value.type == "OrderMoved"
     assert await world.children() == before
     await world.delete(ref)  # it has no finalizer yet
-    assert world.project_of(ref) in (await retried(world.projects.remove_project, task)).left[0]
+    assert world.project_of(ref) in (await retried(world.projects.remove_project, inputs)).left[0]
     await world.korc.let_go(world.project_of(ref))
-    assert (await retried(world.projects.remove_project, task)) == Removal()
+    assert (await retried(world.projects.remove_project, inputs)) == Removal()
     assert (await world.children(), await world.leases()) == ([], [])

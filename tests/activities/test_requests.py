@@ -24,7 +24,7 @@ async def test_an_order_becomes_ready_within_15_requests(world: World, cluster: 
     home, target = Audit(world.stack), Audit(world.stack, "target")
     ref = await world.order(cluster=cluster)
     async with world.korc.playing():
-        await world.one_pass(ref)
+        await world.reconcile(ref)
     asked = await home.asked(world.plane_ns, world.order_ns) + await target.asked(world.order_ns)
     assert await world.reason(ref) == reasons.PROVISIONED, [str(one) for one in asked]
     assert len(asked) <= 15, [str(one) for one in asked]
@@ -39,11 +39,11 @@ async def test_an_order_becomes_ready_within_15_requests(world: World, cluster: 
     assert [one for one in asked if one.code >= 400 and one.verb != "get"] == []
 
 
-async def test_a_pass_that_changes_nothing_reads_three_objects_and_writes_none(world: World) -> None:
+async def test_a_reconciliation_that_changes_nothing_reads_three_objects_and_writes_none(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     audit = Audit(world.stack)
-    await world.one_pass(ref)
+    await world.reconcile(ref)
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert [f"{one.verb} {one.resource}" for one in asked] == [
         "get keystoneprojects", "get controlplanes", "get projects",

@@ -32,7 +32,9 @@ def imported(**filter_: str) -> Object:
 
 
 @pytest.mark.row("S13", "S14")
-async def test_a_child_that_comes_back_goes_with_the_next_pass_over_a_ready_order(registered: Registered) -> None:
+async def test_a_child_that_comes_back_goes_with_the_next_reconciliation_over_a_ready_order(
+    registered: Registered,
+) -> None:
     await registered.plane()
     ref = await registered.ready()
     before = await registered.names()
@@ -43,9 +45,9 @@ async def test_a_child_that_comes_back_goes_with_the_next_pass_over_a_ready_orde
         SECRET, {"metadata": restored(registered, ref, "password-v7"), "data": {"password": "b2xk"}}
     )
     async with registered.playing():
-        admitted = await registered.one_pass(ref)
+        admitted = await registered.reconcile(ref)
         assert admitted.found is None, "the look sees that something is to be done"
-        await registered.passes_until_ready(ref)
+        await registered.reconcile_until_ready(ref)
     assert await registered.names() == before
 
 
@@ -68,8 +70,8 @@ async def test_a_block_that_comes_back_undeclared_goes(registered: Registered) -
     at_home = restored(registered, ref, "backup", ref.namespace)
     await registered.admin.create(PUSH_SECRET, {"metadata": at_home, "spec": push})
     async with registered.playing():
-        await registered.one_pass(ref)
-        await registered.passes_until_ready(ref)
+        await registered.reconcile(ref)
+        await registered.reconcile_until_ready(ref)
     assert await registered.names() == before
 
 
@@ -96,7 +98,7 @@ async def test_a_tenants_secret_under_a_passwords_name_hides_nothing(registered:
     hostile = restored(registered, ref, "password-v1", ref.namespace)
     await registered.admin.create(SECRET, {"metadata": hostile, "data": {"password": "dGhlaXJz"}})
     before = await registered.versions()
-    admitted = await registered.one_pass(ref)
+    admitted = await registered.reconcile(ref)
     assert admitted.found is not None
     assert await registered.versions() == before
     await registered.world.delete(ref)
@@ -117,5 +119,5 @@ async def test_strangers_delivery_objects_of_other_names_are_nobodys(registered:
     spec = {"refreshInterval": "1h", "secretStoreRef": store, "target": {"name": "mine"}, "data": data}
     await registered.admin.create(EXTERNAL_SECRET, {"metadata": meta, "spec": spec})
     before = await registered.versions()
-    await registered.one_pass(ref)
+    await registered.reconcile(ref)
     assert await registered.versions() == before

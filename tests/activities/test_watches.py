@@ -75,9 +75,9 @@ class Listener:
 
 async def test_all_that_wait_in_a_place_share_one_watch(server: Server, shared: Watches) -> None:
     one, other, elsewhere = Listener(), Listener(), Listener()
-    shared.hear(*PLACE, "10", one)
-    shared.hear(*PLACE, "10", other)
-    shared.hear(KORC_USER, "openstack", "10", elsewhere)
+    shared.subscribe(*PLACE, "10", one)
+    shared.subscribe(*PLACE, "10", other)
+    shared.subscribe(KORC_USER, "openstack", "10", elsewhere)
     await server.tell(event(11), event(12, "BOOKMARK"), event(13, "DELETED"))
     assert server.opened == [("Project", "openstack", "10"), ("User", "openstack", "10")]
     assert one.heard == other.heard == elsewhere.heard == [11, 13]
@@ -86,10 +86,10 @@ async def test_all_that_wait_in_a_place_share_one_watch(server: Server, shared: 
 async def test_each_hears_what_came_since_its_own_version_and_nothing_older(server: Server, shared: Watches) -> None:
     """Its object may have moved between the answer to its write and now, and the watch may be behind that answer."""
     early, late, ahead = Listener(), Listener(), Listener()
-    shared.hear(*PLACE, "10", early)
+    shared.subscribe(*PLACE, "10", early)
     await server.tell(event(11), event(12), event(13))
-    shared.hear(*PLACE, "11", late)
-    shared.hear(*PLACE, "14", ahead)
+    shared.subscribe(*PLACE, "11", late)
+    shared.subscribe(*PLACE, "14", ahead)
     await server.tell(event(14), event(15))
     assert (early.heard, late.heard, ahead.heard) == ([11, 12, 13, 14, 15], [12, 13, 14, 15], [15])
     assert len(server.opened) == 1
@@ -100,12 +100,12 @@ async def test_one_who_asks_for_what_was_before_begins_another(
 ) -> None:
     monkeypatch.setattr(watches, "_REMEMBERED", 2)
     one, older, after = Listener(), Listener(), Listener()
-    shared.hear(*PLACE, "10", one)
-    shared.hear(*PLACE, "9", older)
+    shared.subscribe(*PLACE, "10", one)
+    shared.subscribe(*PLACE, "9", older)
     await server.tell(event(11), event(12), event(13))
     assert [version for _, _, version in server.opened] == ["10", "9"]
     assert one.heard == older.heard == [11, 12, 13]
-    shared.hear(*PLACE, "10", after)  # 11 is forgotten
+    shared.subscribe(*PLACE, "10", after)  # 11 is forgotten
     await server.tell()
     assert [version for _, _, version in server.opened] == ["10", "9", "10"]
 
@@ -115,8 +115,8 @@ async def test_it_is_kept_for_the_next_one_and_then_ends(
 ) -> None:
     monkeypatch.setattr(watches, "KEPT_SECONDS", 0.1)
     gone, heard = Listener(), Listener()
-    shared.hear(*PLACE, "10", gone)()
-    leave = shared.hear(*PLACE, "10", heard)
+    shared.subscribe(*PLACE, "10", gone)()
+    leave = shared.subscribe(*PLACE, "10", heard)
     await asyncio.sleep(0.2)
     await server.tell(event(11))
     assert (gone.heard, heard.heard, len(server.opened)) == ([], [11], 1)
@@ -130,10 +130,10 @@ async def test_nobody_goes_deaf_when_a_watch_ends(
 ) -> None:
     monkeypatch.setattr(watches, "_PAUSE_SECONDS", 0)
     before, after = Listener(), Listener()
-    shared.hear(*PLACE, "10", before)
+    shared.subscribe(*PLACE, "10", before)
     await server.tell(event(11), ClusterError("watching projects", 0, "Reset", ""))
     await server.tell(ClusterError("watching projects", 410, "Expired", "too old"))
-    shared.hear(*PLACE, "20", after)
+    shared.subscribe(*PLACE, "20", after)
     await server.tell(event(21))
     assert (before.heard, after.heard) == ([11, 21], [21])
     assert [version for _, _, version in server.opened] == ["10", "11", ""]
@@ -144,7 +144,7 @@ async def test_what_one_cannot_take_the_others_hear(server: Server, shared: Watc
         raise ValueError("an object like no other")
 
     heard = Listener()
-    shared.hear(*PLACE, "10", fails)
-    shared.hear(*PLACE, "10", heard)
+    shared.subscribe(*PLACE, "10", fails)
+    shared.subscribe(*PLACE, "10", heard)
     await server.tell(event(11), event(12))
     assert heard.heard == [11, 12]

@@ -41,7 +41,7 @@ class Unexpected(Exception):
     """An object went another way than the measurement needs."""
 
 
-class Sight:
+class Snapshot:
     """Every state of the labelled objects of one kind, as a watch tells them."""
 
     def __init__(self, cluster: Cluster, kind: Kind, namespace: str, labels: Mapping[str, str]) -> None:
@@ -125,15 +125,15 @@ class Desk:
 
     async def ordered(self, names: Sequence[str], batch: str) -> list[float]:
         """Orders them all; seconds from each one's first write to Ready."""
-        async with self.orders(batch) as sight:
-            return list(await asyncio.gather(*(self._ordered(sight, name, batch) for name in names)))
+        async with self.orders(batch) as snapshot:
+            return list(await asyncio.gather(*(self._ordered(snapshot, name, batch) for name in names)))
 
     async def by_hand(self, names: Sequence[str], batch: str) -> list[float]:
         """Makes for each the children that an order would have, as K-ORC's documentation has it, by one script."""
         labels = {LABEL: batch}
         async with AsyncExitStack() as stack:
             sights = {
-                kind.kind: await stack.enter_async_context(Sight(self.cluster, kind, namespace, labels).open())
+                kind.kind: await stack.enter_async_context(Snapshot(self.cluster, kind, namespace, labels).open())
                 for kind, namespace in self.places()
             }
             return list(await asyncio.gather(*(self._timed(name, labels, sights) for name in names)))
@@ -141,8 +141,8 @@ class Desk:
     def places(self) -> list[tuple[Kind, str]]:
         return [(kind, self.plane.namespace) for kind in self.made] + [(kind, NAMESPACE) for kind in self.beside]
 
-    def orders(self, batch: str) -> AbstractAsyncContextManager[Sight]:
-        return Sight(self.cluster, self.kind, NAMESPACE, {LABEL: batch}).open()
+    def orders(self, batch: str) -> AbstractAsyncContextManager[Snapshot]:
+        return Snapshot(self.cluster, self.kind, NAMESPACE, {LABEL: batch}).open()
 
     async def order(self, name: str, batch: str, *, namespace: str = NAMESPACE, plane: tuple[str, str] = PLANE) -> None:
         body = {
@@ -156,18 +156,18 @@ class Desk:
         """What is ordered, beside the plane."""
         return {}
 
-    async def _ordered(self, sight: Sight, name: str, batch: str) -> float:
+    async def _ordered(self, snapshot: Snapshot, name: str, batch: str) -> float:
         began = time.perf_counter()
         await self.order(name, batch)
-        await sight.until(name, ready)
+        await snapshot.until(name, ready)
         return time.perf_counter() - began
 
-    async def _timed(self, name: str, labels: Mapping[str, str], sights: Mapping[str, Sight]) -> float:
+    async def _timed(self, name: str, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> float:
         began = time.perf_counter()
         await self.make(name, labels, sights)
         return time.perf_counter() - began
 
-    async def make(self, name: str, labels: Mapping[str, str], sights: Mapping[str, Sight]) -> None:
+    async def make(self, name: str, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
         """Probe, look, delete the probe, create the Project, look."""
         ref = self.reference(name)
         await self.gated(
@@ -175,7 +175,7 @@ class Desk:
         )
 
     async def gated(
-        self, probe: Object, child: Object, labels: Mapping[str, str], sights: Mapping[str, Sight]
+        self, probe: Object, child: Object, labels: Mapping[str, str], sights: Mapping[str, Snapshot]
     ) -> Object:
         """A managed child past its probe, and as it is once it is Available."""
         seen = await self.wrote(probe, labels, sights, _answered)
@@ -187,7 +187,7 @@ class Desk:
         return await self.wrote(child, labels, sights, available)
 
     async def wrote(
-        self, body: Object, labels: Mapping[str, str], sights: Mapping[str, Sight], holds: Callable[[Object], bool]
+        self, body: Object, labels: Mapping[str, str], sights: Mapping[str, Snapshot], holds: Callable[[Object], bool]
     ) -> Object:
         """Creates a child, with our label in place of the ownership marks: no order is rung for one made by hand."""
         meta = {key: value for key, value in body["metadata"].items() if key != "ownerReferences"}

@@ -7,7 +7,7 @@ import secrets
 from collections.abc import Mapping, Sequence
 
 from activities.cluster import Object
-from tests.bench.desk import LABEL, NAMESPACE, Desk, Sight, available
+from tests.bench.desk import LABEL, NAMESPACE, Desk, Snapshot, available
 from workflows.api.keystoneservice import KeystoneServiceSpec
 from workflows.api.kinds import (
     EXTERNAL_SECRET,
@@ -42,11 +42,11 @@ class ServiceDesk(Desk):
             "account": {"project": {"name": name, "create": True}, "roles": ["member", "reader"]},
         }
 
-    async def make(self, name: str, labels: Mapping[str, str], sights: Mapping[str, Sight]) -> None:
+    async def make(self, name: str, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
         reg = Registration(order=self.reference(name), uid="", plane=self.plane)
         await asyncio.gather(self._catalog(reg, labels, sights), self._account(reg, labels, sights))
 
-    async def _catalog(self, reg: Registration, labels: Mapping[str, str], sights: Mapping[str, Sight]) -> None:
+    async def _catalog(self, reg: Registration, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
         catalog = self._declared(reg).catalog
         assert catalog is not None
         probe, service = manifests.service_probe(reg, catalog), manifests.service(reg, catalog)
@@ -54,7 +54,7 @@ class ServiceDesk(Desk):
         endpoints = (manifests.endpoint(reg, each) for each in catalog.endpoints)
         await asyncio.gather(*(self.wrote(body, labels, sights, available) for body in endpoints))
 
-    async def _account(self, reg: Registration, labels: Mapping[str, str], sights: Mapping[str, Sight]) -> None:
+    async def _account(self, reg: Registration, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
         account = self._declared(reg).account
         assert account is not None
         password = secrets.token_urlsafe(32)
@@ -72,7 +72,7 @@ class ServiceDesk(Desk):
         await self._deliver(reg, password, labels, sights)
 
     async def _deliver(
-        self, reg: Registration, password: str, labels: Mapping[str, str], sights: Mapping[str, Sight]
+        self, reg: Registration, password: str, labels: Mapping[str, str], sights: Mapping[str, Snapshot]
     ) -> None:
         account = self._declared(reg).account
         assert account is not None

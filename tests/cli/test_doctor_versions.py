@@ -77,7 +77,7 @@ async def test_the_doctor_reports_servers_workloads_and_unknown_versions(world: 
 
     found = {each["text"]: each["state"] for each in output.json["checks"] if each["area"] == "versions"}
     (temporal,) = [text for text in found if text.startswith("Temporal 1.")]
-    kubernetes = await world.admin.version()
+    kubernetes = await world.admin.server_version()
     assert found == {
         temporal: "ok",
         f"Kubernetes {kubernetes} (cluster management) is supported": "ok",

@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 
 from deploy.local import kube
-from tests.cli.program import Said, run
+from tests.cli.program import ExplainedCondition, run
 from tests.e2e.databases import ORDERS as DATABASES
 from tests.e2e.services import Service, account, catalog
 from tests.e2e.stage import CP, TARGET, Object, Order, Plane, Stage, condition, unique, until
@@ -35,7 +35,7 @@ class Scene:
     service: Service
     database: str
 
-    async def run(self, *words: str, **more: object) -> Said:
+    async def run(self, *words: str, **more: object) -> ExplainedCondition:
         said = await run(self.stage.stack, *words, **more)  # type: ignore[arg-type]
         assert not [secret for secret in self.stage.secrets if secret in said.out + said.err]
         return said
@@ -214,7 +214,7 @@ async def test_what_is_not_there_is_said_in_a_sentence(scene: Scene) -> None:
     assert (missing.code, "/no/such/file" in missing.err) == (1, True)
 
 
-async def test_a_pass_is_asked_for_and_shown(scene: Scene) -> None:
+async def test_a_reconciliation_is_asked_for_and_shown(scene: Scene) -> None:
     await scene.lost.describe()
     passes = await scene.lost.passes()
     said = await scene.run("resync", "KeystoneProject", place_of(scene.lost))

@@ -166,11 +166,11 @@ def test_a_remedy_is_that_of_the_kind_and_the_condition() -> None:
     assert remedies.remedy("KeystoneProject", "ProjectReady", "NoSuchReason") is None
 
 
-async def passes(name: str) -> list[runs.Pass]:
+async def passes(name: str) -> list[runs.Reconciliation]:
     text = (record.FOLDER / f"{name}.json").read_text()
     history = WorkflowHistory.from_json(json.loads(text)["events"][0]["workflowExecutionStartedEventAttributes"]["workflowId"], text)  # fmt: skip  # noqa: E501
     client: Any = SimpleNamespace(data_converter=pydantic_data_converter)
-    return await runs.passes_of(client, history.events)
+    return await runs.reconciliations_of(client, history.events)
 
 
 async def test_passes_are_read_off_real_histories() -> None:

@@ -27,7 +27,7 @@ NEVER = {("KeystoneService", "ClusterNameTooLong"), ("MariaDBDatabase", "Transpo
 """What is said of all kinds, and cannot be of one that is served on the management cluster alone, which has no name; or
 that has no child of K-ORC's, of which alone a failed connection is cleared."""
 
-Said = set[tuple[str, str, str]]
+ExplainedCondition = set[tuple[str, str, str]]
 """(kind, condition, reason)"""
 
 
@@ -73,8 +73,8 @@ def _named(node: ast.AST, of_the_kind: dict[str, str]) -> set[str]:
     }
 
 
-def written() -> Said:
-    said: Said = set()
+def written() -> ExplainedCondition:
+    said: ExplainedCondition = set()
     answers = _gates()
     for kind, name in KINDS.items():
         reasons = importlib.import_module(f"workflows.{kind}.reasons")

@@ -66,7 +66,7 @@ async def test_roles_and_leases_are_read_written_revoked_and_deleted(teller: Tel
         assert await session.read_role(name) is None
         await session.revoke(name)
         await session.delete_role(name)
-        token = session._dialled._adapter.token
+        token = session._connection._adapter.token
         teller.ground.stage.secrets.add(token)
     path = f"database/mariadb/roles/{name}"
     revoke = f"update sys/leases/revoke-prefix/database/mariadb/creds/{name}"
@@ -102,7 +102,7 @@ async def test_the_operators_policy_lets_it_do_this_and_no_more(teller: Teller) 
     name = teller.name("held")
     async with teller.session() as session:
         await session.write_role(name, role("x", ground.namespace))
-        ask = session._dialled.ask
+        ask = session._connection.ask
         for method, path in (
             ("GET", f"database/mariadb/config/keystone-{ground.namespace}"),
             ("POST", f"database/mariadb/config/keystone-{ground.namespace}"),
@@ -152,10 +152,10 @@ async def test_another_namespaces_identity_cannot_read_an_orders_credentials(tel
 
 async def test_a_path_that_nobody_serves_is_no_absence(teller: Teller) -> None:
     async with teller.session() as session:
-        session._dialled._adapter.token = openbao.connection(teller.ground.stage.stack).token
+        session._connection._adapter.token = openbao.connection(teller.ground.stage.stack).token
         with pytest.raises(OpenBaoError, match="no handler for route"):
-            await asyncio.to_thread(session._dialled.ask, "GET", "nowhere/roles/x", None, absent=True)
-        session._dialled._adapter.token = ""  # root's token is not ours to give back
+            await asyncio.to_thread(session._connection.ask, "GET", "nowhere/roles/x", None, absent=True)
+        session._connection._adapter.token = ""  # root's token is not ours to give back
 
 
 async def test_the_wrong_mount_is_an_error_that_says_so(teller: Teller) -> None:

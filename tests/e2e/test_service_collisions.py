@@ -152,7 +152,7 @@ async def test_a_project_is_referenced_or_created_and_never_taken_over(real_stac
 
 
 @pytest.mark.row("A03", "A05")
-async def test_the_planes_admin_is_refused_in_every_spelling_and_neighbours_pass(
+async def test_the_planes_admin_is_refused_in_every_spelling_and_neighbours_reconciliation(
     real_stack: Stage, register: Register
 ) -> None:
     spellings = ("admin", "ADMIN", "Ádmin", unicodedata.normalize("NFD", "Ádmin"))

@@ -33,7 +33,7 @@ async def page(stage: Stage, workflow_id: str) -> str:
 
 
 @pytest.mark.row("T08")
-async def test_a_pass_over_a_service_shows_its_two_blocks_side_by_side(
+async def test_a_reconciliation_over_a_service_shows_its_two_blocks_side_by_side(
     real_stack: Stage, register: Register, tmp_path: Path
 ) -> None:
     """Both are edited at once, so that the pass has to do something in each."""

@@ -11,7 +11,7 @@ from tests.product import Product
 from tests.world import run
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons
-from workflows.reconcile.order import RING
+from workflows.reconcile.order import CHANGED
 from workflows.reconcile.steps import State
 
 pytestmark = pytest.mark.api
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.api
 HOLD = "example.org/hold"
 
 
-async def test_late_news_of_a_released_order_changes_nothing(product: Product) -> None:
+async def test_late_an_event_of_a_released_order_changes_nothing(product: Product) -> None:
     world = product.world
     await world.plane()
     async with world.korc.playing():
@@ -32,7 +32,7 @@ async def test_late_news_of_a_released_order_changes_nothing(product: Product) -
     await world.annotate(ref, "example.org/late", "news")
     # And a run that is started for it all the same, as a second replica with older news would.
     await product.client.start_workflow(
-        "KeystoneProject", id=ref.workflow_id, task_queue="c5c3-orders", start_signal=RING
+        "KeystoneProject", id=ref.workflow_id, task_queue="c5c3-orders", start_signal=CHANGED
     )
     await product.closed(ref)
     assert (await run(world.orders.admit, ref)).state is State.DELETING
@@ -42,7 +42,7 @@ async def test_late_news_of_a_released_order_changes_nothing(product: Product) -
     await product.gone(ref)
     await asyncio.sleep(2)
     await product.client.start_workflow(
-        "KeystoneProject", id=ref.workflow_id, task_queue="c5c3-orders", start_signal=RING
+        "KeystoneProject", id=ref.workflow_id, task_queue="c5c3-orders", start_signal=CHANGED
     )
     await product.closed(ref)
     assert writes(await audit.asked(world.plane_ns, world.order_ns)) == []

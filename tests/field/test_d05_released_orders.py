@@ -12,7 +12,7 @@ from tests.watcher.running import running
 from tests.watcher.server import serving
 from watcher.engine import Engine
 from watcher.index import Plane
-from watcher.signals import TemporalDoorbell
+from watcher.signals import TemporalSignaller
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
@@ -22,32 +22,32 @@ DELETING = "2026-11-30T00:00:00Z"
 class Passed(Recorder):
     """Rings a real Temporal server, and remembers."""
 
-    def __init__(self, through: TemporalDoorbell) -> None:
+    def __init__(self, through: TemporalSignaller) -> None:
         super().__init__()
         self._through = through
 
-    async def ring(self, ref: OrderRef, plane: Plane | None) -> str:
-        outcome = await self._through.ring(ref, plane)
-        await super().ring(ref, plane)
+    async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
+        outcome = await self._through.send_signal(ref, plane)
+        await super().send_signal(ref, plane)
         return outcome
 
 
 async def test_d5_late_events_after_the_release_start_no_run(temporal_env: WorkflowEnvironment) -> None:
     client, name = temporal_env.client, ref("released", "d5")
-    doorbell = Passed(TemporalDoorbell(client, "nobody-polls-this"))
+    signaller = Passed(TemporalSignaller(client, "nobody-polls-this"))
     async with serving() as (server, cluster):
         server.objects = [order("released", "d5", finalizers=["c5c3.io/keystoneproject-teardown"])]
-        async with running(Engine(cluster, doorbell, "c5c3-clusters", REGISTRY)):
-            await until(lambda: doorbell.started(name))
+        async with running(Engine(cluster, signaller, "c5c3-clusters", REGISTRY)):
+            await until(lambda: signaller.started(name))
             run = client.get_workflow_handle(name.workflow_id)
             first = (await run.describe()).run_id
             # The run does its work and ends; only then does the watcher hear what is left to hear.
             await run.terminate("released, as its teardown would")
             await server.say("MODIFIED", order("released", "d5", deletionTimestamp=DELETING, generation=2))
-            await until(lambda: len(doorbell.rings) == 2)
+            await until(lambda: len(signaller.signals) == 2)
             await server.say("DELETED", order("released", "d5", deletionTimestamp=DELETING, generation=2))
-            await until(lambda: len(doorbell.rings) == 3)
-    assert [start for _, _, start in doorbell.rings] == [True, False, False]
+            await until(lambda: len(signaller.signals) == 3)
+    assert [start for _, _, start in signaller.signals] == [True, False, False]
     last = await client.get_workflow_handle(name.workflow_id).describe()
     assert last.run_id == first
     assert last.status is not WorkflowExecutionStatus.RUNNING
@@ -56,10 +56,10 @@ async def test_d5_late_events_after_the_release_start_no_run(temporal_env: Workf
 async def test_d5_an_order_released_before_the_watcher_came_has_no_run(temporal_env: WorkflowEnvironment) -> None:
     """Somebody else's finalizer still holds it: there it stays, in every list, and none of our business."""
     client, name = temporal_env.client, ref("held", "d5")
-    doorbell = Passed(TemporalDoorbell(client, "nobody-polls-this"))
+    signaller = Passed(TemporalSignaller(client, "nobody-polls-this"))
     async with serving() as (server, cluster):
         server.objects = [order("held", "d5", deletionTimestamp=DELETING, finalizers=["example.com/theirs"])]
-        async with running(Engine(cluster, doorbell, "c5c3-clusters", REGISTRY)):
-            await until(lambda: doorbell.rings)
+        async with running(Engine(cluster, signaller, "c5c3-clusters", REGISTRY)):
+            await until(lambda: signaller.signals)
     with pytest.raises(RPCError):
         await client.get_workflow_handle(name.workflow_id).describe()

@@ -12,7 +12,7 @@ from tests.product import Product, alone
 from tests.world import World, made, retried
 from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Task
+from workflows.reconcile.steps import StepInput
 
 pytestmark = pytest.mark.api
 
@@ -58,8 +58,8 @@ async def test_the_answer_of_a_write_is_lost_after_the_server_did_it(api_stack: 
                 admitted = await retried(world.orders.admit, ref)
                 outcome = admitted.found
                 if outcome is None:
-                    task = Task(ref=ref, order=admitted.order, plane=admitted.plane)
-                    outcome = await retried(world.projects.provision_project, task)
+                    inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
+                    outcome = await retried(world.projects.provision_project, inputs)
                 try:
                     written = await world.report(ref, admitted, outcome)
                 except Exception:
@@ -94,10 +94,10 @@ async def test_the_answer_of_each_write_of_a_removal_is_lost(api_stack: Stack, m
         await world.delete(ref)
         async with world.korc.playing():
             while await world.find(ref) is not None:
-                task = await world.removal(ref)
-                removal = await retried(world.projects.remove_project, task)
+                inputs = await world.removal(ref)
+                removal = await retried(world.projects.remove_project, inputs)
                 if not removal.left:
-                    await retried(world.orders.release, task)
+                    await retried(world.orders.release, inputs)
         assert dropped == {"DELETE projects", "DELETE leases", "PUT keystoneprojects"}
         assert await world.names() == []
         assert await world.leases() == []

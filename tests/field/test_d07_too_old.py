@@ -11,7 +11,7 @@ from tests.watcher.objects import order, ref, until
 from tests.watcher.running import running
 from tests.watcher.server import Watching, ended, gone, refusal, saying, serving
 from watcher.engine import Engine
-from watcher.signals import TemporalDoorbell
+from watcher.signals import TemporalSignaller
 from watcher.stream import Pace
 from watcher.workqueue import Rates
 from workflows.reconcile.order import OrderRef
@@ -23,7 +23,7 @@ PACE = Pace(first_pause=0.05, longest_pause=0.2)
 @pytest.mark.row("T12")
 async def test_d7_what_happened_in_the_gap_of_a_410_is_heard(temporal_env: WorkflowEnvironment) -> None:
     client, x, y = temporal_env.client, ref("x", "d7"), ref("y", "d7")
-    doorbell = TemporalDoorbell(client, "nobody-polls-this")
+    signaller = TemporalSignaller(client, "nobody-polls-this")
     async with serving() as (server, cluster):
         server.objects = [order("y", "d7")]
 
@@ -34,13 +34,13 @@ async def test_d7_what_happened_in_the_gap_of_a_410_is_heard(temporal_env: Workf
 
         server.watches += [in_the_gap, refusal(410, "Expired", "too old resource version: 200")]
         async with running(
-            Engine(cluster, doorbell, "c5c3-clusters", REGISTRY, rates=Rates(fold=0.05), pace=PACE)
+            Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=Rates(fold=0.05), pace=PACE)
         ) as engine:
             await until(lambda: len(server.versions) >= 3)
             assert server.listed == 3, "a full list after each 410"
             assert server.versions == ["100", "200", "200"], "never none, never an old one"
             while not await exists(client, x) or await signals(client, y) < 2:
-                await until(lambda: not engine.bells.pending)
+                await until(lambda: not engine.queue.pending)
             assert engine.stale(30) == []
         assert (await client.get_workflow_handle(x.workflow_id).describe()).status is WorkflowExecutionStatus.RUNNING
         assert await signals(client, y) == 2, "its start, and that it is gone"

@@ -25,9 +25,9 @@ FRESH = 15.0
 @pytest.mark.row("T12", "O05")
 async def test_d8_an_order_written_while_the_watches_were_dead_is_served(api_stack: Stack, tmp_path: Path) -> None:
     async with place_on(api_stack) as place, forwarding("127.0.0.1", api_port(api_stack)) as between:
-        doorbell = Mine(place.namespace)
+        signaller = Mine(place.namespace)
         management = await operator(api_stack, tmp_path, between.port)
-        async with watching(management, doorbell, PACE) as engine:
+        async with watching(management, signaller, PACE) as engine:
             health = Health(engine=engine, fresh_seconds=FRESH)
             assert health.why_not_ready() == []
             connections = between.connections
@@ -36,27 +36,27 @@ async def test_d8_an_order_written_while_the_watches_were_dead_is_served(api_sta
             began = time.monotonic()
             await until(lambda: any(why.startswith("keystoneprojects on the man") for why in health.why_not_ready()))
             assert time.monotonic() - began >= FRESH - PACE.silence - 1
-            assert doorbell.rings == [], "nothing can have come through"
+            assert signaller.signals == [], "nothing can have come through"
             assert between.connections - connections < 4 * len(engine.streams), "and nobody hammers"
             between.heal()
             began = time.monotonic()
-            await until(lambda: doorbell.rings)
+            await until(lambda: signaller.signals)
             assert time.monotonic() - began < PACE.silence + 15
             await until(lambda: not health.why_not_ready())
-            assert doorbell.started(place.ref())
+            assert signaller.started(place.ref())
 
 
 @pytest.mark.row("T12")
 async def test_d8_dead_watches_are_replaced_before_health_minds(api_stack: Stack, tmp_path: Path) -> None:
     """Only what was open goes dead, as when a machine of the control plane is replaced."""
     async with place_on(api_stack) as place, forwarding("127.0.0.1", api_port(api_stack)) as between:
-        doorbell = Mine(place.namespace)
-        async with watching(await operator(api_stack, tmp_path, between.port), doorbell, PACE) as engine:
+        signaller = Mine(place.namespace)
+        async with watching(await operator(api_stack, tmp_path, between.port), signaller, PACE) as engine:
             health = Health(engine=engine, fresh_seconds=FRESH)
             between.swallow()
             between.heal()
             await place.order()
-            while not doorbell.rings:
+            while not signaller.signals:
                 assert health.why_not_ready() == []
                 await asyncio.sleep(0.05)
-            assert doorbell.started(place.ref())
+            assert signaller.started(place.ref())

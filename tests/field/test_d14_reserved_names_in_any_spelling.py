@@ -20,7 +20,7 @@ REFUSED = (
 NEIGHBOURS = ("administrator", "service-glance2", "service-keystone", "glance", "service_glance", "service-swift")
 
 
-async def test_variants_are_refused_and_neighbours_pass(product: Product) -> None:
+async def test_variants_are_refused_and_neighbours_reconciliation(product: Product) -> None:
     world = product.world
     await world.plane()
     audit = Audit(world.stack)

@@ -34,7 +34,7 @@ async def test_a_minute_alone_costs_no_request_and_no_event(product: Product) ->
 
 
 @pytest.mark.row("S22")
-async def test_our_own_status_write_starts_no_pass(product: Product) -> None:
+async def test_our_own_status_write_starts_no_reconciliation(product: Product) -> None:
     world = product.world
     await world.plane()
     ref = await world.order()

@@ -26,27 +26,27 @@ def conditions(message: str, when: str) -> Object:
 @pytest.mark.row("S22")
 async def test_d15_a_storm_folds_and_our_own_writes_wake_nobody(api_stack: Stack, tmp_path: Path) -> None:
     async with place_on(api_stack) as place:
-        doorbell = Mine(place.namespace)
-        async with watching(await operator(api_stack, tmp_path), doorbell):
+        signaller = Mine(place.namespace)
+        async with watching(await operator(api_stack, tmp_path), signaller):
             order = await place.order()
-            await woken(doorbell, place.ref())
+            await woken(signaller, place.ref())
             await place.status(KEYSTONE_PROJECT, order, conditions("one", "2026-11-30T00:00:00Z"))
             await place.status(KEYSTONE_PROJECT, order, conditions("one", "2026-11-30T00:00:01Z"))
             await place.status(KEYSTONE_PROJECT, order, conditions("two", "2026-11-30T00:00:01Z"))
-            assert await quiet(doorbell, 2) == [], "neither a time nor a message of our own is news"
+            assert await quiet(signaller, 2) == [], "neither a time nor a message of our own is news"
 
             names = [f"child-{n}" for n in range(200)]
             await few_at_once(place.child(name, place.ref()) for name in names)
-            assert await quiet(doorbell, 2) == []
+            assert await quiet(signaller, 2) == []
             began = time.monotonic()
             touched = {"metadata": {"labels": {"unrelated": "touched"}}}
             await few_at_once(place.patch_child(name, touched) for name in names)
             took = time.monotonic() - began
-            await until(lambda: doorbell.rings)
-            rung = await quiet(doorbell, 2)
-            assert set(rung) == {place.ref()}
-            assert len(rung) <= 5 * (took + 1) + 1, "five a second, however many children"
-            assert len(rung) < 100
+            await until(lambda: signaller.signals)
+            signalled = await quiet(signaller, 2)
+            assert set(signalled) == {place.ref()}
+            assert len(signalled) <= 5 * (took + 1) + 1, "five a second, however many children"
+            assert len(signalled) < 100
 
 
 async def few_at_once(requests: Iterable[Coroutine[Any, Any, Object]]) -> None:

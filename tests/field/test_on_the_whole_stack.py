@@ -157,7 +157,7 @@ async def test_d13_without_our_rules_a_long_name_gets_a_reason_and_can_be_delete
         await kube.patch(here, "target", CRD, None, name, {"spec": {"versions": before["spec"]["versions"]}})
 
 
-async def test_d14_every_spelling_of_a_reserved_name_is_refused_and_neighbours_pass(place: Place) -> None:
+async def test_d14_every_spelling_of_a_reserved_name_is_refused_and_neighbours_reconciliation(place: Place) -> None:
     decomposed = unicodedata.normalize("NFD", "service-glancé")
     spellings = ("Service-Glance", "SERVICE-GLANCE", "service-glancé", decomposed, "Ádmin")
     refused = [place("reserved", project=name) for name in spellings]

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from activities.runner import Looked, StepRunner
+from activities.runner import CheckResult, StepRunner
 from tests.flows.world import Dictated, World, found, raised
 from workflows.api.kinds import MARIADB_DATABASE
 from workflows.mariadbdatabase import delivery, manifests, reasons
-from workflows.reconcile.steps import Removal, Task
+from workflows.reconcile.steps import Removal, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
 Finding = Verdict | Exception
@@ -25,8 +25,8 @@ def delivered() -> Verdict:
     return Verdict(type=reasons.DELIVERY_READY, status=True, reason=reasons.DELIVERED, message="It is delivered.")
 
 
-def waits(reason: str, type_: str = reasons.DATABASE_READY, again: float | None = 10.0) -> Verdict:
-    return Verdict(type=type_, status=False, reason=reason, message="for something", again=again)
+def waits(reason: str, type_: str = reasons.DATABASE_READY, requeue_after: float | None = 10.0) -> Verdict:
+    return Verdict(type=type_, status=False, reason=reason, message="for something", requeue_after=requeue_after)
 
 
 class DatabaseWorld(World):
@@ -64,16 +64,16 @@ class FakeDatabase(Dictated):
     def __init__(self, world: DatabaseWorld) -> None:
         self._world = world
 
-    async def provision_database(self, task: Task) -> Outcome:
+    async def provision_database(self, inputs: StepInput) -> Outcome:
         return Outcome(verdicts=(found(self._world.database),), fields={"roleName": "order.openstack.x"})
 
-    async def deliver_database(self, task: Task) -> Outcome:
+    async def deliver_database(self, inputs: StepInput) -> Outcome:
         return Outcome(verdicts=(found(self._world.parcel),), fields={"secretName": "x-credentials"})
 
-    async def remove_database(self, task: Task) -> Removal:
+    async def remove_database(self, inputs: StepInput) -> Removal:
         return found(self._world.remove)
 
-    async def look(self, task: Task) -> Looked:
+    async def check(self, inputs: StepInput) -> CheckResult:
         return self.looked(self._both())
 
     def _both(self) -> Outcome:

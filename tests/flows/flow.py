@@ -17,8 +17,8 @@ from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
 from tests.flows.world import World
-from workflows.reconcile.order import RESYNC, RING
-from workflows.reconcile.run_state import Carry, Described
+from workflows.reconcile.order import CHANGED, RESYNC
+from workflows.reconcile.run_state import Described, RunState
 from workflows.reconcile.steps import Wait
 
 _CLOCK = (
@@ -43,14 +43,14 @@ class Flow:
         """The order's workflow, whichever run it is in."""
         return self.env.client.get_workflow_handle(self.world.ref.workflow_id)
 
-    async def ring(self, *, retried: bool = True, carry: Carry | None = None) -> None:
+    async def send_signal(self, *, retried: bool = True, run_state: RunState | None = None) -> None:
         """carry  what a run that is started hears of the one before it, as if that one had handed over"""
         await self.env.client.start_workflow(
             self.world.ref.kind,
-            args=[carry] if carry else [],
+            args=[run_state] if run_state else [],
             id=self.world.ref.workflow_id,
             task_queue=self.queue,
-            start_signal=RING,
+            start_signal=CHANGED,
             id_conflict_policy=WorkflowIDConflictPolicy.USE_EXISTING,
             retry_policy=_RETRY if retried else None,
         )

@@ -10,11 +10,11 @@ from typing import Any
 from temporalio.exceptions import ApplicationError
 
 from activities.errors import at_boundary
-from activities.runner import Looked, StepRunner
+from activities.runner import CheckResult, StepRunner
 from tests.flows.world import Dictated, World, found
 from workflows.api.kinds import KEYSTONE_SERVICE
 from workflows.keystoneservice import gates, manifests, reasons
-from workflows.reconcile.steps import Nudge, Removal, Task
+from workflows.reconcile.steps import Removal, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
 CATALOG = {"serviceType": "image", "serviceName": "images"}
@@ -30,8 +30,8 @@ def provisioned(message: str = "It can log in.") -> Verdict:
     return Verdict(type=reasons.ACCOUNT_READY, status=True, reason=reasons.ACCOUNT_PROVISIONED, message=message)
 
 
-def waits(type_: str, reason: str, message: str = "for K-ORC", again: float | None = 10.0) -> Verdict:
-    return Verdict(type=type_, status=False, reason=reason, message=message, again=again)
+def waits(type_: str, reason: str, message: str = "for K-ORC", requeue_after: float | None = 10.0) -> Verdict:
+    return Verdict(type=type_, status=False, reason=reason, message=message, requeue_after=requeue_after)
 
 
 class ServiceWorld(World):
@@ -50,7 +50,7 @@ class ServiceWorld(World):
         self.generation = 1
         """Of the password that the User refers to; 0 while there is no User."""
         self.nudged = False
-        self.tasks: list[tuple[str, Task]] = []
+        self.tasks: list[tuple[str, StepInput]] = []
         super().__init__(name)
 
     def declared(self) -> dict[str, Any]:
@@ -85,26 +85,26 @@ class FakeService(Dictated):
     def __init__(self, world: ServiceWorld) -> None:
         self._world = world
 
-    async def provision_catalog(self, task: Task) -> Outcome:
-        self._world.tasks.append(("provision_catalog", task))
-        if not task.order.spec.get("catalog"):
+    async def provision_catalog(self, inputs: StepInput) -> Outcome:
+        self._world.tasks.append(("provision_catalog", inputs))
+        if not inputs.order.spec.get("catalog"):
             return Outcome(verdicts=(gates.undeclared("catalog"),), fields={"catalog": None})
         return Outcome(verdicts=(found(self._world.catalog),), fields={"catalog": {"serviceID": "s"}})
 
-    async def provision_account(self, task: Task) -> Outcome:
-        self._world.tasks.append(("provision_account", task))
-        if not task.order.spec.get("account"):
+    async def provision_account(self, inputs: StepInput) -> Outcome:
+        self._world.tasks.append(("provision_account", inputs))
+        if not inputs.order.spec.get("account"):
             return Outcome(verdicts=(gates.undeclared("account"),), fields={"account": None})
         verdict = found(self._world.account)
         if self._world.nudged:
             self._world.nudged, self._world.generation = False, self._world.generation + 1
         return Outcome(verdicts=(verdict,), fields=self._fields())
 
-    async def publish_account(self, task: Task) -> Outcome:
-        self._world.tasks.append(("publish_account", task))
+    async def publish_account(self, inputs: StepInput) -> Outcome:
+        self._world.tasks.append(("publish_account", inputs))
         return Outcome(verdicts=(found(self._world.published),))
 
-    async def nudge_account(self, nudge: Nudge) -> None:
+    async def nudge_account(self, nudge: RotationRequest) -> None:
         if self._world.nudge is not None:
             with at_boundary():
                 raise self._world.nudge
@@ -113,14 +113,14 @@ class FakeService(Dictated):
         if nudge.generation == self._world.generation:
             self._world.nudged = True
 
-    async def remove_registration(self, task: Task) -> Removal:
+    async def remove_registration(self, inputs: StepInput) -> Removal:
         return found(self._world.remove)
 
-    async def look(self, task: Task) -> Looked:
-        return self.looked(self._both(task), due=self._world.nudged)
+    async def check(self, inputs: StepInput) -> CheckResult:
+        return self.looked(self._both(inputs), due=self._world.nudged)
 
-    def _both(self, task: Task) -> Outcome:
-        world, spec = self._world, task.order.spec
+    def _both(self, inputs: StepInput) -> Outcome:
+        world, spec = self._world, inputs.order.spec
         catalog = found(world.catalog) if spec.get("catalog") else gates.undeclared("catalog")
         account = gates.undeclared("account")
         if spec.get("account"):

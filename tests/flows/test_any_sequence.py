@@ -38,7 +38,7 @@ class Fate:
         self.random.choice(happenings)()
 
     def finds_something(self) -> None:
-        found = (self.world.provisioned(), waiting("it"), waiting("else", again=0.3), _FORBIDDEN)
+        found = (self.world.provisioned(), waiting("it"), waiting("else", requeue_after=0.3), _FORBIDDEN)
         self.world.find = self.random.choice(found)
 
     def changes_plane(self) -> None:
@@ -84,22 +84,22 @@ async def test_in_the_end_it_reads_as_the_world_is(serve: Serve, seed: int, monk
     world = World(f"any-{seed}")
     fate = Fate(world, seed)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         for _ in range(40):
             fate.happen()
-            await flow.ring()
+            await flow.send_signal()
             if fate.random.random() < 0.1:
                 with contextlib.suppress(RPCError):  # a run that is over hears nothing more
                     await flow.resync()
             await asyncio.sleep(fate.random.choice((0, 0, 0.02, 0.1)))
         fate.ends_well()
-        await flow.ring()
+        await flow.send_signal()
         live = world.live
         if live is not None and live["metadata"].get("deletionTimestamp"):
             await until(lambda: world.live is None)
         if world.live is None:
             world.order(uid="the-last", finalized=False)
-            await flow.ring()
+            await flow.send_signal()
         assert world.live is not None
         generation = world.live["metadata"]["generation"]
         await until(lambda: world.condition("Ready").get("status") == "True")
@@ -108,7 +108,7 @@ async def test_in_the_end_it_reads_as_the_world_is(serve: Serve, seed: int, monk
         assert world.live["metadata"]["finalizers"]
 
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.live is None)
         await flow.ended()
         assert world.overlaps == [], "no two steps of one order at once"

@@ -15,16 +15,16 @@ from workflows.reconcile.steps import Removal
 
 
 @pytest.mark.row("M27")
-async def test_a_new_order_is_ready_in_one_step_and_then_waits_for_a_ring_alone(serve: Serve) -> None:
+async def test_a_new_order_is_ready_in_one_step_and_then_waits_for_a_signal_alone(serve: Serve) -> None:
     world = DatabaseWorld("one-step")
     world.order(finalized=False)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         assert world.calls == ["admit"]
         assert world.reasons == ("DatabaseProvisioned", "Delivered")
         world.at_rest = True
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(2)
         assert world.calls == ["admit", "admit"]
         assert await flow.waits() == []
@@ -34,7 +34,7 @@ async def test_a_new_order_is_ready_in_one_step_and_then_waits_for_a_ring_alone(
 async def test_one_on_a_target_cluster_looks_again_every_ten_minutes(serve: Serve) -> None:
     world = DatabaseWorld("far", cluster="edge-1")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         (wait,) = await flow.waits()
         assert (wait.every, wait.refresh) == (600, 600)
@@ -45,10 +45,10 @@ async def test_one_on_a_target_cluster_looks_again_every_ten_minutes(serve: Serv
 async def test_what_is_not_provisioned_is_not_delivered_and_keeps_what_was(serve: Serve) -> None:
     world = DatabaseWorld("skipped")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         before = world.count("deliver_database")
-        world.database = waits(reasons.COLLISION, again=600.0)
+        world.database = waits(reasons.COLLISION, requeue_after=600.0)
         await flow.resync_now()
         assert world.count("deliver_database") == before
         assert world.reasons == ("DatabaseCollision", "WaitingForCredentials")
@@ -58,11 +58,11 @@ async def test_what_is_not_provisioned_is_not_delivered_and_keeps_what_was(serve
         assert [wait.every for wait in await flow.waits()][-1] == 600
 
 
-async def test_an_error_of_openbao_reads_as_such_and_a_pass_follows_after_a_pause(serve: Serve) -> None:
+async def test_an_error_of_openbao_reads_as_such_and_a_reconciliation_follows_after_a_pause(serve: Serve) -> None:
     world = DatabaseWorld("refused")
     async with serve(world) as flow:
         world.database = OpenBaoError("OpenBao answered 403 to GET database/mariadb/roles/x: permission denied", 403)
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert world.reasons == ("OpenBaoError", "WaitingForCredentials")
         assert "403 to GET database/mariadb/roles/x: permission denied" in world.condition("DatabaseReady")["message"]
@@ -80,7 +80,7 @@ async def test_an_error_that_no_condition_is_for_is_in_ready_and_the_conditions_
     world = DatabaseWorld("unsaid")
     world.database = ClusterError("reading MariaDB openstack/mariadb", 403, "Forbidden", "no right")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         ready = world.condition("Ready")
         assert (ready["status"], ready["reason"]) == ("False", "NotAllReady")
@@ -103,7 +103,7 @@ async def test_the_roles_name_is_in_status_although_the_step_failed_after_it(ser
     error.known = {"roleName": "order.openstack.named"}
     world.database = error
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert world.live is not None
         assert world.live["status"]["roleName"] == "order.openstack.named"
@@ -118,7 +118,7 @@ async def test_an_error_of_the_delivery_is_the_deliverys_alone(serve: Serve) -> 
     world = DatabaseWorld("undelivered")
     world.parcel = ClusterError("applying Secret team-a/undelivered-credentials", 403, "Forbidden", "no right")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert world.reasons == ("DatabaseProvisioned", "DeliveryError")
         assert world.live is not None
@@ -131,11 +131,11 @@ async def test_an_error_of_the_delivery_is_the_deliverys_alone(serve: Serve) -> 
 async def test_a_deletion_that_openbao_holds_says_so_in_ready(serve: Serve) -> None:
     world = DatabaseWorld("held")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.remove = OpenBaoError('removing OpenBao database role "x": OpenBao answered 403 to POST y: no', 403)
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.condition("Ready")["message"].startswith('removing OpenBao database role "x"'))
         await flow.settled()
         world.remove = Removal()
@@ -148,7 +148,7 @@ async def test_an_order_at_rest_is_reconciled_when_a_condition_expires(serve: Se
     world = DatabaseWorld("expires")
     async with serve(world) as flow:
         world.database = there().model_copy(update={"until": datetime.now(UTC) + timedelta(hours=3)})
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         await flow.pass_time(minutes=170)
         assert world.count("admit") == 1

@@ -15,7 +15,7 @@ from tests.flows.world import Stop, World, waiting
 from workflows.api.controlplane import PAUSED
 from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile import search, steps
-from workflows.reconcile.steps import Task
+from workflows.reconcile.steps import StepInput
 from workflows.reconcile.verdict import Decision, Outcome, Verdict
 
 
@@ -23,7 +23,7 @@ async def test_a_new_order_becomes_ready_in_one_step(serve: Serve) -> None:
     world = World("one-pass")
     world.order(finalized=False)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         assert world.calls == ["admit"]
         assert world.home.writes == ["update keystoneprojects", "patch keystoneprojects"]
@@ -45,14 +45,14 @@ async def test_what_fails_in_the_admission_of_a_new_order_is_left_to_its_step(se
     world = World("left-to-steps")
     world.order(finalized=False)
 
-    async def provision(task: Task) -> Outcome:
+    async def provision(inputs: StepInput) -> Outcome:
         if activity.info().activity_type == "admit":
             raise ClusterError("creating Project", 503, "Unavailable", "for a moment")
         return world.provisioned().outcome
 
     world.provision = provision
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         assert world.calls == ["admit", "provision_project", "report"]
         assert world.condition("Ready")["status"] == "True"
@@ -62,38 +62,38 @@ async def test_a_new_order_that_moved_before_its_report_is_read_again(serve: Ser
     world = World("moved-in-admit")
     world.order(finalized=False)
 
-    async def provision(task: Task) -> Outcome:
+    async def provision(inputs: StepInput) -> Outcome:
         if world.count("admit") == 1:
             world.touch(generation=2)
         return world.provisioned().outcome
 
     world.provision = provision
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.condition("Ready").get("observedGeneration") == 2)
         assert [call for call in world.calls if call != "settle"][:3] == ["admit", "report", "admit"]
 
 
-async def test_a_pass_that_changes_nothing_costs_at_most_16_events(serve: Serve) -> None:
+async def test_a_reconciliation_that_changes_nothing_costs_at_most_16_events(serve: Serve) -> None:
     world = World("no-change")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         before = len(await flow.events())
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(2)
         assert len(await flow.events()) - before <= 16
         assert world.count("report") == 1, "an equal status is not written again"
 
 
-async def test_an_order_that_is_ready_and_stays_so_is_a_pass_of_one_step(serve: Serve) -> None:
+async def test_an_order_that_is_ready_and_stays_so_is_a_reconciliation_of_one_step(serve: Serve) -> None:
     world = World("at-rest-still")
     world.at_rest = True
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         before = len(await flow.events())
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(2)
         assert world.calls == ["admit", "provision_project", "report", "admit"]
         assert len(await flow.events()) - before <= 10
@@ -102,19 +102,19 @@ async def test_an_order_that_is_ready_and_stays_so_is_a_pass_of_one_step(serve: 
 async def test_a_status_that_somebody_wiped_is_written_again(serve: Serve) -> None:
     world = World("wiped")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.order()
         assert world.condition("Ready") == {}
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(2)
         assert world.condition("Ready")["status"] == "True"
 
 
-async def test_a_converged_order_at_home_waits_for_a_ring_alone(serve: Serve) -> None:
+async def test_a_converged_order_at_home_waits_for_a_signal_alone(serve: Serve) -> None:
     world = World("at-rest")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         events, reads = len(await flow.events()), dict(world.management.reads)
         await flow.pass_time(hours=24)
@@ -127,7 +127,7 @@ async def test_search_attributes_and_details_say_what_an_order_waits_for(serve: 
     world = World("searched", cluster="edge-1")
     world.find = waiting("K-ORC is creating it")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         attributes = (await flow.handle.describe()).typed_search_attributes
         assert {key.name: attributes.get(key) for key in search.ALL} == {
@@ -160,12 +160,12 @@ async def test_texts_of_any_length_and_script_are_taken_by_the_server(serve: Ser
     world = World("long")
     world.order(plane="ü" * 3000)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert world.condition("ProjectReady")["reason"] == "ControlPlaneNotFound"
         world.order()
         world.find = waiting("€" * 20000)
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.condition("ProjectReady").get("reason") == "WaitingForProject")
         assert len(world.condition("ProjectReady")["message"].encode()) <= 32768
         await flow.settled()
@@ -175,7 +175,7 @@ async def test_a_paused_order_is_only_reported(serve: Serve) -> None:
     world = World("paused")
     world.order(finalized=False, annotations={PAUSED: "true"})
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert world.home.writes == ["patch keystoneprojects"], "its status alone"
         assert world.condition("ProjectReady")["status"] == "True"
@@ -198,7 +198,7 @@ async def test_a_paused_plane_stays_hidden_from_the_unassigned(serve: Serve) -> 
     said = []
     for world in worlds:
         async with serve(world) as flow:
-            await flow.ring()
+            await flow.send_signal()
             await flow.settled()
             said.append(str(world.live and world.live["status"]["conditions"]).replace(world.ref.cluster, "CLUSTER"))
     assert _without_times(said[0]) == _without_times(said[1])
@@ -212,7 +212,7 @@ async def test_an_error_reads_as_its_condition_and_goes(serve: Serve) -> None:
     world = World("refused-by-the-server")
     world.find = ClusterError("applying Project", 403, "Forbidden", "no right to patch projects")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert world.condition("ProjectReady")["reason"] == reasons.ERROR
         assert "no right to patch projects" in world.condition("ProjectReady")["message"]
@@ -225,7 +225,7 @@ async def test_a_refused_clearing_reads_as_its_own_reason(serve: Serve) -> None:
     world = World("unlatch-refused")
     world.find = ClusterError("clearing", 403, steps.TRANSPORT_RETRY_FAILED, "no right to patch projects/status")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert world.condition("ProjectReady")["reason"] == "TransportErrorRetryFailed"
 
@@ -233,10 +233,10 @@ async def test_a_refused_clearing_reads_as_its_own_reason(serve: Serve) -> None:
 async def test_an_unreadable_plane_is_told_in_ready_and_keeps_the_conditions(serve: Serve) -> None:
     world = World("unreadable-plane")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.management.refuse["get controlplanes"] = ClusterError("reading ControlPlane", 403, "Forbidden", "no")
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert world.condition("ProjectReady")["status"] == "True"
         assert world.condition("Ready")["status"] == "False"
@@ -249,7 +249,7 @@ async def test_a_gate_reads_on_the_condition_and_creates_nothing(serve: Serve) -
     world = World("gated")
     world.plane(ready=False)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert world.condition("ProjectReady")["reason"] == "WaitingForAdminCredential"
         assert world.count("provision_project") == 0
@@ -262,10 +262,10 @@ async def test_what_a_step_does_not_say_is_kept(serve: Serve) -> None:
     """Frozen after it was served: the fields stay, the condition changes (P13)."""
     world = World("kept")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.plane(assigned=False)
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert world.condition("ProjectReady")["reason"] == "NamespaceNotAssigned"
         assert world.live is not None
@@ -278,7 +278,7 @@ async def test_a_plane_with_a_large_annotation_does_not_weigh_on_the_history(ser
     world = World("large-plane")
     world.plane(annotations={"kubectl.kubernetes.io/last-applied-configuration": "x" * 200_000})
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         assert (await flow.handle.describe()).raw_info.history_size_bytes < 30_000
 
@@ -287,7 +287,7 @@ async def test_an_order_that_is_gone_ends_its_run(serve: Serve) -> None:
     world = World("gone")
     world.vanish()
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         assert world.calls == ["admit"]
 
@@ -296,17 +296,17 @@ async def test_an_order_being_deleted_without_our_finalizer_is_left_alone(serve:
     world = World("not-ours")
     world.touch(finalizers=["example.org/hold"], deletionTimestamp="2026-01-01T00:00:00Z")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         assert world.calls == ["admit"]
         assert world.home.writes == []
 
 
-async def test_the_order_is_read_again_when_it_changed_under_a_pass(serve: Serve) -> None:
+async def test_the_order_is_read_again_when_it_changed_under_a_reconciliation(serve: Serve) -> None:
     world = World("moved")
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await stop.reached()
         world.touch(generation=2)
         stop.go_on()
@@ -321,18 +321,18 @@ async def test_a_trouble_verdict_is_no_wait_for_other_verdicts(serve: Serve) -> 
     verdict = Verdict(type=reasons.PROJECT_READY, status=False, reason=reasons.COLLISION, message="reserved")
     world.find = Decision(verdict=verdict)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         await flow.pass_time(hours=1)
         assert world.count("settle") == 0
 
 
 @pytest.mark.parametrize("error", [ValueError("garbage"), ClusterError("reading", 403, "Forbidden", "no")])
-async def test_a_look_that_fails_is_followed_by_a_pass_that_says_so(serve: Serve, error: Exception) -> None:
+async def test_a_look_that_fails_is_followed_by_a_reconciliation_that_says_so(serve: Serve, error: Exception) -> None:
     world = World(f"look-{type(error).__name__.lower()}")
     world.find = waiting("it")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         world.find = error
         await flow.pass_time(seconds=60)

@@ -21,7 +21,7 @@ from workflows.api.controlplane import PAUSED
 from workflows.keystoneservice import reasons
 from workflows.keystoneservice.workflow import Rotated
 from workflows.reconcile import steps
-from workflows.reconcile.run import MANY_RINGS
+from workflows.reconcile.run import MANY_SIGNALS
 
 FORBIDDEN = ClusterError("applying User", 403, "Forbidden", "no right")
 HELD = waits(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT)
@@ -51,7 +51,7 @@ async def test_a_new_order_is_provided_in_its_admission(serve: Serve) -> None:
     world.generation = 3
     world.order(finalized=False)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         assert steps_since(world) == ["admit"]
         assert world.reasons == (reasons.CATALOG_REGISTERED, reasons.ACCOUNT_PROVISIONED)
@@ -64,7 +64,7 @@ async def test_the_blocks_are_provisioned_side_by_side_and_reported_in_one_write
     catalog, account = Stop(), Stop()
     world.hold = {"provision_catalog": catalog, "provision_account": account}
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await asyncio.gather(catalog.reached(), account.reached())
         assert world.running == {"provision_catalog", "provision_account"}
         catalog.go_on()
@@ -81,7 +81,7 @@ async def test_an_error_of_one_block_is_its_own_and_the_other_reports(serve: Ser
     world = ServiceWorld("one-fails")
     world.catalog = ClusterError("applying Service", 403, "Forbidden", "no right")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.reasons == (reasons.CATALOG_ERROR, reasons.ACCOUNT_PROVISIONED))
         assert "applying Service: 403 Forbidden: no right" in world.condition(reasons.CATALOG_READY)["message"]
         assert world.condition("Ready")["status"] == "False"
@@ -98,7 +98,7 @@ async def test_an_error_of_publishing_keeps_what_is_known_of_the_account(serve: 
     world = ServiceWorld("publish-fails")
     world.generation, world.published = 3, FORBIDDEN
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.reasons == (reasons.CATALOG_REGISTERED, reasons.ACCOUNT_ERROR))
         assert (world.live or {})["status"]["account"]["passwordGeneration"] == 3
 
@@ -109,7 +109,7 @@ async def test_an_error_of_the_account_tells_what_is_there_all_the_same(serve: S
     world.account = ClusterError("applying Role", 422, "Invalid", "too long")
     world.account.known = {"account": {"secretName": "half-made-credentials", "userID": "u"}}
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.reasons == (reasons.CATALOG_REGISTERED, reasons.ACCOUNT_ERROR))
         assert (world.live or {})["status"]["account"] == {"secretName": "half-made-credentials", "userID": "u"}
 
@@ -118,7 +118,7 @@ async def test_a_clearing_that_is_refused_reads_as_such(serve: Serve) -> None:
     world = ServiceWorld("retry-refused")
     world.account = ClusterError("patching", 403, steps.TRANSPORT_RETRY_FAILED, "no right")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.reasons == (reasons.CATALOG_REGISTERED, steps.TRANSPORT_RETRY_FAILED))
 
 
@@ -130,7 +130,7 @@ async def test_an_order_that_moves_under_one_block_begins_anew_once_the_other_is
     world.hold = {f"provision_{other}": (stop := Stop())}
     setattr(world, which, Moved("it is being deleted"))
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await stop.reached()
         await until(lambda: world.count(f"provision_{which}") == 1 and f"provision_{which}" not in world.running)
         setattr(world, which, getattr(ServiceWorld("x"), which))
@@ -141,11 +141,11 @@ async def test_an_order_that_moves_under_one_block_begins_anew_once_the_other_is
         assert world.count("admit") == 2
 
 
-async def test_a_status_that_was_written_meanwhile_begins_another_pass(serve: Serve) -> None:
+async def test_a_status_that_was_written_meanwhile_begins_another_reconciliation(serve: Serve) -> None:
     world = ServiceWorld("report-conflicts")
     world.home.refuse["patch keystoneservices"] = Conflict("patch", 409, "Conflict", "it has changed")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.count("report") > 1)
         world.home.refuse.clear()
         await until(lambda: world.condition("Ready").get("status") == "True")
@@ -156,7 +156,7 @@ async def test_nothing_is_published_before_the_user_can_log_in(serve: Serve) -> 
     world = ServiceWorld("no-publish")
     world.account = HELD
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert world.count("publish_account") == 0
         assert world.reasons == (reasons.CATALOG_REGISTERED, reasons.WAITING_FOR_ACCOUNT)
@@ -177,27 +177,27 @@ async def test_nothing_is_published_before_the_user_can_log_in(serve: Serve) -> 
 
 
 @pytest.mark.row("S03", "S22")
-async def test_an_undeclared_block_is_looked_at_by_every_pass(serve: Serve) -> None:
+async def test_an_undeclared_block_is_looked_at_by_every_reconciliation(serve: Serve) -> None:
     """A child of it may come back out of a backup, and a step that is left out would not see it."""
     world = ServiceWorld("catalog-only", "catalog")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         assert world.count("provision_account") == 1
         assert world.count("publish_account") == 0
         assert world.reasons == (reasons.CATALOG_REGISTERED, reasons.ACCOUNT_NOT_DECLARED)
         assert "account" not in (world.live or {})["status"]
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(2)
         assert world.count("provision_account") == 2
         # A pass that finds all at rest is its admit alone, which has looked at it as well.
         world.at_rest = True
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(3)
         assert world.count("provision_account") == 2
         world.at_rest = False
         world.declare("catalog", "account")
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(4)
         assert (world.live or {})["status"]["account"]["passwordGeneration"] == 1
         before = world.count("provision_account")
@@ -211,16 +211,16 @@ async def test_an_undeclared_block_is_looked_at_by_every_pass(serve: Serve) -> N
 async def test_a_block_that_was_taken_out_behind_a_gate_is_swept_when_the_gate_opens(serve: Serve) -> None:
     world = ServiceWorld("frozen-edit")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.plane(assigned=False)
         world.declare("catalog")
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.reasons == (reasons.NAMESPACE_NOT_ALLOWED, reasons.ACCOUNT_NOT_DECLARED))
         await flow.settled()
         assert world.count("provision_account") == 1
         world.plane()
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.condition("Ready")["status"] == "True")
         assert world.count("provision_account") == 2
 
@@ -230,13 +230,13 @@ async def test_trouble_says_nothing_of_an_order_that_it_could_not_look_at(serve:
     """What was found of the order as it was before must not read as found of the order as it is now."""
     world = ServiceWorld("trouble-after-edit")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.declare("catalog")
         world.management.refuse["get controlplanes"] = ClusterError(
             "reading ControlPlane", 403, "Forbidden", "no right"
         )
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: "no right" in world.condition("Ready").get("message", ""))
         assert world.condition(reasons.ACCOUNT_READY)["observedGeneration"] == 1
         assert (await flow.describe()).verdicts, "they are known still"
@@ -250,11 +250,11 @@ async def test_trouble_says_nothing_of_an_order_that_it_could_not_look_at(serve:
 async def test_a_frozen_order_keeps_its_status_and_runs_no_step(serve: Serve) -> None:
     world = ServiceWorld("frozen")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         before, mark = (world.live or {})["status"], len(world.calls)
         world.plane(assigned=False)
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.reasons == (reasons.NAMESPACE_NOT_ALLOWED,) * 2)
         assert {"provision_catalog", "provision_account", "publish_account"} & set(steps_since(world, mark)) == set()
         after = (world.live or {})["status"]
@@ -262,14 +262,14 @@ async def test_a_frozen_order_keeps_its_status_and_runs_no_step(serve: Serve) ->
 
 
 @pytest.mark.row("S22")
-async def test_a_pass_over_an_order_at_rest_is_one_step_and_no_write(serve: Serve) -> None:
+async def test_a_reconciliation_over_an_order_at_rest_is_one_step_and_no_write(serve: Serve) -> None:
     world = ServiceWorld("at-rest")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.at_rest = True
         writes, mark = list(world.management.writes), len(world.calls)
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(2)
         assert steps_since(world, mark) == ["admit"]
         assert world.management.writes == writes
@@ -280,7 +280,7 @@ async def test_resync_now_answers_both_blocks(serve: Serve) -> None:
     world = ServiceWorld("resync")
     world.account = HELD
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         found = await flow.resync_now()
         assert [(v.type, v.reason) for v in found.verdicts] == [
             (reasons.CATALOG_READY, reasons.CATALOG_REGISTERED),
@@ -296,12 +296,12 @@ async def test_a_paused_order_is_reported_on_with_the_reason(serve: Serve) -> No
     world.account = HELD
     async with serve(world) as flow:
         world.touch(annotations={PAUSED: "true"})
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: PAUSED in world.condition("Ready").get("message", ""))
         assert world.reasons == (reasons.CATALOG_REGISTERED, reasons.WAITING_FOR_ACCOUNT)
         world.touch(annotations={})
         world.account = provisioned("A user is there.")
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.condition("Ready")["status"] == "True")
 
 
@@ -312,11 +312,11 @@ async def test_a_paused_order_is_reported_on_with_the_reason(serve: Serve) -> No
 async def test_a_deleted_order_goes_on_as_its_teardown_under_the_same_id(serve: Serve) -> None:
     world = ServiceWorld("teardown")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.remove = World.left("User openstack/x to be gone")
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: "User openstack/x to be gone" in world.condition("Ready").get("message", ""))
         described = await flow.describe()
         assert described.phase == "being torn down"
@@ -324,7 +324,7 @@ async def test_a_deleted_order_goes_on_as_its_teardown_under_the_same_id(serve: 
         assert started.workflow_type.name == "KeystoneServiceTeardown"
         assert (world.live or {})["metadata"]["finalizers"], "held while something is left"
         world.remove = World.left()
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         assert world.live is None
 
@@ -334,7 +334,7 @@ async def test_an_order_without_our_finalizer_is_left_alone(serve: Serve) -> Non
     world = ServiceWorld("foreign")
     world.touch(finalizers=["example.org/hold"], deletionTimestamp="2026-01-01T00:00:00Z")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         assert world.management.writes == []
         assert steps_since(world) == ["admit"]
@@ -344,15 +344,15 @@ async def test_an_order_without_our_finalizer_is_left_alone(serve: Serve) -> Non
 async def test_the_deletion_of_a_paused_order_waits_and_says_so(serve: Serve) -> None:
     world = ServiceWorld("paused-deletion")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.touch(annotations={PAUSED: "true"})
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.condition("Ready").get("message", "").startswith("Deletion waits"))
         assert world.count("remove_registration") == 0
         world.touch(annotations={})
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         assert world.live is None
 
@@ -366,10 +366,10 @@ async def test_a_step_that_timed_out_outlives_no_teardown(serve: Serve, monkeypa
     world = ServiceWorld("late-step")
     world.hold = {"provision_account": (stop := Stop())}
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await stop.reached()
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         stop.go_on()
         assert world.count("remove_registration") == 1
@@ -385,7 +385,7 @@ async def test_a_step_that_timed_out_outlives_no_teardown(serve: Serve, monkeypa
 async def test_rotate_answers_the_new_generation_and_that_it_is_delivered(serve: Serve) -> None:
     world = ServiceWorld("rotate")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.at_rest = True  # the nudge makes a look find something to do, and so it does here
         world.hold = {"nudge_account": _unrest(world)}
@@ -405,7 +405,7 @@ def _unrest(world: ServiceWorld) -> Any:
 async def test_rotate_answers_what_it_waits_on(serve: Serve) -> None:
     world = ServiceWorld("rotate-waits")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.published = waits(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, "for OpenBao")
         found = await rotate(flow)
@@ -419,10 +419,10 @@ async def test_rotate_answers_what_it_waits_on(serve: Serve) -> None:
 async def test_rotations_that_come_together_are_one_generation(serve: Serve) -> None:
     world = ServiceWorld("rotate-twice")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.hold = {"provision_catalog": (stop := Stop())}
-        await flow.ring()
+        await flow.send_signal()
         await stop.reached()
         asked = [asyncio.create_task(rotate(flow)) for _ in range(2)]
         await until(lambda: world.count("nudge_account") == 2)
@@ -436,7 +436,7 @@ async def test_rotations_that_come_together_are_one_generation(serve: Serve) -> 
 async def test_rotate_is_refused_with_the_reason(serve: Serve) -> None:
     world = ServiceWorld("rotate-refused", "catalog")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         assert "declares no account" in await refused(flow)
         world.generation = 0
@@ -463,12 +463,12 @@ async def test_rotate_is_refused_with_the_reason(serve: Serve) -> None:
 
 
 @pytest.mark.row("T16")
-async def test_a_rotation_that_comes_with_the_run_waits_for_its_first_pass(serve: Serve) -> None:
+async def test_a_rotation_that_comes_with_the_run_waits_for_its_first_reconciliation(serve: Serve) -> None:
     """A new run knows nothing of the account yet; that is no reason to turn anybody away."""
     world = ServiceWorld("rotate-first")
     world.hold = {"admit": (stop := Stop())}
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await stop.reached()
         asked = asyncio.create_task(rotate(flow))
         await asyncio.sleep(1)
@@ -478,7 +478,7 @@ async def test_a_rotation_that_comes_with_the_run_waits_for_its_first_pass(serve
     bare = ServiceWorld("rotate-first-in-vain", "catalog")
     bare.hold = {"admit": (stop := Stop())}
     async with serve(bare) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await stop.reached()
         turned_away = asyncio.create_task(refused(flow))
         await asyncio.sleep(0.5)
@@ -491,14 +491,14 @@ async def test_a_rotation_is_answered_across_continue_as_new(serve: Serve) -> No
     """So many rings that the run begins anew: not before the rotation has heard of its own pass."""
     world = ServiceWorld("rotate-anew")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         first = (await flow.handle.describe()).run_id
         world.hold = {"nudge_account": (nudging := Stop())}
         asked = asyncio.create_task(rotate(flow))
         await nudging.reached()
         for _ in range(10):
-            await asyncio.gather(*(flow.ring() for _ in range(MANY_RINGS // 10 + 1)))
+            await asyncio.gather(*(flow.send_signal() for _ in range(MANY_SIGNALS // 10 + 1)))
         world.hold = {}
         nudging.go_on()
         assert await asked == Rotated(generation=2, delivered=True)
@@ -514,14 +514,14 @@ async def test_a_rotation_is_answered_across_continue_as_new(serve: Serve) -> No
 async def test_a_rotation_is_answered_when_the_order_is_torn_down(serve: Serve) -> None:
     world = ServiceWorld("rotate-deleted")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.hold = {"nudge_account": (nudging := Stop())}
         asked = asyncio.create_task(rotate(flow))
         await nudging.reached()
         world.remove = World.left("User openstack/x to be gone")
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.count("admit") == 2)
         nudging.go_on()
         answer = await asked
@@ -540,7 +540,7 @@ async def test_a_task_in_the_history_carries_names_and_no_more(serve: Serve) -> 
     """Whatever a step is given and answers is in the history for ever."""
     world = ServiceWorld("history")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         await rotate(flow)
         text = "".join(str(event) for event in await flow.events())

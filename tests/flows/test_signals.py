@@ -13,8 +13,8 @@ from tests.flows.conftest import Serve
 from tests.flows.flow import Flow, until
 from tests.flows.gate import Gate, carries_on, ends
 from tests.flows.world import Stop, World, waiting
-from workflows.reconcile.run import LONG_HISTORY, MANY_RINGS
-from workflows.reconcile.run_state import Carry
+from workflows.reconcile.run import LONG_HISTORY, MANY_SIGNALS
+from workflows.reconcile.run_state import RunState
 
 STORM = 1500
 
@@ -31,21 +31,21 @@ _UNHANDLED = WorkflowTaskFailedCause.WORKFLOW_TASK_FAILED_CAUSE_UNHANDLED_COMMAN
 
 async def exhaust(flow: Flow, stop: Stop) -> None:
     """Rings a run, whose first pass stands at `stop`, so often that it continues as new after that pass."""
-    await flow.ring()
+    await flow.send_signal()
     await stop.reached()
     for _ in range(10):
-        await asyncio.gather(*(flow.ring() for _ in range(MANY_RINGS // 10 + 1)))
+        await asyncio.gather(*(flow.send_signal() for _ in range(MANY_SIGNALS // 10 + 1)))
 
 
 @pytest.mark.row("T03")
-async def test_a_ring_during_a_pass_causes_one_more(serve: Serve) -> None:
+async def test_a_signal_during_a_reconciliation_causes_one_more(serve: Serve) -> None:
     world = World("ring-in-pass")
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await stop.reached()
         for _ in range(5):
-            await flow.ring()
+            await flow.send_signal()
         assert world.count("admit") == 1
         stop.go_on()
         await flow.idle(2)
@@ -53,7 +53,7 @@ async def test_a_ring_during_a_pass_causes_one_more(serve: Serve) -> None:
 
 
 @pytest.mark.row("T03")
-async def test_a_ring_during_continue_as_new_is_heard_by_a_pass(serve: Serve) -> None:
+async def test_a_signal_during_continue_as_new_is_heard_by_a_reconciliation(serve: Serve) -> None:
     world, gate = World("ring-in-between"), Gate(carries_on)
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world, gate) as flow:
@@ -63,7 +63,7 @@ async def test_a_ring_during_continue_as_new_is_heard_by_a_pass(serve: Serve) ->
         stop.go_on()
         await gate.reached()  # the run has decided to continue as new and Temporal does not know yet
         world.find = waiting("seen after that ring")
-        await flow.ring()
+        await flow.send_signal()
         gate.open()
         await until(lambda: "seen after that ring" in world.condition("ProjectReady").get("message", ""))
         assert refused_to_end(await flow.events(first)), "the ring came before the run had ended"
@@ -71,17 +71,17 @@ async def test_a_ring_during_continue_as_new_is_heard_by_a_pass(serve: Serve) ->
 
 
 @pytest.mark.row("T03")
-async def test_a_ring_at_completion_is_heard_by_the_same_run(serve: Serve) -> None:
+async def test_a_signal_at_completion_is_heard_by_the_same_run(serve: Serve) -> None:
     """The order is gone; while its run says so, an order of the same name is written and rung."""
     world, gate = World("ring-at-the-end"), Gate(ends)
     world.vanish()
     async with serve(world, gate) as flow:
         gate.shut()
-        await flow.ring()
+        await flow.send_signal()
         await gate.reached()
         first = (await flow.handle.describe()).run_id
         world.order(uid="uid-2")
-        await flow.ring()
+        await flow.send_signal()
         gate.open()
         await until(lambda: world.condition("Ready").get("status") == "True")
         assert (await flow.handle.describe()).run_id == first
@@ -89,15 +89,15 @@ async def test_a_ring_at_completion_is_heard_by_the_same_run(serve: Serve) -> No
 
 
 @pytest.mark.row("T03")
-async def test_a_ring_between_two_runs_starts_the_second(serve: Serve) -> None:
+async def test_a_signal_between_two_runs_starts_the_second(serve: Serve) -> None:
     world = World("ring-after-the-end")
     world.vanish()
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         first = (await flow.handle.describe()).run_id
         world.order(uid="uid-2")
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.condition("Ready").get("status") == "True")
         assert (await flow.handle.describe()).run_id != first
 
@@ -106,21 +106,21 @@ async def test_a_ring_between_two_runs_starts_the_second(serve: Serve) -> None:
 async def test_a_storm_is_folded_and_leaves_bounded_histories(serve: Serve) -> None:
     world = World("storm")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         for number in range(STORM // 50):
             if number == STORM // 50 - 1:
-                world.find = waiting("seen after the storm", again=None)
-            await asyncio.gather(*(flow.ring() for _ in range(50)))
+                world.find = waiting("seen after the storm", requeue_after=None)
+            await asyncio.gather(*(flow.send_signal() for _ in range(50)))
         await until(lambda: "seen after the storm" in world.condition("ProjectReady").get("message", ""))
         await until_quiet(flow)
         histories = await flow.runs()
-        rings = [sum(event.event_type == _SIGNALED for event in events) for events in histories]
-        assert sum(rings) == STORM + 1, "each ring is in exactly one run"
+        signals = [sum(event.event_type == _SIGNALED for event in events) for events in histories]
+        assert sum(signals) == STORM + 1, "each ring is in exactly one run"
         assert len(histories) > 2
         # The bounds, and what comes during one pass of a slow machine.
         assert max(len(events) for events in histories) < LONG_HISTORY + 700
-        assert max(rings) < MANY_RINGS + 500
+        assert max(signals) < MANY_SIGNALS + 500
         assert world.count("admit") < STORM / 2, "rings fold"
 
 
@@ -140,24 +140,24 @@ async def test_an_order_that_converges_with_a_long_history_starts_anew_at_once(s
     world.find = waiting("it")
     async with serve(world) as flow:
         for passes in range(1, 8):
-            await flow.ring()
+            await flow.send_signal()
             await until(lambda passes=passes: world.count("admit") >= passes)  # type: ignore[misc]
             await flow.settled()
         assert len(await flow.events()) > 100
         assert len(await flow.runs()) == 1
         world.find = world.provisioned()
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.condition("Ready").get("status") == "True")
         await until_quiet(flow)
         assert [len(events) > 100 for events in await flow.runs()] == [True, False]
 
 
 @pytest.mark.row("T16")
-async def test_an_update_answers_with_the_pass_it_caused(serve: Serve) -> None:
+async def test_an_update_answers_with_the_reconciliation_it_caused(serve: Serve) -> None:
     world = World("update")
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await stop.reached()
         answer = asyncio.create_task(flow.resync_now())
         await until_accepted(flow)
@@ -226,7 +226,7 @@ async def test_an_update_is_answered_when_the_order_goes_on_to_its_teardown(serv
     world.hold = {"admit": (stop := Stop())}
     async with serve(world) as flow:
         world.delete()
-        await flow.ring(carry=Carry())
+        await flow.send_signal(run_state=RunState())
         await stop.reached()
         answer = asyncio.create_task(flow.resync_now())
         await until_accepted(flow)
@@ -243,7 +243,7 @@ async def test_an_update_is_answered_when_the_run_ends(serve: Serve) -> None:
     world.vanish()
     world.hold = {"admit": (stop := Stop())}
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await stop.reached()
         answer = asyncio.create_task(flow.resync_now())
         await until_accepted(flow)
@@ -260,7 +260,7 @@ async def test_an_update_of_a_teardown_is_answered(serve: Serve) -> None:
     world.remove = World.left("Project openstack/x to be gone")
     async with serve(world) as flow:
         world.delete()
-        await flow.ring(carry=Carry())
+        await flow.send_signal(run_state=RunState())
         await flow.settled()
         described = await flow.resync_now()
         assert described.phase == "being torn down"
@@ -268,7 +268,7 @@ async def test_an_update_of_a_teardown_is_answered(serve: Serve) -> None:
 
         world.hold = {"release": (stop := Stop())}
         world.remove = World.left()
-        await flow.ring()
+        await flow.send_signal()
         await stop.reached()
         answer = asyncio.create_task(flow.resync_now())
         await until_two_accepted(flow)
@@ -292,7 +292,7 @@ async def test_an_update_is_answered_in_trouble_too(serve: Serve) -> None:
     world = World("update-in-trouble")
     world.home.refuse["patch keystoneprojects"] = Conflict("patch", 409, "Conflict", "it has changed")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         world.home.refuse["get keystoneprojects"] = ClusterError("reading", 403, "Forbidden", "no right to read it")
         described = await asyncio.wait_for(flow.resync_now(), 60)
@@ -304,7 +304,7 @@ async def test_updates_without_end_do_not_keep_a_run_from_starting_anew(serve: S
     """Ten at a time, each followed by the next, so that one is always accepted and unanswered."""
     world = World("update-storm")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         first = (await flow.handle.describe()).run_id
         over = asyncio.Event()

@@ -11,10 +11,10 @@ import pytest
 from temporalio.api.enums.v1 import EventType
 from temporalio.common import RetryPolicy
 
-from activities import pen as pens
+from activities import guard as pens
 from activities.cluster import Cluster
 from activities.errors import ClusterError, StepExpired
-from activities.guard import Pen
+from activities.guard import WriteGuard
 from tests.flows.conftest import Serve
 from tests.flows.flow import Flow, until
 from tests.flows.world import Stop, World
@@ -24,8 +24,8 @@ from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import manifests, reasons
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.reconcile import search, steps
-from workflows.reconcile.run_state import Carry
-from workflows.reconcile.steps import Removal, Task
+from workflows.reconcile.run_state import RunState
+from workflows.reconcile.steps import Removal, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
 LEFT = "Project openstack/x to be gone"
@@ -38,11 +38,11 @@ async def type_of(flow: Flow) -> str:
 async def test_a_deletion_goes_on_under_the_same_id_and_ends_with_the_finalizer(serve: Serve) -> None:
     world = World("deleted")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.remove = World.left(LEFT)
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         look = await flow.settled()
         assert await type_of(flow) == "KeystoneProjectTeardown"
         assert look.last_failure.message == f"{LEFT} (next look in 10 s)"
@@ -69,26 +69,26 @@ async def test_an_order_that_went_while_its_finalizer_was_written_leaves_nothing
     world = World("raced")
     world.order(finalized=False)
 
-    async def provision(_: Task) -> Outcome:
+    async def provision(_: StepInput) -> Outcome:
         world.vanish()
         return world.provisioned().outcome
 
-    seen: list[Task] = []
+    seen: list[StepInput] = []
 
-    async def take_down(task: Task) -> Removal:
-        seen.append(task)
+    async def take_down(inputs: StepInput) -> Removal:
+        seen.append(inputs)
         return World.left(LEFT) if len(seen) == 1 else Removal()
 
     world.provision, world.take_down = provision, take_down
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: bool(seen))
         look = await flow.settled()
         assert await type_of(flow) == "KeystoneProjectTeardown"
         assert look.last_failure.message == f"{LEFT} (next look in 10 s)"
         await flow.pass_time(seconds=15)
         await flow.ended()
-        assert [(task.gone, task.order.uid) for task in seen] == [(True, "uid-1")] * 2
+        assert [(inputs.gone, inputs.order.uid) for inputs in seen] == [(True, "uid-1")] * 2
         assert "release" not in world.calls
 
 
@@ -97,11 +97,11 @@ async def test_an_order_that_was_reported_on_and_lost_its_finalizer_is_let_go(se
     world = World("let-go")
     world.order(finalized=False)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         assert world.condition("Ready")["status"] == "True"
         world.vanish()
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         assert world.count("remove_project") == 0
 
@@ -110,25 +110,25 @@ async def test_one_that_comes_after_an_order_that_went_so_keeps_its_children(ser
     world = World("raced-and-replaced")
     world.order(finalized=False)
 
-    async def provision(_: Task) -> Outcome:
+    async def provision(_: StepInput) -> Outcome:
         if world.count("admit") == 1:
             world.vanish()
         return world.provisioned().outcome
 
-    async def take_down(_: Task) -> Removal:
+    async def take_down(_: StepInput) -> Removal:
         world.order(uid="uid-2")
         return World.left(LEFT)
 
     world.provision, world.take_down = provision, take_down
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.count("remove_project") == 1)
         await flow.pass_time(seconds=15)
         await flow.idle(1)
         assert await type_of(flow) == "KeystoneProject"
         assert world.condition("Ready")["status"] == "True"
         world.vanish()  # by now its finalizer has been seen: who takes that off by hand means it
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         assert world.count("remove_project") == 1
 
@@ -138,11 +138,11 @@ async def test_other_finalizers_stay_and_the_teardown_is_not_done_twice(serve: S
     world.touch(finalizers=["example.org/hold", manifests.FINALIZER, "example.org/other"])
     async with serve(world) as flow:
         world.delete()
-        await flow.ring(carry=Carry())
+        await flow.send_signal(run_state=RunState())
         await flow.ended()
         assert world.live is not None
         assert world.live["metadata"]["finalizers"] == ["example.org/hold", "example.org/other"]
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         assert world.count("remove_project") == 1
         assert world.live["metadata"]["finalizers"] == ["example.org/hold", "example.org/other"]
@@ -151,11 +151,13 @@ async def test_other_finalizers_stay_and_the_teardown_is_not_done_twice(serve: S
 async def test_what_refers_to_the_order_holds_its_deletion_and_is_looked_at_every_minute(serve: Serve) -> None:
     world = World("referred-to")
     reason = reasons.REFERENCED_BY_ASSIGNMENTS
-    held = Verdict(type=reasons.PROJECT_READY, status=False, reason=reason, message="Deletion waits: 'a'", again=60)
+    held = Verdict(
+        type=reasons.PROJECT_READY, status=False, reason=reason, message="Deletion waits: 'a'", requeue_after=60
+    )
     world.remove = Removal(held=(held,))
     async with serve(world) as flow:
         world.delete()
-        await flow.ring(carry=Carry())
+        await flow.send_signal(run_state=RunState())
         await flow.settled()
         assert world.condition("ProjectReady")["reason"] == "ReferencedByRoleAssignments"
         await flow.pass_time(minutes=3, seconds=10)
@@ -176,7 +178,7 @@ async def test_the_deletion_of_a_paused_order_waits_and_says_so(serve: Serve, wh
         world.plane(annotations={PAUSED: "true"})
     async with serve(world) as flow:
         world.delete()
-        await flow.ring(carry=Carry())
+        await flow.send_signal(run_state=RunState())
         await flow.settled()
         assert world.condition("Ready")["message"].startswith("Deletion waits: ")
         assert PAUSED in world.condition("Ready")["message"]
@@ -194,7 +196,7 @@ async def test_an_order_that_was_never_ours_is_gone_without_a_step(serve: Serve)
     world.order(finalized=False)
     async with serve(world) as flow:
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         assert world.calls == ["admit"]
 
@@ -204,7 +206,7 @@ async def test_trouble_holds_the_finalizer_and_is_told(serve: Serve) -> None:
     world.remove = ClusterError("deleting Project", 403, "Forbidden", "no right to delete it")
     async with serve(world) as flow:
         world.delete()
-        await flow.ring(carry=Carry())
+        await flow.send_signal(run_state=RunState())
         await flow.settled()
         assert "no right to delete it" in world.condition("Ready")["message"]
         assert world.live is not None
@@ -220,7 +222,7 @@ async def test_an_unreadable_plane_is_not_a_gone_one(serve: Serve) -> None:
     world.management.refuse["get controlplanes"] = ClusterError("reading", 403, "Forbidden", "no")
     async with serve(world) as flow:
         world.delete()
-        await flow.ring(carry=Carry())
+        await flow.send_signal(run_state=RunState())
         await flow.settled()
         assert world.count("remove_project") == 0
         assert world.count("release") == 0
@@ -229,13 +231,13 @@ async def test_an_unreadable_plane_is_not_a_gone_one(serve: Serve) -> None:
 async def test_a_re_created_order_is_served_by_the_same_id(serve: Serve) -> None:
     world = World("re-created")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         world.order(uid="uid-2", finalized=False)
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.condition("Ready").get("status") == "True")
         assert await type_of(flow) == "KeystoneProject"
         assert world.live is not None
@@ -245,11 +247,11 @@ async def test_a_re_created_order_is_served_by_the_same_id(serve: Serve) -> None
 async def test_a_run_goes_on_with_an_order_that_was_replaced_unseen(serve: Serve) -> None:
     world = World("replaced")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         first = (await flow.handle.describe()).run_id
         world.order(uid="uid-2", finalized=False)
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(2)
         assert world.condition("Ready")["status"] == "True"
         assert (await flow.handle.describe()).run_id == first
@@ -260,7 +262,7 @@ async def test_a_teardown_re_enters_provisioning_for_a_re_created_order(serve: S
     world.remove = World.left(LEFT)
     async with serve(world) as flow:
         world.delete()
-        await flow.ring(carry=Carry())
+        await flow.send_signal(run_state=RunState())
         await flow.settled()
         assert await type_of(flow) == "KeystoneProjectTeardown"
         world.order(uid="uid-2", finalized=False)
@@ -293,14 +295,14 @@ class Late:
         self.expired = False
         world.provision, world.take_down = self.provision, self.take_down
 
-    async def provision(self, task: Task) -> Outcome:
+    async def provision(self, inputs: StepInput) -> Outcome:
         home: Cluster = self.world.home  # type: ignore[assignment]
-        uid = task.order.uid
-        pen = Pen(home, KEYSTONE_PROJECT, task.ref, uid, deleting=False, begun=time.monotonic())
-        await pen.lift()
+        uid = inputs.order.uid
+        guard = WriteGuard(home, KEYSTONE_PROJECT, inputs.ref, uid, deleting=False, begun=time.monotonic())
+        await guard.check()
         await _through_cancellation(self.stalled)
         try:
-            await pen.lift()
+            await guard.check()
         except StepExpired:
             self.expired = True
             raise
@@ -308,7 +310,7 @@ class Late:
         self.wrote = True
         return self.world.provisioned().outcome
 
-    async def take_down(self, task: Task) -> Removal:
+    async def take_down(self, inputs: StepInput) -> Removal:
         self.children.clear()
         return Removal()
 
@@ -326,11 +328,11 @@ async def test_teardown_outwaits_a_step_that_may_still_write(serve: Serve, quick
     world = World("late-write")
     late = Late(world)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await late.stalled.reached()
         begun = time.monotonic()
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await until_timed_out(flow)
         assert time.monotonic() - begun < DEADLINE - 1, "too slow a machine to write late and yet in time"
         late.stalled.go_on()
@@ -363,10 +365,10 @@ async def test_a_step_that_wakes_after_its_deadline_writes_nothing(serve: Serve,
     world = World("too-late-write")
     late = Late(world)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await late.stalled.reached()
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         assert world.live is None
         late.stalled.go_on()
@@ -393,11 +395,11 @@ async def test_a_teardown_outwaits_the_step_of_a_run_that_somebody_ended(serve: 
     world = World(f"ended-{how}")
     late = Late(world)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await late.stalled.reached()
         await (flow.handle.terminate() if how == "terminated" else flow.handle.cancel())
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await waits_for_late_writes(flow)
         late.stalled.go_on()
         await until(lambda: late.wrote)
@@ -410,18 +412,18 @@ async def test_a_teardown_outwaits_the_step_of_a_run_that_somebody_ended(serve: 
 
 
 @pytest.mark.row("T14")
-async def test_a_teardown_outwaits_such_a_step_also_after_a_pass_of_the_next_run(serve: Serve) -> None:
+async def test_a_teardown_outwaits_such_a_step_also_after_a_reconciliation_of_the_next_run(serve: Serve) -> None:
     world = World("ended-and-served")
     late = Late(world)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await late.stalled.reached()
         await flow.handle.terminate()
         world.provision = None
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await waits_for_late_writes(flow)
         late.stalled.go_on()
         await until(lambda: late.wrote)
@@ -438,12 +440,12 @@ async def test_a_teardown_that_comes_back_outwaits_its_own_steps(serve: Serve) -
     world.remove = World.left(LEFT)
     async with serve(world, workflows=(KeystoneProject, UnguardedTeardown)) as flow:
         world.delete()
-        await flow.ring(carry=Carry())
+        await flow.send_signal(run_state=RunState())
         await flow.settled()
     removals = world.count("remove_project")
     async with serve(world, after=flow) as flow:
         world.remove = Removal()
-        await flow.ring()
+        await flow.send_signal()
         await waits_for_late_writes(flow)
         assert (await flow.events())[0].workflow_execution_started_event_attributes.attempt == 2
         await asyncio.sleep(1)
@@ -457,10 +459,10 @@ async def test_no_step_that_timed_out_is_no_wait(serve: Serve) -> None:
     world = World("no-wait")
     world.order(finalized=False)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await asyncio.wait_for(flow.ended(), 30)
         assert not [event for event in await flow.events() if event.event_type == _TIMER]
 
@@ -470,18 +472,18 @@ async def test_the_finalizer_waits_for_what_was_made_under_every_name_of_the_clu
     world.names = ("edge-1", "renamed")
     seen: list[str] = []
 
-    async def take_down(task: Task) -> Removal:
-        seen.append(task.ref.labelled_cluster)
+    async def take_down(inputs: StepInput) -> Removal:
+        seen.append(inputs.ref.labelled_cluster)
         assert world.live is not None
         return World.left(LEFT) if seen == ["edge-1", "renamed"] else Removal()
 
     world.take_down = take_down
     world.delete()
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert world.condition("Ready")["message"] == f"Deletion waits for {LEFT}"
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
     assert seen == ["edge-1", "renamed"] * 2
     assert world.live is None
@@ -491,10 +493,10 @@ async def test_a_younger_name_of_the_cluster_serves_and_releases_nothing(serve: 
     world = World("younger-name", cluster="renamed")
     world.names = ("edge-1", "renamed")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
     assert world.live is not None
     assert world.home.writes == []

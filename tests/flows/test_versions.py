@@ -29,7 +29,7 @@ from worker import assembly, versions
 from worker.encryption import NONE
 from worker.settings import WorkerSettings
 from worker.temporal import data_converter
-from workflows.reconcile.run import MANY_RINGS
+from workflows.reconcile.run import MANY_SIGNALS
 from workflows.registry import REGISTRY
 
 FIRST = REGISTRY.workflows
@@ -97,7 +97,7 @@ async def once_it_polls(ask: Callable[[], Awaitable[object]]) -> None:
 @pytest.fixture
 def rollout(clock_env: WorkflowEnvironment) -> Rollout:
     world = World(f"rolled-{uuid.uuid4().hex[:8]}")
-    world.find = waiting("it", again=600)
+    world.find = waiting("it", requeue_after=600)
     return Rollout(clock_env, world)
 
 
@@ -107,7 +107,7 @@ async def test_a_waiting_order_moves_to_the_current_version_and_takes_its_way_wh
 ) -> None:
     flow = rollout.flow
     async with rollout.version("1", FIRST):
-        await flow.ring()
+        await flow.send_signal()
         await rollout.make_current("1")  # until then nobody serves it
         await flow.settled()
         level, words = await rollout.says("1")
@@ -128,7 +128,7 @@ async def test_a_waiting_order_moves_to_the_current_version_and_takes_its_way_wh
         assert (await rollout.builds())[-1] == "2"
         assert not await rollout.patched()
         run = (await flow.handle.describe()).run_id
-        for _ in range(MANY_RINGS + 1):
+        for _ in range(MANY_SIGNALS + 1):
             await flow.resync()
 
         async def begun_anew() -> bool:
@@ -143,14 +143,14 @@ async def test_a_waiting_order_moves_to_the_current_version_and_takes_its_way_wh
 async def test_a_version_that_cannot_follow_fails_the_run_which_comes_back_clean(rollout: Rollout) -> None:
     flow = rollout.flow
     async with rollout.version("1", FIRST):
-        await flow.ring()
+        await flow.send_signal()
         await rollout.make_current("1")
         await flow.settled()
         run = (await flow.handle.describe()).run_id
     async with rollout.version("2", UNGUARDED):
         await rollout.make_current("2")
         rollout.world.find = rollout.world.provisioned()
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: rollout.world.condition("Ready")["status"] == "True")
     failed = (await flow.events(run))[-1].workflow_execution_failed_event_attributes
     assert failed.failure.message.startswith("[TMPRL1100] Nondeterminism")
@@ -178,7 +178,7 @@ async def test_an_encrypted_run_says_nothing_and_waits_for_a_key_that_is_missing
         return b"\n".join([event.SerializeToString() for event in await flow.events()])
 
     async with assembly.build(client("key-1"), settings("key-1"), FIRST, world.activities()):
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         assert b"binary/encrypted" in await kept()
         for word in (b"ProjectReady", b"admit team-a", b'"spec"'):
@@ -188,7 +188,7 @@ async def test_an_encrypted_run_says_nothing_and_waits_for_a_key_that_is_missing
     (tmp_path / "key-2").write_bytes(os.urandom(32))
     async with assembly.build(client("key-2"), settings("key-2"), FIRST, world.activities()):
         world.find = world.provisioned()
-        await flow.ring()
+        await flow.send_signal()
 
         async def held() -> bool:
             return any(event.HasField("workflow_task_failed_event_attributes") for event in await flow.events())

@@ -11,9 +11,9 @@ from tests.flows.flow import Flow, until
 from tests.flows.world import World, waiting
 from tests.workflows import things
 from workflows.api.kinds import CONTROL_PLANE
-from workflows.keystoneproject.decide import judge
+from workflows.keystoneproject.decide import decide
 from workflows.reconcile.child import Seen
-from workflows.reconcile.run_state import Carry
+from workflows.reconcile.run_state import RunState
 
 PLANES = CONTROL_PLANE.plural
 FORBIDDEN = ClusterError("applying Project", 403, "Forbidden", "no right to patch projects")
@@ -24,7 +24,7 @@ async def test_an_hour_of_waiting_adds_no_history_and_says_what_it_waits_for(ser
     world = World("waits-an-hour")
     world.plane(assigned=False)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         events, admits = len(await flow.events()), world.count("admit")
         await flow.pass_time(hours=1)
@@ -48,7 +48,7 @@ async def test_a_wait_ends_with_the_look_that_finds_something_else(serve: Serve)
     world = World("waits-for-korc")
     world.find = waiting("K-ORC: creating")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         look = await flow.settled()
         assert look.last_failure.message == "WaitingForProject: K-ORC: creating (next look in 10 s)"
         await flow.pass_time(minutes=2)
@@ -61,14 +61,14 @@ async def test_a_wait_ends_with_the_look_that_finds_something_else(serve: Serve)
 
 
 @pytest.mark.row("T05")
-async def test_a_ring_ends_a_wait_at_once(serve: Serve) -> None:
+async def test_a_signal_ends_a_wait_at_once(serve: Serve) -> None:
     world = World("rung-while-waiting")
-    world.find = waiting("it", again=600)
+    world.find = waiting("it", requeue_after=600)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         world.find = world.provisioned()
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(2)
         assert world.condition("Ready")["status"] == "True"
         assert world.looks == 0
@@ -84,7 +84,7 @@ async def interval(flow: Flow) -> float:
 async def test_an_order_on_a_target_cluster_is_passed_every_ten_minutes(serve: Serve) -> None:
     world = World("refreshed", cluster="edge-1")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         for passes in (1, 2, 3):
             await until(lambda passes=passes: world.count("admit") == passes)  # type: ignore[misc]
             assert await interval(flow) == pytest.approx(600, abs=5)
@@ -96,9 +96,9 @@ async def test_an_order_on_a_target_cluster_is_passed_every_ten_minutes(serve: S
 @pytest.mark.row("P15")
 async def test_a_wait_on_a_target_cluster_is_refreshed_too(serve: Serve) -> None:
     world = World("waits-and-refreshed", cluster="edge-1")
-    world.find = waiting("it", again=60)
+    world.find = waiting("it", requeue_after=60)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         assert await interval(flow) == pytest.approx(60, abs=1)
         await flow.pass_time(minutes=5)
         assert world.count("admit") == 1
@@ -112,9 +112,9 @@ async def test_a_wait_on_a_target_cluster_is_refreshed_too(serve: Serve) -> None
 @pytest.mark.parametrize("cluster", ["", "edge-1"])
 async def test_a_reserved_name_is_looked_at_every_ten_minutes(serve: Serve, cluster: str) -> None:
     world = World("reserved", cluster=cluster)
-    world.find = judge(world.ref, "service-Nova", things.plane(), Seen(now=things.NOW))
+    world.find = decide(world.ref, "service-Nova", things.plane(), Seen(now=things.NOW))
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         for times in (1, 2, 3):
             await until(lambda times=times: world.management.reads.get(PLANES) == times)  # type: ignore[misc]
             assert await interval(flow) == pytest.approx(600, abs=5)
@@ -128,7 +128,7 @@ async def test_a_frozen_order_is_looked_at_every_minute(serve: Serve, cluster: s
     world = World("frozen", cluster=cluster)
     world.plane(assigned=False)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         for times in (1, 2, 3, 4):
             await until(lambda times=times: world.management.reads.get(PLANES, 0) >= times)  # type: ignore[misc]
             assert await interval(flow) == pytest.approx(60, abs=1)
@@ -144,7 +144,7 @@ async def test_a_frozen_order_is_looked_at_every_minute(serve: Serve, cluster: s
 async def test_an_order_on_a_cluster_whose_name_is_too_long_is_never_looked_at(serve: Serve) -> None:
     world = World("too-long", cluster="c" * 64)
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(1)
         assert world.condition("ProjectReady")["reason"] == "ClusterNameTooLong"
         events = len(await flow.events())
@@ -152,7 +152,7 @@ async def test_an_order_on_a_cluster_whose_name_is_too_long_is_never_looked_at(s
         assert len(await flow.events()) == events
         assert world.count("settle") == 0
         assert world.management.reads == {}, "nothing is read but the order"
-        await flow.ring()
+        await flow.send_signal()
         await flow.idle(2)
 
 
@@ -160,7 +160,7 @@ async def test_trouble_pauses_longer_each_time_and_a_resync_clears_that(serve: S
     world = World("troubled")
     world.find = FORBIDDEN
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         await flow.pass_time(minutes=5, seconds=40)
         waits = await flow.waits()
@@ -178,7 +178,7 @@ async def test_trouble_pauses_longer_each_time_and_a_resync_clears_that(serve: S
         await flow.pass_time(seconds=15)
         await until(lambda: world.condition("Ready")["status"] == "True")
         world.find = FORBIDDEN
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.condition("Ready")["status"] == "False")
         await flow.settled()
         assert [wait.every for wait in await flow.waits()][-1] == 10, "a pass without trouble forgets it"
@@ -189,7 +189,7 @@ async def test_trouble_of_many_days_goes_on_as_it_was(serve: Serve) -> None:
     world = World("troubled-for-days")
     world.find = FORBIDDEN
     async with serve(world) as flow:
-        await flow.ring(carry=Carry(troubles=5000))
+        await flow.send_signal(run_state=RunState(troubles=5000))
         await flow.settled()
         assert [wait.every for wait in await flow.waits()] == [60]
         world.find = world.provisioned()
@@ -201,7 +201,7 @@ async def test_trouble_at_the_first_step_pauses_longer_each_time(serve: Serve) -
     world = World("unreadable")
     world.home.refuse["get keystoneprojects"] = ClusterError("reading", 403, "Forbidden", "no right to read it")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         await flow.pass_time(minutes=3, seconds=40)
         assert [wait.every for wait in await flow.waits()] == [10, 20, 40, 60, 60, 60]
@@ -217,7 +217,7 @@ async def test_an_order_that_somebody_writes_without_end_is_not_read_without_end
     world = World("moves")
     world.home.refuse["patch keystoneprojects"] = Conflict("patch", 409, "Conflict", "it has changed")
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await flow.settled()
         await flow.pass_time(seconds=60)
         assert 6 <= world.count("admit") <= 16
@@ -229,7 +229,7 @@ async def test_an_order_that_somebody_writes_without_end_is_not_read_without_end
         await until(lambda: world.condition("Ready").get("status") == "True")
 
 
-async def test_looks_that_fail_for_good_do_not_make_it_pass_at_full_speed(serve: Serve) -> None:
+async def test_looks_that_fail_for_good_do_not_make_it_reconciliation_at_full_speed(serve: Serve) -> None:
     world = World("no-looks")
     world.find = waiting("it")
 
@@ -238,10 +238,10 @@ async def test_looks_that_fail_for_good_do_not_make_it_pass_at_full_speed(serve:
 
     world.hold = {"settle": fail}
     async with serve(world) as flow:
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.count("settle") == 1)
         await flow.pass_time(seconds=60)
         assert 5 <= world.count("admit") <= 12
         world.find = world.provisioned()
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.condition("Ready").get("status") == "True")

@@ -16,11 +16,11 @@ from activities.cluster import Cluster, Object
 from activities.clusters import Clusters, Registration
 from activities.errors import ClusterError, Conflict, at_boundary
 from activities.orders import Orders
-from activities.runner import Looked, StepRunner
+from activities.runner import CheckResult, StepRunner
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, Kind
 from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Removal, Task
+from workflows.reconcile.steps import Removal, StepInput
 from workflows.reconcile.verdict import Decision, Outcome, Verdict
 from workflows.registry import REGISTRY
 
@@ -109,8 +109,8 @@ class World:
         self.remove: Removal | Exception = Removal()
         self.hold: Mapping[str, Hook] = {}
         """What happens inside a step when its work is done, before it answers, by the step's name."""
-        self.provision: Callable[[Task], Awaitable[Outcome]] | None = None
-        self.take_down: Callable[[Task], Awaitable[Removal]] | None = None
+        self.provision: Callable[[StepInput], Awaitable[Outcome]] | None = None
+        self.take_down: Callable[[StepInput], Awaitable[Removal]] | None = None
         """What the kind's two steps do instead of answering `find` and `remove`."""
         self.calls: list[str] = []
         self.running: set[str] = set()
@@ -208,12 +208,12 @@ class World:
     def activities(self) -> list[Callable[..., Any]]:
         kind = self.kind()
         orders = Orders(cast(Clusters, FakeClusters(self)), kind)
-        shared = (orders.admit, orders.examine, orders.report, orders.release, orders.settle)
+        shared = (orders.admit, orders.examine, orders.report, orders.release, orders.poll)
         return [self._watched(step) for step in (*shared, *(getattr(kind, name) for name in self.steps))]
 
     def _watched(self, step: Callable[..., Awaitable[Any]]) -> Callable[..., Any]:
         """The step, noted when it begins, with the test's hook before its answer."""
-        name = step.__name__
+        name = getattr(activity._Definition.from_callable(step), "name", step.__name__)
 
         async def watched(argument: Any) -> Any:
             self.calls.append(name)
@@ -260,14 +260,14 @@ class Dictated(StepRunner):
     registry = REGISTRY
     _world: World
 
-    def looked(self, outcome: Outcome, *, due: bool = False) -> Looked:
+    def looked(self, outcome: Outcome, *, due: bool = False) -> CheckResult:
         """`admit` looks at an order that was Ready; that it is at rest is the test's to say."""
         if activity.info().activity_type == "admit":
-            return Looked(outcome, due=not self._world.at_rest)
+            return CheckResult(outcome, due=not self._world.at_rest)
         self._world.looks += 1
-        return Looked(outcome, due=due)
+        return CheckResult(outcome, due=due)
 
-    async def look_removal(self, task: Task) -> Removal:
+    async def check_removal(self, inputs: StepInput) -> Removal:
         self._world.looks += 1
         return raised(self._world.remove)
 
@@ -278,15 +278,15 @@ class FakeProject(Dictated):
     def __init__(self, world: World) -> None:
         self._world = world
 
-    async def provision_project(self, task: Task) -> Outcome:
+    async def provision_project(self, inputs: StepInput) -> Outcome:
         with at_boundary():
-            return await self._world.provision(task) if self._world.provision else raised(self._world.find).outcome
+            return await self._world.provision(inputs) if self._world.provision else raised(self._world.find).outcome
 
-    async def remove_project(self, task: Task) -> Removal:
+    async def remove_project(self, inputs: StepInput) -> Removal:
         with at_boundary():
-            return await self._world.take_down(task) if self._world.take_down else raised(self._world.remove)
+            return await self._world.take_down(inputs) if self._world.take_down else raised(self._world.remove)
 
-    async def look(self, task: Task) -> Looked:
+    async def check(self, inputs: StepInput) -> CheckResult:
         decision = raised(self._world.find)
         return self.looked(decision.outcome, due=bool(decision.do))
 
@@ -309,9 +309,11 @@ def provisioned(name: str) -> Decision:
     return Decision(verdict=verdict, fields={"projectID": "id-1", "projectName": name, "domainName": "Default"})
 
 
-def waiting(message: str, *, reason: str = reasons.WAITING, again: float | None = 10.0) -> Decision:
+def waiting(message: str, *, reason: str = reasons.WAITING, requeue_after: float | None = 10.0) -> Decision:
     return Decision(
-        verdict=Verdict(type=reasons.PROJECT_READY, status=False, reason=reason, message=message, again=again)
+        verdict=Verdict(
+            type=reasons.PROJECT_READY, status=False, reason=reason, message=message, requeue_after=requeue_after
+        )
     )
 
 

@@ -15,12 +15,12 @@ from temporalio import workflow
 from workflows.api.controlplane import ControlPlaneRef
 from workflows.api.kinds import SECRET, Kind
 from workflows.api.meta import Model
-from workflows.reconcile.child import Body, Seen, judge_child, judge_declared
+from workflows.reconcile.child import Body, Seen, decide_child, decide_declared
 from workflows.reconcile.delivery import delivered_name, delivered_secret, delivering_marks
 from workflows.reconcile.kind import Beside, Children, ConditionType, Delete, OrderKind, Reference, Registry, Step
 from workflows.reconcile.phases import Serving, Teardown
-from workflows.reconcile.run_state import Carry
-from workflows.reconcile.steps import Task
+from workflows.reconcile.run_state import RunState
+from workflows.reconcile.steps import StepInput
 from workflows.reconcile.verdict import Decision, Verdict, false
 
 RESOURCE = Kind("c5c3.io", "v1alpha1", "examplegroups", "ExampleGroup")
@@ -46,9 +46,9 @@ class Spec(Model):
     expires: datetime | None = None
 
 
-def group(task: Task) -> Body:
-    plane, ours = task.admitted_plane, marks(task.ref, task.order.uid)
-    name = f"{ours.prefix}v{Spec.model_validate(task.order.spec).revision}"
+def group(inputs: StepInput) -> Body:
+    plane, ours = inputs.admitted_plane, marks(inputs.ref, inputs.order.uid)
+    name = f"{ours.prefix}v{Spec.model_validate(inputs.order.spec).revision}"
     return {
         "kind": "Group",
         "metadata": {"name": name, "namespace": plane.namespace, "labels": ours.labels},
@@ -56,19 +56,22 @@ def group(task: Task) -> Body:
     }
 
 
-def secret(task: Task) -> Body:
-    data = {"group_id": b64encode(task.order.status["groupID"].encode()).decode()}
-    return {**delivered_secret(task.ref, task.order.uid, task.order.namespace_uid, task.order.inherited), "data": data}
+def secret(inputs: StepInput) -> Body:
+    data = {"group_id": b64encode(inputs.order.status["groupID"].encode()).decode()}
+    return {
+        **delivered_secret(inputs.ref, inputs.order.uid, inputs.order.namespace_uid, inputs.order.inherited),
+        "data": data,
+    }
 
 
-def decide_group(task: Task, seen: Seen) -> Decision:
-    spec = Spec.model_validate(task.order.spec)
+def decide_group(inputs: StepInput, seen: Seen) -> Decision:
+    spec = Spec.model_validate(inputs.order.spec)
     if spec.parent_ref and not any(each.get("status", {}).get("groupID") for each in seen.references["parent"]):
         # No poll is needed: the watcher signals every change of the parent's status.
         return Decision(verdict=false(GROUP_READY.type, WAITING_FOR_PARENT, "The parent has no group yet.", None))
     if spec.expires and spec.expires <= seen.now:
         return Decision(verdict=false(GROUP_READY.type, EXPIRED, "spec.expires has passed.", None))
-    state = judge_child(group(task), marks(task.ref, task.order.uid), seen)
+    state = decide_child(group(inputs), marks(inputs.ref, inputs.order.uid), seen)
     if not state.ready or state.child is None:
         return Decision(verdict=false(GROUP_READY.type, WAITING, state.message), do=state.do, stays=True)
     verdict = Verdict(
@@ -77,8 +80,8 @@ def decide_group(task: Task, seen: Seen) -> Decision:
     return Decision(verdict=verdict, fields={"groupID": state.child.status.id})
 
 
-def decide_secret(task: Task, seen: Seen) -> Decision:
-    state = judge_declared(secret(task), marks(task.ref, task.order.uid), seen)
+def decide_secret(inputs: StepInput, seen: Seen) -> Decision:
+    state = decide_declared(secret(inputs), marks(inputs.ref, inputs.order.uid), seen)
     if not state.ready:
         return Decision(verdict=false(DELIVERY_READY.type, WAITING, state.message), do=state.do)
     return Decision(verdict=Verdict(type=DELIVERY_READY.type, status=True, reason=DELIVERED, message="It has the id."))
@@ -88,7 +91,7 @@ PROVISION = Step(
     "provision_group",
     "provision the group of {order}",
     GROUP_READY,
-    reads=lambda task, _: [GROUPS, group(task)],
+    reads=lambda inputs, _: [GROUPS, group(inputs)],
     decide=decide_group,
 )
 DELIVER = Step(
@@ -96,8 +99,8 @@ DELIVER = Step(
     "deliver the id of {order}",
     DELIVERY_READY,
     after=PROVISION,
-    skipped=lambda before: false(DELIVERY_READY.type, WAITING, "There is no group to deliver.", before.again),
-    reads=lambda task, _: [secret(task)],
+    skipped=lambda before: false(DELIVERY_READY.type, WAITING, "There is no group to deliver.", before.requeue_after),
+    reads=lambda inputs, _: [secret(inputs)],
     decide=decide_secret,
 )
 KIND = OrderKind(
@@ -108,7 +111,7 @@ KIND = OrderKind(
     steps=(PROVISION, DELIVER),
     children=(GROUPS, DELIVERED_SECRET),
     marks=marks,
-    keeps=lambda task, _: lambda name: name.endswith((f"-v{task.order.spec.get('revision', 1)}", "-credentials")),
+    keeps=lambda inputs, _: lambda name: name.endswith((f"-v{inputs.order.spec.get('revision', 1)}", "-credentials")),
     removal="remove_group",
     stages=(Delete((GROUPS,)), Delete((DELIVERED_SECRET,))),
 )
@@ -119,8 +122,8 @@ class ExampleGroup(Serving):
     kind = KIND
 
     @workflow.run
-    async def run(self, carry: Carry | None = None) -> None:
-        await self.passes()
+    async def run(self, run_state: RunState | None = None) -> None:
+        await self.reconcile_loop()
 
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
@@ -128,8 +131,8 @@ class ExampleGroupTeardown(Teardown):
     kind = KIND
 
     @workflow.run
-    async def run(self, carry: Carry | None = None) -> None:
-        await self.passes()
+    async def run(self, run_state: RunState | None = None) -> None:
+        await self.reconcile_loop()
 
 
 REGISTRY = Registry(ExampleGroup, ExampleGroupTeardown)

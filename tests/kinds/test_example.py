@@ -23,7 +23,7 @@ from tests.kinds.group import KORC_GROUP, REGISTRY, RESOURCE, marks
 from tests.watcher.running import running
 from tests.world import until
 from watcher.engine import Engine
-from watcher.signals import TemporalDoorbell
+from watcher.signals import TemporalSignaller
 from watcher.workqueue import Rates
 from worker import assembly
 from worker.settings import WorkerSettings
@@ -107,7 +107,9 @@ async def cluster(real_stack: Stage) -> AsyncIterator[Cluster]:
     activities = assembly.activities_over(clusters, OpenBao(), REGISTRY)
     async with (
         assembly.build(client, WorkerSettings(task_queue=QUEUE), REGISTRY.workflows, activities),
-        running(Engine(management, TemporalDoorbell(client, QUEUE), NO_TARGETS, REGISTRY, rates=Rates(fold_child=0.5))),
+        running(
+            Engine(management, TemporalSignaller(client, QUEUE), NO_TARGETS, REGISTRY, rates=Rates(fold_child=0.5))
+        ),
     ):
         yield management
     await clusters.close()

@@ -63,6 +63,7 @@ class Server(Cluster):
         query: Mapping[str, str] | None = None,
         content_type: str | None = None,
         accept: str = "application/json",
+        path: str = "",
     ) -> Object:
         query, body = query or {}, body or {}
         manager = query.get("fieldManager", "somebody")

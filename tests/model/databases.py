@@ -43,7 +43,7 @@ class Databases(Story):
         await self.operators.act()
 
     async def serve(self, ref: OrderRef, *, deleting: bool) -> None:
-        await (self.ordering.torn_down(ref) if deleting else self.ordering.one_pass(ref))
+        await (self.ordering.torn_down(ref) if deleting else self.ordering.reconcile(ref))
 
     @event("somebody creates the schema")
     async def somebody_creates(self) -> None:

@@ -17,7 +17,7 @@ from typing import Any, cast
 
 from activities.cluster import Cluster, Object
 from activities.openbao import OpenBao
-from activities.openbao_connection import Body, Dialled
+from activities.openbao_connection import Body, OpenBaoConnection
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, SECRET, VAULT_DYNAMIC_SECRET, Kind
 from workflows.api.mariadbdatabase import Bao
 
@@ -141,10 +141,10 @@ class Engine(OpenBao):
         self.up = True
         self._users = 0
 
-    def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> Dialled:
-        dialled = _Wire(self, bao, until)
-        dialled.login(bao.mount)
-        return dialled
+    def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> OpenBaoConnection:
+        connection = _Wire(self, bao, until)
+        connection.login(bao.mount)
+        return connection
 
     def answer(self, method: str, path: str, body: Body | None) -> tuple[int, Body]:
         """Status and body."""
@@ -185,7 +185,7 @@ class Engine(OpenBao):
         return 200, {"data": {"username": user, "password": f"p-{self._users}"}}
 
 
-class _Wire(Dialled):
+class _Wire(OpenBaoConnection):
     """The product's connection, with the engine at its other end."""
 
     def __init__(self, engine: Engine, bao: Bao, until: float) -> None:

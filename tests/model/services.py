@@ -44,7 +44,7 @@ class Services(Story):
                 await eso._answer_fetch(live)
 
     async def serve(self, ref: OrderRef, *, deleting: bool) -> None:
-        await (self.registered.torn_down(ref) if deleting else self.registered.one_pass(ref))
+        await (self.registered.torn_down(ref) if deleting else self.registered.reconcile(ref))
 
     @event("somebody creates the {} in Keystone", *_BY_HAND)
     async def somebody_creates(self, kind: str) -> None:

@@ -236,7 +236,7 @@ class Story:
 
     async def serve(self, ref: OrderRef, *, deleting: bool) -> None:
         """A pass of the product over the order."""
-        await (self.world.torn_down(ref) if deleting else self.world.one_pass(ref))
+        await (self.world.torn_down(ref) if deleting else self.world.reconcile(ref))
 
     # -- what has to hold -----------------------------------------------------------------------------------------
 

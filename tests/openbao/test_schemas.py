@@ -19,7 +19,7 @@ import pytest_asyncio
 
 from activities.errors import OpenBaoError
 from activities.openbao import Session
-from activities.openbao_connection import Dialled, tls
+from activities.openbao_connection import OpenBaoConnection, tls
 from deploy.local import stack as stacks
 from deploy.local.authority import issue
 from deploy.local.part import Part, Stack
@@ -54,10 +54,10 @@ class Bank:
         pair = openbao.client_pair(self.stack)
         keys = {"ca.crt": Path(connection.verify), "tls.crt": pair.certificate, "tls.key": pair.key}
         context = tls({key: file.read_bytes() for key, file in keys.items()})
-        dialled = Dialled(Bao(server=connection.url), context, "", 30, time.monotonic() + 60)
-        dialled._adapter.token = connection.token
+        opened = OpenBaoConnection(Bao(server=connection.url), context, "", 30, time.monotonic() + 60)
+        opened._adapter.token = connection.token
         with ThreadPoolExecutor(4) as pool:
-            yield Session(dialled, pool)
+            yield Session(opened, pool)
 
 
 @contextmanager

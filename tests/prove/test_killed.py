@@ -25,16 +25,16 @@ async def test_orders_written_while_it_is_dead_are_served(here: Stack, batch: st
     """Before its death, at it, and during it; and an order that is deleted during it goes."""
     names = [f"{batch}-{number}" for number in range(SOME)]
     async with Desk(here) as desk:
-        async with desk.orders(batch) as sight:
+        async with desk.orders(batch) as snapshot:
             await desk.order(f"{batch}-old", batch)
-            await sight.until(f"{batch}-old", ready)
+            await snapshot.until(f"{batch}-old", ready)
             await _order(desk, batch, names[: SOME // 2])
             await stack.kill_part(here, part)
             await _order(desk, batch, names[SOME // 2 :])
             await _delete_one(desk, f"{batch}-old")
             await asyncio.sleep(3)
             await stack.start_part(here, part)
-            await asyncio.gather(*(sight.until(name, ready) for name in names))
+            await asyncio.gather(*(snapshot.until(name, ready) for name in names))
         await _only(here, batch, names)
         await _take_back(here, desk, batch, [*names, f"{batch}-old"])
 
@@ -44,11 +44,11 @@ async def test_orders_are_served_after_the_api_server_died(here: Stack, batch: s
     """It dies amid their provisioning, and amid their deletion."""
     names = [f"{batch}-{number}" for number in range(SOME)]
     async with Desk(here) as desk:
-        async with desk.orders(batch) as sight:
+        async with desk.orders(batch) as snapshot:
             await _order(desk, batch, names)
             await asyncio.sleep(1)
             await _die(here)
-            await asyncio.gather(*(sight.until(name, ready) for name in names))
+            await asyncio.gather(*(snapshot.until(name, ready) for name in names))
         await _only(here, batch, names)
         await desk.delete_all(KEYSTONE_PROJECT, NAMESPACE, {LABEL: batch})
         await asyncio.sleep(0.5)

@@ -14,7 +14,7 @@ from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
 from tests import audit
 from tests.bench import history
-from tests.bench.desk import LABEL, NAMESPACE, PATIENCE, Desk, Sight, eventually, ready, reference
+from tests.bench.desk import LABEL, NAMESPACE, PATIENCE, Desk, Snapshot, eventually, ready, reference
 from tests.bench.usage import Usage
 from tests.prove.conftest import ORDERS
 from workflows.api.kinds import KEYSTONE_PROJECT
@@ -36,13 +36,13 @@ async def test_as_many_projects_as_orders_whoever_is_killed(
         took: dict[str, float] = {}
         mark, began = log.mark(), time.perf_counter()
 
-        async def follow(name: str, sight: Sight) -> str:
-            order = await sight.until(name, ready)
+        async def follow(name: str, snapshot: Snapshot) -> str:
+            order = await snapshot.until(name, ready)
             took[name] = time.perf_counter() - began
             return str(order["status"]["projectID"])
 
-        async with desk.orders(batch) as sight:
-            follows = [asyncio.create_task(follow(name, sight)) for name in names]
+        async with desk.orders(batch) as snapshot:
+            follows = [asyncio.create_task(follow(name, snapshot)) for name in names]
             killing = asyncio.create_task(_kill(here, took))
             await asyncio.gather(*(desk.order(name, batch) for name in names))
             written = time.perf_counter() - began

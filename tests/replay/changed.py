@@ -9,7 +9,7 @@ from workflows.reconcile import run
 with workflow.unsafe.imports_passed_through():
     from workflows.keystoneproject.kind import KIND
     from workflows.reconcile import steps
-    from workflows.reconcile.run_state import Carry
+    from workflows.reconcile.run_state import RunState
     from workflows.reconcile.verdict import Outcome
 
 
@@ -21,16 +21,16 @@ class ChangedKeystoneProject(run.Run):
     phase = "serving"
 
     @workflow.init
-    def __init__(self, carry: Carry | None = None) -> None:
-        super().__init__(carry)
+    def __init__(self, run_state: RunState | None = None) -> None:
+        super().__init__(run_state)
 
     @workflow.run
-    async def run(self, carry: Carry | None = None) -> None:
-        await self.passes()
+    async def run(self, run_state: RunState | None = None) -> None:
+        await self.reconcile_loop()
 
-    async def one_pass(self) -> None:
+    async def reconcile(self) -> None:
         await self.step(steps.EXAMINE, self.ref, "examine first")
         admitted = await self.step(steps.ADMIT, self.ref, "then admit")
         self.order = admitted.order
-        task = steps.Task(ref=self.ref, order=self.order, plane=admitted.plane)
-        await self.report(await self.step(steps.Activity("provision_project", Outcome), task, "then provision"))
+        inputs = steps.StepInput(ref=self.ref, order=self.order, plane=admitted.plane)
+        await self.report(await self.step(steps.Activity("provision_project", Outcome), inputs, "then provision"))

@@ -36,8 +36,8 @@ from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.keystoneservice import reasons as service_reasons
 from workflows.mariadbdatabase import reasons as database_reasons
 from workflows.reconcile import steps
-from workflows.reconcile.run import MANY_RINGS
-from workflows.reconcile.run_state import Carry
+from workflows.reconcile.run import MANY_SIGNALS
+from workflows.reconcile.run_state import RunState
 from workflows.reconcile.steps import Removal
 from workflows.reconcile.verdict import Verdict
 
@@ -53,15 +53,15 @@ async def becomes_ready(flow: Flow) -> None:
     """Waits, becomes Ready by a look, is rung in vain, answers an update, and rests."""
     world = flow.world
     world.order(finalized=False)
-    world.find = waiting("it", again=0.5)
-    await flow.ring()
+    world.find = waiting("it", requeue_after=0.5)
+    await flow.send_signal()
     await flow.settled()
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: world.count("admit") == 2)
     await flow.settled()
     world.find = world.provisioned()
     await flow.idle(3)
-    await flow.ring()
+    await flow.send_signal()
     await flow.idle(4)
     await flow.resync_now()
     await flow.idle(5)
@@ -71,27 +71,27 @@ async def is_frozen_and_troubled(flow: Flow) -> None:
     """Is not assigned, is refused by the API server, moves under a pass, cannot be read; a resync heals it."""
     world = flow.world
     world.plane(assigned=False)
-    await flow.ring()
+    await flow.send_signal()
     await flow.settled()
     world.plane()
     world.find = ClusterError("applying Project", 403, "Forbidden", "no right")
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: world.condition("ProjectReady")["reason"] == reasons.ERROR)
     await flow.settled()
     world.find = world.provisioned()
     world.home.refuse["patch keystoneprojects"] = Conflict("patch", 409, "Conflict", "it has changed")
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: world.count("report") > 4)
     world.home.refuse.clear()
     await until(lambda: world.condition("Ready")["status"] == "True")
     world.management.refuse["get controlplanes"] = ClusterError("reading", 403, "Forbidden", "no right")
-    await flow.ring()
+    await flow.send_signal()
     await flow.settled()
     world.management.refuse.clear()
     await flow.resync()
     await until(lambda: world.condition("Ready")["status"] == "True")
     world.touch(annotations={PAUSED: "true"})
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: world.condition("Ready")["status"] == "False")
     await flow.settled()
 
@@ -99,40 +99,42 @@ async def is_frozen_and_troubled(flow: Flow) -> None:
 async def is_rung_without_end(flow: Flow) -> None:
     """So often that it continues as new."""
     flow.world.hold = {"provision_project": (stop := Stop())}
-    await flow.ring()
+    await flow.send_signal()
     await stop.reached()
-    await asyncio.gather(*(flow.ring() for _ in range(MANY_RINGS + 1)))
+    await asyncio.gather(*(flow.send_signal() for _ in range(MANY_SIGNALS + 1)))
     stop.go_on()
     await flow.idle(2)
-    await flow.ring()
+    await flow.send_signal()
     await flow.idle(3)
 
 
 async def is_deleted(flow: Flow) -> None:
     """Is held by references, paused, waits for a child, is refused, and goes."""
     world = flow.world
-    await flow.ring()
+    await flow.send_signal()
     await flow.idle(1)
     world.delete()
     reason = reasons.REFERENCED_BY_ASSIGNMENTS
-    held = Verdict(type=reasons.PROJECT_READY, status=False, reason=reason, message="Deletion waits: 'a'", again=60)
+    held = Verdict(
+        type=reasons.PROJECT_READY, status=False, reason=reason, message="Deletion waits: 'a'", requeue_after=60
+    )
     world.remove = Removal(held=(held,))
-    await flow.ring()
+    await flow.send_signal()
     await flow.settled()
     world.remove = World.left("Project openstack/x to be gone")
     await flow.resync_now()
     await flow.settled()
     world.touch(annotations={PAUSED: "true"})
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: PAUSED in world.condition("Ready")["message"])
     await flow.settled()
     world.touch(annotations={})
     world.remove = ClusterError("deleting Project", 403, "Forbidden", "no right")
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: "no right" in world.condition("Ready")["message"])
     await flow.settled()
     world.remove = Removal()
-    await flow.ring()
+    await flow.send_signal()
     await flow.ended()
 
 
@@ -144,10 +146,10 @@ async def is_deleted_after_a_late_step(flow: Flow) -> None:
     steps.START_TO_CLOSE, steps.STEP_DEADLINE = timedelta(seconds=3), timedelta(seconds=1)
     steps.RETRY = RetryPolicy(maximum_attempts=1)
     try:
-        await flow.ring()
+        await flow.send_signal()
         await stop.reached()
         world.delete()
-        await flow.ring()
+        await flow.send_signal()
         await flow.ended()
     finally:
         stop.go_on()
@@ -159,13 +161,13 @@ async def is_replaced_in_teardown(flow: Flow) -> None:
     world = flow.world
     world.remove = World.left("Project openstack/x to be gone")
     world.delete()
-    await flow.ring(carry=Carry())
+    await flow.send_signal(run_state=RunState())
     await flow.settled()
     world.order(uid="uid-2", finalized=False)
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: world.condition("Ready").get("status") == "True")
     world.vanish()
-    await flow.ring()
+    await flow.send_signal()
     await flow.ended()
 
 
@@ -175,13 +177,13 @@ async def comes_back_in_teardown(flow: Flow) -> None:
     world.remove = World.left("Project openstack/x to be gone")
     world.delete()
     async with serving(flow.env, world, workflows=(KeystoneProject, UnguardedTeardown)) as other:
-        await other.ring(carry=Carry())
+        await other.send_signal(run_state=RunState())
         await other.settled()
     limit, steps.START_TO_CLOSE = steps.START_TO_CLOSE, timedelta(seconds=3)
     try:
         async with serving(flow.env, world, after=other) as back:
             world.remove = Removal()
-            await back.ring()
+            await back.send_signal()
             await back.ended()
     finally:
         steps.START_TO_CLOSE = limit
@@ -197,12 +199,12 @@ async def registers_and_rotates(flow: Flow) -> None:
     world = _service(flow)
     world.order(finalized=False)
     world.account = waits(service_reasons.ACCOUNT_READY, service_reasons.WAITING_FOR_ACCOUNT)
-    await flow.ring()
+    await flow.send_signal()
     await flow.settled()
     world.account = provisioned()
     await flow.resync_now()
     world.at_rest = True
-    await flow.ring()
+    await flow.send_signal()
     await flow.idle(3)
     world.at_rest = False
     await flow.handle.execute_update("rotate")
@@ -223,7 +225,7 @@ async def looks_at_every_block(flow: Flow) -> None:
     """Loses a block, and is looked at whole in each pass after."""
     world = _service(flow)
     world.order(finalized=False)
-    await flow.ring()
+    await flow.send_signal()
     await flow.idle(1)
     world.declare("catalog")
     for _ in range(4):
@@ -234,14 +236,14 @@ async def registers_with_trouble(flow: Flow) -> None:
     """Is not allowed, paused, moves under one block, errs in each, and begins anew with a rotation under way."""
     world = _service(flow)
     world.plane(assigned=False)
-    await flow.ring()
+    await flow.send_signal()
     await flow.settled()
     world.plane()
     world.touch(annotations={PAUSED: "true"})
     await flow.resync_now()
     world.touch(annotations={})
     world.catalog, catalog = Moved("it moved"), world.catalog
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: world.count("admit") > 3)
     world.catalog = ClusterError("applying Service", 403, "Forbidden", "no right")
     await until(lambda: world.reasons[0] == service_reasons.CATALOG_ERROR)
@@ -250,7 +252,7 @@ async def registers_with_trouble(flow: Flow) -> None:
     await flow.resync_now()
     world.published = provisioned()
     world.management.refuse["get controlplanes"] = ClusterError("reading", 403, "Forbidden", "no right")
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: "reading" in world.condition("Ready")["message"])
     await flow.settled()
     world.management.refuse.clear()
@@ -258,7 +260,7 @@ async def registers_with_trouble(flow: Flow) -> None:
     world.hold = {"nudge_account": (stop := Stop())}
     rotation = asyncio.create_task(flow.handle.execute_update("rotate"))
     await stop.reached()
-    await asyncio.gather(*(flow.ring() for _ in range(MANY_RINGS + 1)))
+    await asyncio.gather(*(flow.send_signal() for _ in range(MANY_SIGNALS + 1)))
     world.hold = {}
     stop.go_on()
     await rotation
@@ -268,25 +270,25 @@ async def registers_with_trouble(flow: Flow) -> None:
 async def is_unregistered(flow: Flow) -> None:
     """Is deleted while a rotation is under way, waits for a child, is paused, and goes."""
     world = _service(flow)
-    await flow.ring()
+    await flow.send_signal()
     await flow.idle(1)
     world.hold = {"nudge_account": (stop := Stop())}
     rotation = asyncio.create_task(flow.handle.execute_update("rotate"))
     await stop.reached()
     world.remove = World.left("User openstack/x to be gone")
     world.delete()
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: world.count("admit") == 2)
     stop.go_on()
     await rotation
     await until(lambda: world.count("remove_registration") > 0)
     await flow.settled()
     world.touch(annotations={PAUSED: "true"})
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: PAUSED in world.condition("Ready")["message"])
     world.touch(annotations={})
     world.remove = Removal()
-    await flow.ring()
+    await flow.send_signal()
     await flow.ended()
 
 
@@ -300,25 +302,25 @@ async def orders_a_database(flow: Flow) -> None:
     world = _database(flow)
     world.order(finalized=False)
     world.database = database_waits(database_reasons.WAITING_FOR_CREDENTIALS)
-    await flow.ring()
+    await flow.send_signal()
     await flow.settled()
     world.database = OpenBaoError("OpenBao answered 403 to GET database/mariadb/roles/x: no", 403)
     await flow.resync_now()
     world.database, world.parcel = database_there(), ClusterError("applying Secret", 403, "Forbidden", "no right")
     await flow.resync_now()
-    world.parcel = database_waits(database_reasons.NOT_PUBLISHED, database_reasons.DELIVERY_READY, again=600.0)
+    world.parcel = database_waits(database_reasons.NOT_PUBLISHED, database_reasons.DELIVERY_READY, requeue_after=600.0)
     await flow.resync_now()
     world.database = ClusterError("reading MariaDB openstack/mariadb", 403, "Forbidden", "no right")
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: "reading MariaDB" in world.condition("Ready")["message"])
     await flow.settled()
     world.database, world.parcel = database_there(), database_delivered()
     await flow.resync_now()
     world.at_rest = True
-    await flow.ring()
+    await flow.send_signal()
     await flow.idle(world.count("admit"))
     world.plane(ready=False)
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: world.reasons[0] == database_reasons.WAITING_FOR_DB_CREDENTIALS)
     await flow.settled()
 
@@ -326,18 +328,18 @@ async def orders_a_database(flow: Flow) -> None:
 async def drops_a_database(flow: Flow) -> None:
     """Is deleted while OpenBao is sealed, waits for its Database, and goes."""
     world = _database(flow)
-    await flow.ring()
+    await flow.send_signal()
     await flow.idle(1)
     world.remove = OpenBaoError('removing OpenBao database role "x": OpenBao answered 403', 403)
     world.delete()
-    await flow.ring()
+    await flow.send_signal()
     await until(lambda: "removing OpenBao" in world.condition("Ready")["message"])
     await flow.settled()
     world.remove = World.left("Database openstack/x to be gone")
     await flow.resync_now()
     await flow.settled()
     world.remove = Removal()
-    await flow.ring()
+    await flow.send_signal()
     await flow.ended()
 
 

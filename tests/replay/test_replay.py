@@ -27,7 +27,7 @@ from tests.replay.changed import ChangedKeystoneProject
 from tests.sandbox import sandbox
 from worker.tracing import Tracing
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
-from workflows.reconcile.run import MANY_RINGS
+from workflows.reconcile.run import MANY_SIGNALS
 from workflows.registry import REGISTRY
 
 CHANGED = (ChangedKeystoneProject, KeystoneProjectTeardown)
@@ -112,14 +112,14 @@ async def failure_of(flow: Flow, run_id: str) -> str:
 async def test_a_run_that_cannot_be_replayed_fails_and_comes_back_clean(serve: Serve, continued: bool) -> None:
     """By the retry policy that its first starter gave it, which continuing as new must not lose."""
     world = World(f"incompatible-{continued}".lower())
-    world.find = waiting("it", again=600)
+    world.find = waiting("it", requeue_after=600)
     async with serve(world) as flow:
         if continued:
             world.hold = {"provision_project": (stop := Stop())}
-        await flow.ring()
+        await flow.send_signal()
         if continued:
             await stop.reached()
-            await asyncio.gather(*(flow.ring() for _ in range(MANY_RINGS + 1)))
+            await asyncio.gather(*(flow.send_signal() for _ in range(MANY_SIGNALS + 1)))
             stop.go_on()
             await until(lambda: world.count("admit") == 2)
         await flow.settled()
@@ -128,7 +128,7 @@ async def test_a_run_that_cannot_be_replayed_fails_and_comes_back_clean(serve: S
     world.hold = {}
     async with serve(world, workflows=CHANGED, after=flow) as flow:
         world.find = world.provisioned()
-        await flow.ring()
+        await flow.send_signal()
         assert (await failure_of(flow, broken)).startswith("[TMPRL1100] Nondeterminism")
         await until(lambda: world.condition("Ready")["status"] == "True")
         described = await flow.handle.describe()
@@ -141,19 +141,19 @@ async def test_a_run_that_cannot_be_replayed_fails_and_comes_back_clean(serve: S
 
 
 @pytest.mark.row("T06")
-async def test_the_next_ring_opens_a_clean_run_where_no_retry_does(serve: Serve) -> None:
+async def test_the_next_signal_opens_a_clean_run_where_no_retry_does(serve: Serve) -> None:
     world = World("incompatible-unretried")
-    world.find = waiting("it", again=600)
+    world.find = waiting("it", requeue_after=600)
     async with serve(world) as flow:
-        await flow.ring(retried=False)
+        await flow.send_signal(retried=False)
         await flow.settled()
         broken = (await flow.handle.describe()).run_id
     async with serve(world, workflows=CHANGED, after=flow) as flow:
         world.find = world.provisioned()
-        await flow.ring()
+        await flow.send_signal()
         assert (await failure_of(flow, broken)).startswith("[TMPRL1100] Nondeterminism")
         assert (await flow.handle.describe()).run_id == broken
-        await flow.ring()
+        await flow.send_signal()
         await until(lambda: world.condition("Ready")["status"] == "True")
         assert (await flow.handle.describe()).run_id != broken
 

@@ -9,7 +9,7 @@ from workflows.keystoneproject.workflow import KeystoneProject
 
 with workflow.unsafe.imports_passed_through():
     from workflows.reconcile import steps
-    from workflows.reconcile.run_state import Carry
+    from workflows.reconcile.run_state import RunState
 
 PATCH = "examine-first"
 
@@ -19,17 +19,17 @@ class Guarded(KeystoneProject):
     """Examines before it admits, in runs that have not passed without it."""
 
     @workflow.init
-    def __init__(self, carry: Carry | None = None) -> None:
-        super().__init__(carry)
+    def __init__(self, run_state: RunState | None = None) -> None:
+        super().__init__(run_state)
 
     @workflow.run
-    async def run(self, carry: Carry | None = None) -> None:
-        await super().run(carry)
+    async def run(self, run_state: RunState | None = None) -> None:
+        await super().run(run_state)
 
-    async def one_pass(self) -> None:
+    async def reconcile(self) -> None:
         if workflow.patched(PATCH):
             await self.step(steps.EXAMINE, self.ref, "examine first")
-        await super().one_pass()
+        await super().reconcile()
 
 
 @workflow.defn(name="KeystoneProjectTeardown", failure_exception_types=[workflow.NondeterminismError])
@@ -37,17 +37,17 @@ class GuardedTeardown(KeystoneProjectTeardown):
     """Examines twice."""
 
     @workflow.init
-    def __init__(self, carry: Carry | None = None) -> None:
-        super().__init__(carry)
+    def __init__(self, run_state: RunState | None = None) -> None:
+        super().__init__(run_state)
 
     @workflow.run
-    async def run(self, carry: Carry | None = None) -> None:
-        await super().run(carry)
+    async def run(self, run_state: RunState | None = None) -> None:
+        await super().run(run_state)
 
-    async def one_pass(self) -> None:
+    async def reconcile(self) -> None:
         if workflow.patched(PATCH):
             await self.step(steps.EXAMINE, self.ref, "examine first")
-        await super().one_pass()
+        await super().reconcile()
 
 
 @workflow.defn(name="KeystoneProject", failure_exception_types=[workflow.NondeterminismError])
@@ -55,16 +55,16 @@ class Unguarded(KeystoneProject):
     """Examines before it admits, whatever the run has done so far."""
 
     @workflow.init
-    def __init__(self, carry: Carry | None = None) -> None:
-        super().__init__(carry)
+    def __init__(self, run_state: RunState | None = None) -> None:
+        super().__init__(run_state)
 
     @workflow.run
-    async def run(self, carry: Carry | None = None) -> None:
-        await super().run(carry)
+    async def run(self, run_state: RunState | None = None) -> None:
+        await super().run(run_state)
 
-    async def one_pass(self) -> None:
+    async def reconcile(self) -> None:
         await self.step(steps.EXAMINE, self.ref, "examine first")
-        await super().one_pass()
+        await super().reconcile()
 
 
 @workflow.defn(name="KeystoneProjectTeardown", failure_exception_types=[workflow.NondeterminismError])
@@ -72,13 +72,13 @@ class UnguardedTeardown(KeystoneProjectTeardown):
     """Admits before it examines, whatever the run has done so far."""
 
     @workflow.init
-    def __init__(self, carry: Carry | None = None) -> None:
-        super().__init__(carry)
+    def __init__(self, run_state: RunState | None = None) -> None:
+        super().__init__(run_state)
 
     @workflow.run
-    async def run(self, carry: Carry | None = None) -> None:
-        await super().run(carry)
+    async def run(self, run_state: RunState | None = None) -> None:
+        await super().run(run_state)
 
-    async def one_pass(self) -> None:
+    async def reconcile(self) -> None:
         await self.step(steps.ADMIT, self.ref, "admit first")
-        await super().one_pass()
+        await super().reconcile()

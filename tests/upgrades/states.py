@@ -60,6 +60,6 @@ async def touched(rollout: Rollout, *refs: OrderRef) -> None:
     )
 
 
-async def ringing(rollout: Rollout, *refs: OrderRef) -> None:
+async def signalling(rollout: Rollout, *refs: OrderRef) -> None:
     for ref in refs:
         await rollout.client.get_workflow_handle(ref.workflow_id).signal(RESYNC)

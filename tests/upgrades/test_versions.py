@@ -7,10 +7,10 @@ import asyncio
 import pytest
 
 from tests.upgrades.rollout import Rollout
-from tests.upgrades.states import all_come_out, in_every_state, one_is_in_a_step, ringing, touched
+from tests.upgrades.states import all_come_out, in_every_state, one_is_in_a_step, signalling, touched
 from tests.world import until
 from workflows.reconcile.order import RESYNC
-from workflows.reconcile.run import MANY_RINGS
+from workflows.reconcile.run import MANY_SIGNALS
 
 pytestmark = [pytest.mark.api, pytest.mark.timeout(420)]
 
@@ -46,7 +46,7 @@ async def test_a_version_gets_no_order_until_it_is_current_and_then_every_one(ro
     # Runs that begin under the new version take its way: continued as new, handed over, or started.
     handle = rollout.client.get_workflow_handle(early.workflow_id)
     run = (await handle.describe()).run_id
-    await asyncio.gather(*(handle.signal(RESYNC) for _ in range(MANY_RINGS + 1)))
+    await asyncio.gather(*(handle.signal(RESYNC) for _ in range(MANY_SIGNALS + 1)))
     await world.delete(late := orders.living[1])  # nobody plays K-ORC: its teardown waits
     fresh = await world.order("fresh")
 
@@ -114,7 +114,7 @@ async def test_a_release_that_cannot_follow_fails_runs_which_come_back_clean_and
     await rollout.make_current(third)
     await rollout.leave(second)
     async with world.korc.playing():
-        await ringing(rollout, *orders.living)
+        await signalling(rollout, *orders.living)
 
         async def passed_again() -> bool:
             return all([(await rollout.served_by(ref))[-1:] == ["1"] for ref in orders.living])
@@ -136,7 +136,7 @@ async def test_without_versions_two_releases_serve_side_by_side_and_then_the_lat
     async with world.korc.playing():
         new = [await world.order(f"new-{number}") for number in range(8)]
         await rollout.becomes_ready(*new)
-        await ringing(rollout, *new)
+        await signalling(rollout, *new)
         await rollout.leave(first)
         await rollout.becomes_ready(*orders.living, *new, await world.order("late"))
         await rollout.gone(orders.dying)

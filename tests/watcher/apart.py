@@ -21,7 +21,7 @@ from tests.watcher.objects import Recorder, ref, until
 from tests.watcher.running import running
 from watcher.engine import Engine
 from watcher.index import Plane
-from watcher.signals import Doorbell
+from watcher.signals import Signaller
 from watcher.stream import Pace
 from watcher.workqueue import Rates
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, Kind
@@ -159,39 +159,39 @@ class Mine(Recorder):
         super().__init__()
         self.namespaces = namespaces
 
-    async def ring(self, ref: OrderRef, plane: Plane | None) -> str:
-        return await super().ring(ref, plane) if ref.namespace in self.namespaces else "rung"
+    async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
+        return await super().send_signal(ref, plane) if ref.namespace in self.namespaces else "rung"
 
     def take(self) -> list[OrderRef]:
         """The rings since the last time."""
-        rung, self.rings = self.rung, []
-        return rung
+        signalled, self.signals = self.signalled, []
+        return signalled
 
 
 @asynccontextmanager
 async def watching(
-    cluster: Cluster, doorbell: Doorbell, pace: Pace | None = None, rates: Rates = RATES
+    cluster: Cluster, signaller: Signaller, pace: Pace | None = None, rates: Rates = RATES
 ) -> AsyncIterator[Engine]:
     """The active replica, once everything it counts was heard."""
     try:
-        async with running(Engine(cluster, doorbell, "c5c3-clusters", REGISTRY, rates=rates, pace=pace)) as engine:
+        async with running(Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=rates, pace=pace)) as engine:
             await until(lambda: not engine.stale(90))
             yield engine
     finally:
         await cluster.close()
 
 
-async def quiet(doorbell: Mine, seconds: float = 1.0) -> Sequence[OrderRef]:
+async def quiet(signaller: Mine, seconds: float = 1.0) -> Sequence[OrderRef]:
     """What was rung, once nothing was for so long."""
-    rung: list[OrderRef] = []
+    signalled: list[OrderRef] = []
     while True:
         await asyncio.sleep(seconds)
-        if not (more := doorbell.take()):
-            return rung
-        rung += more
+        if not (more := signaller.take()):
+            return signalled
+        signalled += more
 
 
-async def woken(doorbell: Mine, *orders: OrderRef) -> None:
+async def woken(signaller: Mine, *orders: OrderRef) -> None:
     """These orders were rung, and then nobody else."""
-    await until(lambda: set(orders) <= set(doorbell.rung))
-    assert set(await quiet(doorbell)) == set(orders)
+    await until(lambda: set(orders) <= set(signaller.signalled))
+    assert set(await quiet(signaller)) == set(orders)

@@ -109,7 +109,7 @@ class Recorder:
     """A doorbell. `refusing` makes it take nothing, `poison` not that one; `slow` is how long each ring takes."""
 
     def __init__(self) -> None:
-        self.rings: list[tuple[float, OrderRef, bool]] = []
+        self.signals: list[tuple[float, OrderRef, bool]] = []
         self.tries = 0
         self.refusing: NotTaken | None = None
         self.poison: OrderRef | None = None
@@ -119,7 +119,7 @@ class Recorder:
         self.at_once = 0
         self.most_at_once = 0
 
-    async def ring(self, ref: OrderRef, plane: Plane | None) -> str:
+    async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
         start = plane is not None
         self.tries += 1
         self.at_once += 1
@@ -130,7 +130,7 @@ class Recorder:
                 raise self.refusing
             if ref == self.poison:
                 raise self.poisoned
-            self.rings.append((time.monotonic(), ref, start))
+            self.signals.append((time.monotonic(), ref, start))
             return "rung" if start else "signalled"
         finally:
             self.at_once -= 1
@@ -143,11 +143,11 @@ class Recorder:
                 yield found
 
     @property
-    def rung(self) -> list[OrderRef]:
-        return [ref for _, ref, _ in self.rings]
+    def signalled(self) -> list[OrderRef]:
+        return [ref for _, ref, _ in self.signals]
 
     def started(self, ref: OrderRef) -> bool:
-        return any(start for _, rung, start in self.rings if rung == ref)
+        return any(start for _, signalled, start in self.signals if signalled == ref)
 
 
 async def until(what: Any, seconds: float = 30.0) -> None:

@@ -46,16 +46,16 @@ def condition(status: str, type_: str = "Available", **more: object) -> Object:
 async def test_each_source_wakes_exactly_its_orders_and_our_own_writes_nobody(
     api_stack: Stack, place: Place, tmp_path: Path
 ) -> None:
-    doorbell = Mine(place.namespace)
+    signaller = Mine(place.namespace)
     home, away = place.ref(), place.ref("far", EDGE)
-    async with watching(await operator(api_stack, tmp_path), doorbell) as engine:
+    async with watching(await operator(api_stack, tmp_path), signaller) as engine:
         await until(lambda: engine.engaged.get(EDGE))
         near = await place.order()
-        await woken(doorbell, home)
+        await woken(signaller, home)
         far = await place.order("far", place.target)
-        await woken(doorbell, away)
+        await woken(signaller, away)
         await place.order("bystander")
-        await woken(doorbell, place.ref("bystander"))
+        await woken(signaller, place.ref("bystander"))
 
         await place.status(
             KEYSTONE_PROJECT, near, {"observedGeneration": 1, "conditions": [condition("False", "Ready")]}
@@ -64,38 +64,38 @@ async def test_each_source_wakes_exactly_its_orders_and_our_own_writes_nobody(
         await place.patch(KEYSTONE_PROJECT, "reporting",
             {"metadata": {"finalizers": ["c5c3.io/keystoneproject-teardown"]}},
         )  # fmt: skip
-        assert await quiet(doorbell) == [], "our own status and finalizer writes"
+        assert await quiet(signaller) == [], "our own status and finalizer writes"
 
         for of in (home, away):
             child = await place.child(f"{of.name}-project", of)
-            assert await quiet(doorbell) == [], "our own creation of a child"
+            assert await quiet(signaller) == [], "our own creation of a child"
             await place.status(KORC_PROJECT, child, {"conditions": [condition("False")]})
-            await woken(doorbell, of)
+            await woken(signaller, of)
             await place.status(KORC_PROJECT, child, {"conditions": [condition("True")], "id": "1234"})
-            await woken(doorbell, of)
+            await woken(signaller, of)
             await place.delete(KORC_PROJECT, child)
-            await woken(doorbell, of)
+            await woken(signaller, of)
 
-        await wakes_by_reference(place, doorbell, KEYSTONE_ROLE_ASSIGNMENT, {})
-        await wakes_by_reference(place, doorbell, KEYSTONE_APPLICATION_CREDENTIAL, {})
+        await wakes_by_reference(place, signaller, KEYSTONE_ROLE_ASSIGNMENT, {})
+        await wakes_by_reference(place, signaller, KEYSTONE_APPLICATION_CREDENTIAL, {})
 
         plane = await place.create_plane()
         everyone = {home, away, place.ref("bystander")}
-        await woken(doorbell, *everyone)
+        await woken(signaller, *everyone)
         await place.status(CONTROL_PLANE, plane, {"conditions": [condition("False", "AdminCredentialReady")]})
-        await woken(doorbell, *everyone)
+        await woken(signaller, *everyone)
         other = [condition("False", "AdminCredentialReady", message="other words"), condition("True", "Ready")]
         await place.status(CONTROL_PLANE, plane, {"conditions": other})
-        assert await quiet(doorbell) == [], "a status of the plane's that no gate reads"
+        assert await quiet(signaller) == [], "a status of the plane's that no gate reads"
         await place.status(CONTROL_PLANE, plane, {"conditions": [condition("True", "AdminCredentialReady")]})
-        await woken(doorbell, *everyone)
+        await woken(signaller, *everyone)
         await place.delete(CONTROL_PLANE, plane)
-        await woken(doorbell, *everyone)
+        await woken(signaller, *everyone)
         await place.patch(KEYSTONE_PROJECT, "reporting", {"metadata": {"finalizers": None}})
         assert engine.stale(90) == []
 
 
-async def wakes_by_reference(place: Place, doorbell: Mine, kind: Kind, spec: Object) -> None:
+async def wakes_by_reference(place: Place, signaller: Mine, kind: Kind, spec: Object) -> None:
     """An order that names a project wakes that of its own cluster when it comes and when it goes, not in between."""
     spec = {
         "controlPlaneRef": {"name": place.plane, "namespace": PLANE_NAMESPACE},
@@ -107,32 +107,32 @@ async def wakes_by_reference(place: Place, doorbell: Mine, kind: Kind, spec: Obj
         made = await place.create(
             kind, {"metadata": {"name": "naming", "namespace": place.namespace}, "spec": spec}, cluster
         )
-        await woken(doorbell, of)
+        await woken(signaller, of)
         await place.patch(kind, "naming", {"metadata": {"labels": {"a": "b"}}}, cluster)
-        assert await quiet(doorbell) == []
+        assert await quiet(signaller) == []
         await place.delete(kind, made, cluster)
-        await woken(doorbell, of)
+        await woken(signaller, of)
 
 
 @pytest.mark.row("S18")
 async def test_an_order_that_goes_without_our_finalizer_is_left_alone(
     api_stack: Stack, place: Place, tmp_path: Path
 ) -> None:
-    doorbell = Mine(place.namespace)
+    signaller = Mine(place.namespace)
     made = await place.order(finalizers=["example.com/foreign"])
     await place.delete(KEYSTONE_PROJECT, made)
-    async with watching(await operator(api_stack, tmp_path), doorbell):
-        await until(lambda: doorbell.rings)
-        assert not doorbell.started(place.ref()), "nothing is started for it after a cold start"
+    async with watching(await operator(api_stack, tmp_path), signaller):
+        await until(lambda: signaller.signals)
+        assert not signaller.started(place.ref()), "nothing is started for it after a cold start"
         await place.patch(KEYSTONE_PROJECT, "reporting", {"metadata": {"labels": {"a": "b"}}})
-        await quiet(doorbell)
-        assert not any(start for _, _, start in doorbell.rings)
+        await quiet(signaller)
+        assert not any(start for _, _, start in signaller.signals)
         held = await place.management.get(KEYSTONE_PROJECT, place.namespace, "reporting")
         assert held
         assert held["metadata"]["finalizers"] == ["example.com/foreign"]
         await place.patch(KEYSTONE_PROJECT, "reporting", {"metadata": {"finalizers": None}})
-        await quiet(doorbell)
-    assert not any(start for _, _, start in doorbell.rings)
+        await quiet(signaller)
+    assert not any(start for _, _, start in signaller.signals)
 
 
 async def test_the_operators_rights_are_enough_to_start(api_stack: Stack, tmp_path: Path) -> None:

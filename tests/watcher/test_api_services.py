@@ -102,36 +102,36 @@ async def test_each_source_wakes_exactly_its_registrations(
         service("images", services.near), service("volumes", services.near), service("images", services.far),
     )  # fmt: skip
     everyone = (mine, beside, away)
-    doorbell = Mine(services.near, services.far)
-    async with watching(await operator(api_stack, tmp_path), doorbell, rates=RATES) as engine:
+    signaller = Mine(services.near, services.far)
+    async with watching(await operator(api_stack, tmp_path), signaller, rates=RATES) as engine:
         order = await services.order(mine)
-        await woken(doorbell, mine)
+        await woken(signaller, mine)
         for ref in (beside, away):
             await services.order(ref)
-            await woken(doorbell, ref)
+            await woken(signaller, ref)
 
         made = [await services.make(body) for body in services.children(order)]
         kinds = {child["kind"] for child in made}
         assert kinds == {*sweep.BESIDE_THE_PLANE, *sweep.BESIDE_THE_ORDER, sweep.SECRETS}
-        assert await quiet(doorbell) == [], "what it made itself"
+        assert await quiet(signaller) == [], "what it made itself"
         first = {child["kind"]: child for child in reversed(made)}
         secrets = [child for child in made if child["kind"] == "Secret"]
         assert [child["metadata"]["namespace"] for child in secrets] == [PLANE_NAMESPACE, services.near]
         for child in (*(first[kind] for kind in sorted(kinds - {"Secret"})), *secrets):
             await services.says(child, "False")
-            await woken(doorbell, mine)
+            await woken(signaller, mine)
         for child in (*(first[kind] for kind in sorted(kinds - {"Secret"})), *secrets):
             await services.delete(child)
-            await woken(doorbell, mine)
+            await woken(signaller, mine)
 
-        await of_nobody(services, doorbell, mine, made)
-        await by_owner(services, doorbell, mine, order)
-        await by_name(services, doorbell, mine, away)
-        await by_plane(services, doorbell, everyone)
+        await of_nobody(services, signaller, mine, made)
+        await by_owner(services, signaller, mine, order)
+        await by_name(services, signaller, mine, away)
+        await by_plane(services, signaller, everyone)
         assert engine.stale(90) == []
 
 
-async def of_nobody(services: Services, doorbell: Mine, mine: OrderRef, made: list[Object]) -> None:
+async def of_nobody(services: Services, signaller: Mine, mine: OrderRef, made: list[Object]) -> None:
     """Half of the name, or none, is nobody's, as is what somebody else has with the same prefix."""
     spec = next(child["spec"] for child in made if child["kind"] == KORC_PROJECT.kind)
     name, namespace = "c5c3.io/keystoneservice-name", "c5c3.io/keystoneservice-namespace"
@@ -141,10 +141,10 @@ async def of_nobody(services: Services, doorbell: Mine, mine: OrderRef, made: li
             child = await services.make({**body, "metadata": {**meta, "labels": labels}})
             await services.says(child, "True")
             await services.delete(child)
-    assert await quiet(doorbell) == []
+    assert await quiet(signaller) == []
 
 
-async def by_owner(services: Services, doorbell: Mine, mine: OrderRef, order: Object) -> None:
+async def by_owner(services: Services, signaller: Mine, mine: OrderRef, order: Object) -> None:
     """The reference operator leaves the labels off its delivery objects."""
     for body in services.children(order):
         if body["kind"] in sweep.BESIDE_THE_ORDER:
@@ -152,54 +152,54 @@ async def by_owner(services: Services, doorbell: Mine, mine: OrderRef, order: Ob
             assert meta["ownerReferences"][0]["uid"] == order["metadata"]["uid"]
             child = await services.make({**body, "metadata": meta})
             await services.says(child, "True")
-            await woken(doorbell, mine)
+            await woken(signaller, mine)
             await services.delete(child)
-            await woken(doorbell, mine)
+            await woken(signaller, mine)
             stray = await services.make({**body, "metadata": {**meta, "ownerReferences": []}})
             await services.says(stray, "True")
             await services.delete(stray)
-            assert await quiet(doorbell) == []
+            assert await quiet(signaller) == []
 
 
-async def by_name(services: Services, doorbell: Mine, mine: OrderRef, away: OrderRef) -> None:
+async def by_name(services: Services, signaller: Mine, mine: OrderRef, away: OrderRef) -> None:
     """The consumer Secret, of a registration that there is."""
     for ref in (mine, away):
         consumer = await services.secret(delivery.consumer_name(ref), ref.namespace)
-        await woken(doorbell, ref)
+        await woken(signaller, ref)
         await services.touch(consumer, {"a": "b"})
-        await woken(doorbell, ref)
+        await woken(signaller, ref)
         await services.delete(consumer)
-        await woken(doorbell, ref)
+        await woken(signaller, ref)
     for name in ("absent-credentials", "images", f"{prefix(mine)}stranger"):
         theirs = await services.secret(name, services.near)
         await services.touch(theirs, {"a": "b"})
         await services.delete(theirs)
-    assert await quiet(doorbell) == []
+    assert await quiet(signaller) == []
 
 
-async def by_plane(services: Services, doorbell: Mine, everyone: tuple[OrderRef, ...]) -> None:
+async def by_plane(services: Services, signaller: Mine, everyone: tuple[OrderRef, ...]) -> None:
     """Gate and allow-list, at once and in every namespace."""
     plane = await services.place.create_plane()
-    await woken(doorbell, *everyone)
+    await woken(signaller, *everyone)
     for status in ("False", "True"):
         condition = {"type": "AdminCredentialReady", "status": status, "reason": "R", "message": "m",
                      "lastTransitionTime": WHEN}  # fmt: skip
         await services.place.status(CONTROL_PLANE, plane, {"conditions": [condition]})
-        await woken(doorbell, *everyone)
+        await woken(signaller, *everyone)
     allowed = {"spec": {"korc": {"serviceRegistrations": {"allowedNamespaces": [services.far]}}}}
     to, name = services.place.management, services.place.plane
     await patiently(lambda: to.patch(CONTROL_PLANE, PLANE_NAMESPACE, name, allowed))
-    await woken(doorbell, *everyone)
+    await woken(signaller, *everyone)
     await services.place.delete(CONTROL_PLANE, plane)
-    await woken(doorbell, *everyone)
+    await woken(signaller, *everyone)
 
 
 @pytest.mark.row("A20")
 async def test_one_that_is_ready_hears_of_what_people_do_and_not_that_all_is_well(
     api_stack: Stack, services: Services, tmp_path: Path
 ) -> None:
-    mine, doorbell = service("images", services.near), Mine(services.near)
-    async with watching(await operator(api_stack, tmp_path), doorbell, rates=RATES) as engine:
+    mine, signaller = service("images", services.near), Mine(services.near)
+    async with watching(await operator(api_stack, tmp_path), signaller, rates=RATES) as engine:
         order = await services.order(mine)
         made = [await services.make(body) for body in services.children(order)]
         consumer = await services.secret(delivery.consumer_name(mine), mine.namespace)
@@ -207,28 +207,28 @@ async def test_one_that_is_ready_hears_of_what_people_do_and_not_that_all_is_wel
                  "lastTransitionTime": WHEN}  # fmt: skip
         await services.place.status(KEYSTONE_SERVICE, order, {"conditions": [ready]})
         await until(lambda: engine.index.is_ready(mine))
-        await quiet(doorbell)
+        await quiet(signaller)
         for child in made:
             if child["kind"] != "Secret":
                 more = {"syncedResourceVersion": "1-a"} if child["kind"] == PUSH_SECRET.kind else {}
                 await services.says(child, "True", **more)
         by_name = {child["metadata"]["name"].removeprefix(prefix(mine)): child for child in made}
         await services.delete(by_name["user-probe"])
-        assert await quiet(doorbell) == []
+        assert await quiet(signaller) == []
 
         await services.touch(by_name["user"], {GENERATION: ""})
-        await woken(doorbell, mine)
+        await woken(signaller, mine)
         for child in (by_name["domain"], next(child for child in made if child["kind"] == "Role")):
             await services.delete(child)
-            await woken(doorbell, mine)
+            await woken(signaller, mine)
         await services.says(by_name["service"], "False")
-        await woken(doorbell, mine)
+        await woken(signaller, mine)
         await services.touch(by_name["backup"], {delivery.PUSH_HASH: "0"})
-        await woken(doorbell, mine)
+        await woken(signaller, mine)
         for child in (consumer, by_name["source"], by_name["password-v1"]):
             await services.touch(child, {"a": "b"})
-            await woken(doorbell, mine)
+            await woken(signaller, mine)
             await services.delete(child)
-            await woken(doorbell, mine)
+            await woken(signaller, mine)
         await services.secret(delivery.consumer_name(mine), mine.namespace)
-        assert await quiet(doorbell) == [], "what it waits for is there again, and it never ceased to be Ready"
+        assert await quiet(signaller) == [], "what it waits for is there again, and it never ceased to be Ready"

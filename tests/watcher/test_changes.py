@@ -113,10 +113,10 @@ def put(found: Object, path: str, value: Any) -> Object:
         ("reference", "status/conditions", [{"type": "Ready"}], False),
     ],
 )
-def test_a_change_is_what_a_judge_reads(kind: str, path: str, value: object, news: bool) -> None:
+def test_a_change_is_what_a_decision_reads(kind: str, path: str, value: object, changed: bool) -> None:
     facts, before = FACTS[kind], MADE[kind]
     after = put(before, path, value)
-    assert (changes.digest(facts(before)) != changes.digest(facts(after))) is news
+    assert (changes.digest(facts(before)) != changes.digest(facts(after))) is changed
 
 
 @pytest.mark.parametrize(
@@ -155,7 +155,7 @@ LEAVING: Any = {"deletionTimestamp": "2026-11-30T00:00:00Z"}
     ],
 )
 def test_well_is_available_as_it_is_written_and_there_to_stay(found: Object, well: bool) -> None:
-    assert changes.well(found) is well
+    assert changes.healthy(found) is well
 
 
 @pytest.mark.parametrize(
@@ -182,9 +182,9 @@ def test_what_people_write_is_told_from_what_controllers_say(field: str) -> None
 
 
 def test_a_child_nobody_has_looked_at_says_nothing() -> None:
-    assert changes.unspoken(child())
-    assert not changes.unspoken(child(status="False"))
-    assert not changes.unspoken(child(deletionTimestamp="2026-11-30T00:00:00Z"))
+    assert changes.without_status(child())
+    assert not changes.without_status(child(status="False"))
+    assert not changes.without_status(child(deletionTimestamp="2026-11-30T00:00:00Z"))
 
 
 @pytest.mark.parametrize("broken", [{}, {"metadata": None}, {"metadata": {}, "status": [], "spec": "x"},
@@ -201,4 +201,4 @@ def test_what_other_people_write_is_never_too_strange(broken: Object) -> None:
 def test_an_available_child_whose_update_failed_is_not_well(status: str, reason: str) -> None:
     found = says(part("endpoint"), "Available", "True")
     found["status"]["conditions"].append({"type": "Progressing", "status": status, "reason": reason})
-    assert changes.well(found) is (reason == "Success")
+    assert changes.healthy(found) is (reason == "Success")

@@ -43,10 +43,10 @@ RATES = Rates(fold=0.02, fold_child=0.02, hold=0, cold=50, first_pause=0.05, lon
 
 
 class Rig:
-    def __init__(self, server: Server, engine: Engine, doorbell: Recorder) -> None:
+    def __init__(self, server: Server, engine: Engine, signaller: Recorder) -> None:
         self.server = server
         self.engine = engine
-        self.doorbell = doorbell
+        self.signaller = signaller
 
 
 def registration(name: str, url: str, *, created: str = "", **data: str) -> Object:
@@ -68,35 +68,35 @@ def registration(name: str, url: str, *, created: str = "", **data: str) -> Obje
 async def rig() -> AsyncIterator[Rig]:
     """Not started yet: tests say first what the servers hold."""
     async with serving() as (server, cluster):
-        doorbell = Recorder()
-        yield Rig(server, Engine(cluster, doorbell, "c5c3-clusters", REGISTRY, rates=RATES, pace=PACE), doorbell)
+        signaller = Recorder()
+        yield Rig(server, Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=RATES, pace=PACE), signaller)
 
 
-async def test_a_cold_start_rings_every_order_and_every_run_whose_order_is_gone(rig: Rig) -> None:
+async def test_a_cold_start_signals_every_order_and_every_run_whose_order_is_gone(rig: Rig) -> None:
     rig.server.objects = [ready(order("done")), order("young")]
-    rig.doorbell.open = [ref("gone"), ref("done"), ref("elsewhere", cluster="edge-9")]
+    rig.signaller.open = [ref("gone"), ref("done"), ref("elsewhere", cluster="edge-9")]
     async with running(rig.engine):
-        await until(lambda: len(rig.doorbell.rings) == 3)
+        await until(lambda: len(rig.signaller.signals) == 3)
         await asyncio.sleep(0.2)
-    assert set(rig.doorbell.rung) == {ref("done"), ref("young"), ref("gone")}
-    assert not rig.doorbell.started(ref("gone"))
-    assert rig.doorbell.started(ref("young"))
-    assert rig.doorbell.rung.index(ref("young")) < rig.doorbell.rung.index(ref("done"))
+    assert set(rig.signaller.signalled) == {ref("done"), ref("young"), ref("gone")}
+    assert not rig.signaller.started(ref("gone"))
+    assert rig.signaller.started(ref("young"))
+    assert rig.signaller.signalled.index(ref("young")) < rig.signaller.signalled.index(ref("done"))
 
 
 @pytest.mark.row("T13")
-async def test_orders_written_while_temporal_is_down_are_rung_afterwards(rig: Rig) -> None:
-    rig.doorbell.refusing = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
-    rig.doorbell.open = [ref("gone")]
+async def test_orders_written_while_temporal_is_down_are_signalled_afterwards(rig: Rig) -> None:
+    rig.signaller.refusing = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
+    rig.signaller.open = [ref("gone")]
     async with running(rig.engine):
         await until(lambda: rig.server.versions)
         await rig.server.of("keystoneprojects").say("ADDED", order("new"))
         await asyncio.sleep(0.3)
-        assert rig.doorbell.rings == []
+        assert rig.signaller.signals == []
         health = Health(engine=rig.engine, queue_seconds=0.2)
         assert any("a ring waits" in why for why in health.why_not_ready())
-        rig.doorbell.refusing = None
-        await until(lambda: {ref("new"), ref("gone")} <= set(rig.doorbell.rung))
+        rig.signaller.refusing = None
+        await until(lambda: {ref("new"), ref("gone")} <= set(rig.signaller.signalled))
         assert health.why_not_ready() == []
 
 
@@ -105,14 +105,14 @@ async def test_each_source_wakes_its_orders_on_both_clusters(rig: Rig) -> None:
         rig.server.of("secrets").objects = [registration("edge-1", target.url)]
         target.objects = [ready(order("far"))]
         await rig.server.of("secrets").say("ADDED", registration("edge-1", target.url))
-        await until(lambda: rig.doorbell.rung == [ref("far", cluster="edge-1")])
+        await until(lambda: rig.signaller.signalled == [ref("far", cluster="edge-1")])
         await rig.server.of("controlplanes").say("ADDED", plane())
-        await until(lambda: len(rig.doorbell.rings) == 2)
+        await until(lambda: len(rig.signaller.signals) == 2)
         await rig.server.of("projects").say("ADDED", child(of=ref("far", cluster="edge-1"), status="True"))
-        await until(lambda: len(rig.doorbell.rings) == 3)
+        await until(lambda: len(rig.signaller.signals) == 3)
         await target.say("MODIFIED", order("far", generation=2))
-        await until(lambda: len(rig.doorbell.rings) == 4)
-    assert set(rig.doorbell.rung) == {ref("far", cluster="edge-1")}
+        await until(lambda: len(rig.signaller.signals) == 4)
+    assert set(rig.signaller.signalled) == {ref("far", cluster="edge-1")}
 
 
 async def test_a_bad_registration_disturbs_nobody_and_is_read_again_when_corrected(
@@ -130,7 +130,7 @@ async def test_a_bad_registration_disturbs_nobody_and_is_read_again_when_correct
         other.objects = [order("o")]
         with caplog.at_level(logging.ERROR):
             async with running(rig.engine):
-                await until(lambda: rig.doorbell.rung == [ref("o", cluster="good")])
+                await until(lambda: rig.signaller.signalled == [ref("o", cluster="good")])
                 await until(lambda: len(rig.engine.engaged) == 4)
                 assert rig.engine.engaged == {"bad": False, "strange": False, "empty": False, "good": True}
                 assert [len(m) < 300 and "is not listened to" in m for m in caplog.messages] == [True] * 3
@@ -138,7 +138,7 @@ async def test_a_bad_registration_disturbs_nobody_and_is_read_again_when_correct
                 assert rig.engine.stale(30) == []
                 target.objects = [order("t")]
                 await secrets.say("MODIFIED", registration("bad", target.url))
-                await until(lambda: ref("t", cluster="bad") in rig.doorbell.rung)
+                await until(lambda: ref("t", cluster="bad") in rig.signaller.signalled)
                 assert rig.engine.engaged["bad"]
 
 
@@ -172,16 +172,16 @@ async def test_a_cluster_that_is_removed_is_left_alone_and_others_go_on(rig: Rig
         target.objects = [order("far")]
         async with running(rig.engine):
             await until(lambda: rig.engine.engaged.get("edge-1"))
-            await until(lambda: len(rig.doorbell.rings) == 1)
+            await until(lambda: len(rig.signaller.signals) == 1)
             streams = len(rig.engine.streams)
             await secrets.say("DELETED", registration("edge-1", target.url))
             await until(lambda: not rig.engine.engaged)
             assert len(rig.engine.streams) == streams - sum(source.on_targets for source in sources_of(REGISTRY))
             assert ref("far", cluster="edge-1") not in rig.engine.index
             await rig.server.of("keystoneprojects").say("ADDED", order("near"))
-            await until(lambda: ref("near") in rig.doorbell.rung)
+            await until(lambda: ref("near") in rig.signaller.signalled)
             await secrets.say("ADDED", registration("edge-1", target.url))
-            await until(lambda: rig.doorbell.rung.count(ref("far", cluster="edge-1")) == 2)
+            await until(lambda: rig.signaller.signalled.count(ref("far", cluster="edge-1")) == 2)
 
 
 async def test_a_cluster_that_is_registered_twice_is_served_as_the_older_registration(
@@ -195,22 +195,22 @@ async def test_a_cluster_that_is_registered_twice_is_served_as_the_older_registr
         second = registration("another", target.url, created="2026-02-01T00:00:00Z")
         secrets.objects = [second, first]
         async with running(rig.engine):
-            await until(lambda: rig.engine.sight().doubles == {("another", "edge-1"): 1})
+            await until(lambda: rig.engine.snapshot().doubles == {("another", "edge-1"): 1})
             assert [m for m in caplog.messages if "clusters edge-1 and another are the same" in m]
-            await until(lambda: old in rig.doorbell.rung)
+            await until(lambda: old in rig.signaller.signalled)
             await asyncio.sleep(0.2)
-            rig.doorbell.rings.clear()
+            rig.signaller.signals.clear()
             await target.say("MODIFIED", order("far", generation=2))
-            await until(lambda: rig.doorbell.rings)
+            await until(lambda: rig.signaller.signals)
             await asyncio.sleep(0.2)
-            assert set(rig.doorbell.rung) == {old}
+            assert set(rig.signaller.signalled) == {old}
             await secrets.say("DELETED", first)
-            await until(lambda: new in rig.doorbell.rung)
-            assert rig.doorbell.started(new)
-            assert not rig.engine.sight().doubles
+            await until(lambda: new in rig.signaller.signalled)
+            assert rig.signaller.started(new)
+            assert not rig.engine.snapshot().doubles
 
 
-async def test_who_has_a_database_on_a_cluster_is_rung_when_it_is_heard_again(rig: Rig) -> None:
+async def test_who_has_a_database_on_a_cluster_is_signalled_when_it_is_heard_again(rig: Rig) -> None:
     """What was deleted there meanwhile is on no list that we ever had."""
     keystone = {"services": {"keystone": {"targetClusterRef": {"name": "edge-1"}}}}
     rig.server.of("controlplanes").objects = [{**plane(), "spec": keystone}]
@@ -218,10 +218,10 @@ async def test_who_has_a_database_on_a_cluster_is_rung_when_it_is_heard_again(ri
     rig.server.objects = [ready(order("elsewhere"))]
     ours = OrderRef(kind="MariaDBDatabase", cluster="", namespace="team-a", name="reports")
     async with running(rig.engine):
-        await until(lambda: set(rig.doorbell.rung) == {ours, ref("elsewhere")})
+        await until(lambda: set(rig.signaller.signalled) == {ours, ref("elsewhere")})
         async with serving() as (target, _):
             await rig.server.of("secrets").say("ADDED", registration("edge-1", target.url))
-            await until(lambda: rig.doorbell.rung.count(ours) == 2)
+            await until(lambda: rig.signaller.signalled.count(ours) == 2)
 
 
 async def test_a_write_to_a_registration_that_says_the_same_starts_nothing_anew(rig: Rig) -> None:
@@ -264,9 +264,9 @@ async def test_a_dead_target_cluster_is_a_metric_and_no_outage(rig: Rig) -> None
         await until(lambda: rig.engine.stale(30) == [])
         await asyncio.sleep(0.5)
         assert rig.engine.stale(0.4) == []
-        assert rig.engine.sight().stream_ages["dead", "KeystoneProject"] > 0.4
+        assert rig.engine.snapshot().stream_ages["dead", "KeystoneProject"] > 0.4
         await rig.server.of("keystoneprojects").say("ADDED", order("near"))
-        await until(lambda: ref("near") in rig.doorbell.rung)
+        await until(lambda: ref("near") in rig.signaller.signalled)
 
 
 async def test_kinds_that_are_not_installed_are_no_outage(rig: Rig) -> None:
@@ -274,7 +274,7 @@ async def test_kinds_that_are_not_installed_are_no_outage(rig: Rig) -> None:
         rig.server.of(plural).always = lambda: web.Response(status=404, text="404 page not found\n")
     rig.server.objects = [order()]
     async with running(rig.engine):
-        await until(lambda: rig.doorbell.rung == [ref()])
+        await until(lambda: rig.signaller.signalled == [ref()])
         await until(lambda: rig.engine.stale(30) == [])
 
 
@@ -287,20 +287,20 @@ async def test_registrations_are_served_at_home_and_without_external_secrets_too
         secrets.objects = [registration("edge-1", target.url)]
         rig.server.of("keystoneservices").objects = [order("images")]
         async with running(rig.engine):
-            await until(lambda: rig.doorbell.rung == [service()])
-            assert rig.doorbell.started(service())
+            await until(lambda: rig.signaller.signalled == [service()])
+            assert rig.signaller.started(service())
             await until(lambda: rig.engine.stale(30) == [] and target.listed)
             await secrets.say("ADDED", secret("images-credentials"))
-            await until(lambda: len(rig.doorbell.rings) == 2)
+            await until(lambda: len(rig.signaller.signals) == 2)
             await secrets.say("MODIFIED", secret("theirs"))
             await rig.server.of("users").say("ADDED", says(part("u", of=service()), "Available", "True"))
-            await until(lambda: len(rig.doorbell.rings) == 3)
+            await until(lambda: len(rig.signaller.signals) == 3)
             assert target.of("keystoneservices").requests == []
             # Of Secrets, where databases are delivered, only the metadata is heard.
             assert all("as=PartialObjectMetadata" in accept for _, _, accept in target.of("secrets").requests)
             asked = [accept for what, _, accept in secrets.requests if what != "get"]
             assert all("as=PartialObjectMetadata" in accept for accept in asked)
-    assert set(rig.doorbell.rung) == {service()}
+    assert set(rig.signaller.signalled) == {service()}
 
 
 async def test_an_api_server_that_was_away_is_heard_again(rig: Rig) -> None:
@@ -315,37 +315,37 @@ async def test_an_api_server_that_was_away_is_heard_again(rig: Rig) -> None:
         rig.server.watches.append(saying(("ADDED", order("meanwhile", resourceVersion="101"))))
         for server in servers:
             server.always = None
-        await until(lambda: ref("meanwhile") in rig.doorbell.rung)
+        await until(lambda: ref("meanwhile") in rig.signaller.signalled)
 
 
-async def test_orders_are_rung_again_when_a_kind_is_listed_late(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_orders_are_signalled_again_when_a_kind_is_listed_late(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     """Meanwhile an order may have been found well and lost its project, and no list of ours would miss that."""
     monkeypatch.setattr(engine, "HELD_SECONDS", 0.3)
     rig.server.objects = [ready(order("served"))]
     projects = rig.server.of("projects")
     projects.always = lambda: web.Response(status=503)
     async with running(rig.engine):
-        await until(lambda: rig.doorbell.rung == [ref("served")])
+        await until(lambda: rig.signaller.signalled == [ref("served")])
         await asyncio.sleep(0.5)
-        assert rig.doorbell.rung == [ref("served")]
+        assert rig.signaller.signalled == [ref("served")]
         projects.always = None
-        await until(lambda: rig.doorbell.rung == [ref("served"), ref("served")])
+        await until(lambda: rig.signaller.signalled == [ref("served"), ref("served")])
 
 
-async def test_no_order_is_rung_at_a_start_before_its_children_are_listed(rig: Rig) -> None:
+async def test_no_order_is_signalled_at_a_start_before_its_children_are_listed(rig: Rig) -> None:
     rig.server.objects = [ready(order("served")), order("waits")]
     projects = rig.server.of("projects")
     projects.always = lambda: web.Response(status=503)
     async with running(rig.engine):
         await asyncio.sleep(0.5)
-        assert rig.doorbell.rung == []
+        assert rig.signaller.signalled == []
         projects.always = None
-        await until(lambda: rig.doorbell.rung == [ref("waits"), ref("served")])
+        await until(lambda: rig.signaller.signalled == [ref("waits"), ref("served")])
         await asyncio.sleep(0.3)
-        assert len(rig.doorbell.rung) == 2
+        assert len(rig.signaller.signalled) == 2
 
 
-async def test_an_order_whose_run_somebody_ended_is_rung_without_an_event(
+async def test_an_order_whose_run_somebody_ended_is_signalled_without_an_event(
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It may wait for what is not watched, so nobody else would ever miss its run."""
@@ -353,35 +353,37 @@ async def test_an_order_whose_run_somebody_ended_is_rung_without_an_event(
     rig.server.objects = [ready(order("served")), ready(order("ended")), order("waits"), over]
     rig.server.of("keystoneservices").objects = [ready(order("images"))]
     every = [ref("served"), ref("ended"), ref("waits"), service()]
-    rig.doorbell.open = list(every)
+    rig.signaller.open = list(every)
     monkeypatch.setattr(engine, "MISSED_SECONDS", 0.15)
     async with running(rig.engine):
-        await until(lambda: set(rig.doorbell.rung) == {*every, ref("over")})
+        await until(lambda: set(rig.signaller.signalled) == {*every, ref("over")})
         await asyncio.sleep(0.5)
-        assert len(rig.doorbell.rings) == 5, "an order with a run hears nothing"
+        assert len(rig.signaller.signals) == 5, "an order with a run hears nothing"
 
-        rig.doorbell.open = [ref("served"), ref("waits")]
-        await until(lambda: rig.doorbell.rung.count(ref("ended")) == rig.doorbell.rung.count(service()) == 2)
-        assert rig.doorbell.started(ref("ended"))
-        rig.doorbell.open = list(every)
-        rings = len(rig.doorbell.rings)
+        rig.signaller.open = [ref("served"), ref("waits")]
+        await until(
+            lambda: rig.signaller.signalled.count(ref("ended")) == rig.signaller.signalled.count(service()) == 2
+        )
+        assert rig.signaller.started(ref("ended"))
+        rig.signaller.open = list(every)
+        signals = len(rig.signaller.signals)
         await asyncio.sleep(0.5)
-        assert len(rig.doorbell.rings) == rings
+        assert len(rig.signaller.signals) == signals
 
-        rig.doorbell.refusing = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
+        rig.signaller.refusing = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
         await asyncio.sleep(0.5)
-        assert rig.doorbell.tries == rings, "who cannot be asked is not missed"
-    assert {rig.doorbell.rung.count(each) for each in (ref("served"), ref("waits"))} == {1}
-    assert rig.doorbell.rung.count(ref("over")) == 1, "nothing is left to do for it, and its run ended"
+        assert rig.signaller.tries == signals, "who cannot be asked is not missed"
+    assert {rig.signaller.signalled.count(each) for each in (ref("served"), ref("waits"))} == {1}
+    assert rig.signaller.signalled.count(ref("over")) == 1, "nothing is left to do for it, and its run ended"
 
 
 async def test_a_run_that_is_not_listed_for_a_moment_is_not_missed(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     """As one is that has just begun, or begins anew: what Temporal lists comes later than what it does."""
     rig.server.objects = [ready(order("served"))]
-    rig.doorbell.open = [ref("served")]
+    rig.signaller.open = [ref("served")]
     monkeypatch.setattr(engine, "MISSED_SECONDS", 0.15)
     looks = 0
-    listed = rig.doorbell.open_runs
+    listed = rig.signaller.open_runs
 
     async def every_other(kind: str) -> AsyncIterator[OrderRef]:
         nonlocal looks
@@ -390,7 +392,7 @@ async def test_a_run_that_is_not_listed_for_a_moment_is_not_missed(rig: Rig, mon
             async for each in listed(kind):
                 yield each
 
-    rig.doorbell.open_runs = every_other  # type: ignore[method-assign]
+    rig.signaller.open_runs = every_other  # type: ignore[method-assign]
     async with running(rig.engine):
         await until(lambda: looks > 6)
-    assert rig.doorbell.rung == [ref("served")]
+    assert rig.signaller.signalled == [ref("served")]

@@ -7,7 +7,7 @@ from collections.abc import Hashable, Iterable, Sequence
 import pytest
 
 from tests.watcher.objects import Object, child, naming, order, plane, ready, ref, says
-from watcher.handler import Ear
+from watcher.handler import EventHandler
 from watcher.index import Index
 from watcher.sources import sources_of
 from workflows.api.kinds import (
@@ -30,24 +30,26 @@ class House:
 
     def __init__(self) -> None:
         self.index = Index(REGISTRY)
-        self.rung: list[OrderRef] = []
-        self.minor: list[bool] = []
+        self.signalled: list[OrderRef] = []
+        self.irrelevant_when_ready: list[bool] = []
         self.cold: tuple[Sequence[OrderRef], Sequence[OrderRef]] | None = None
-        self._ears: dict[tuple[str, str], Ear] = {}
+        self._handlers: dict[tuple[str, str], EventHandler] = {}
 
-    def ear(self, kind: Kind, cluster: str = "") -> Ear:
+    def handler(self, kind: Kind, cluster: str = "") -> EventHandler:
         source = next(source for source in sources_of(REGISTRY) if source.kind == kind)
-        if (kind.kind, cluster) not in self._ears:
-            self._ears[kind.kind, cluster] = Ear(source, cluster, self.index, self._ring, self._cold)
-        return self._ears[kind.kind, cluster]
+        if (kind.kind, cluster) not in self._handlers:
+            self._handlers[kind.kind, cluster] = EventHandler(source, cluster, self.index, self._enqueue, self._cold)
+        return self._handlers[kind.kind, cluster]
 
-    def news(self) -> set[OrderRef]:
-        rung, self.rung = set(self.rung), []
-        return rung
+    def changed(self) -> set[OrderRef]:
+        signalled, self.signalled = set(self.signalled), []
+        return signalled
 
-    def _ring(self, orders: Iterable[OrderRef], *, minor: bool = False, of: Hashable | None = None) -> None:
-        self.rung += orders
-        self.minor.append(minor)
+    def _enqueue(
+        self, orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, of: Hashable | None = None
+    ) -> None:
+        self.signalled += orders
+        self.irrelevant_when_ready.append(irrelevant_when_ready)
 
     def _cold(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
         self.cold = (unconverged, converged)
@@ -57,27 +59,27 @@ class House:
 def house() -> House:
     """One order at home, one of the same name on a target cluster, one that names another plane; all known."""
     house = House()
-    house.ear(KEYSTONE_PROJECT).listed([order(), order("other", plane="cp-ext")])
-    house.ear(KEYSTONE_PROJECT, "edge-1").listed([order()])
+    house.handler(KEYSTONE_PROJECT).listed([order(), order("other", plane="cp-ext")])
+    house.handler(KEYSTONE_PROJECT, "edge-1").listed([order()])
     for kind in (CONTROL_PLANE, KORC_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL):
-        house.ear(kind).listed([])
-    house.news()
+        house.handler(kind).listed([])
+    house.changed()
     return house
 
 
-def test_an_order_is_its_own_news_on_its_own_cluster(house: House) -> None:
-    house.ear(KEYSTONE_PROJECT, "edge-1").heard("MODIFIED", order(generation=2))
-    assert house.news() == {ref(cluster="edge-1")}
+def test_an_order_is_its_own_an_event_on_its_own_cluster(house: House) -> None:
+    house.handler(KEYSTONE_PROJECT, "edge-1").on_event("MODIFIED", order(generation=2))
+    assert house.changed() == {ref(cluster="edge-1")}
 
 
-def test_a_child_rings_the_order_its_labels_name(house: House) -> None:
-    ear = house.ear(KORC_PROJECT)
-    ear.heard("ADDED", child("a", status="False"))
-    assert house.news() == {ref()}
-    ear.heard("ADDED", child("b", of=ref(cluster="edge-1"), status="False"))
-    assert house.news() == {ref(cluster="edge-1")}
-    ear.heard("DELETED", child("b", of=ref(cluster="edge-1"), status="False"))
-    assert house.news() == {ref(cluster="edge-1")}
+def test_a_child_signals_the_order_its_labels_name(house: House) -> None:
+    handler = house.handler(KORC_PROJECT)
+    handler.on_event("ADDED", child("a", status="False"))
+    assert house.changed() == {ref()}
+    handler.on_event("ADDED", child("b", of=ref(cluster="edge-1"), status="False"))
+    assert house.changed() == {ref(cluster="edge-1")}
+    handler.on_event("DELETED", child("b", of=ref(cluster="edge-1"), status="False"))
+    assert house.changed() == {ref(cluster="edge-1")}
 
 
 @pytest.mark.parametrize(
@@ -93,137 +95,137 @@ def test_a_child_rings_the_order_its_labels_name(house: House) -> None:
     ],
 )  # fmt: skip
 def test_a_child_without_all_three_labels_is_nobodys(house: House, labels: dict[str, str] | None) -> None:
-    house.ear(KORC_PROJECT).heard("ADDED", child(status="True", labels=labels))
-    assert house.news() == set()
+    house.handler(KORC_PROJECT).on_event("ADDED", child(status="True", labels=labels))
+    assert house.changed() == set()
 
 
-def test_a_child_that_changes_its_labels_rings_both_orders(house: House) -> None:
-    ear = house.ear(KORC_PROJECT)
-    ear.heard("ADDED", child(status="True"))
-    house.news()
-    ear.heard("MODIFIED", child(of=ref("other"), status="True"))
-    assert house.news() == {ref(), ref("other")}
+def test_a_child_that_changes_its_labels_signals_both_orders(house: House) -> None:
+    handler = house.handler(KORC_PROJECT)
+    handler.on_event("ADDED", child(status="True"))
+    house.changed()
+    handler.on_event("MODIFIED", child(of=ref("other"), status="True"))
+    assert house.changed() == {ref(), ref("other")}
 
 
-def test_our_own_creation_of_a_child_is_no_news_and_what_follows_is(house: House) -> None:
-    ear = house.ear(KORC_PROJECT)
-    ear.heard("ADDED", child())
-    assert house.news() == set()
-    ear.heard("MODIFIED", child(status="False"))
-    assert house.news() == {ref()}
-    ear.heard("MODIFIED", child(status="False", resourceVersion="8", annotations={"a": "b"}))
-    assert house.news() == set()
+def test_our_own_creation_of_a_child_is_no_event_and_what_follows_is(house: House) -> None:
+    handler = house.handler(KORC_PROJECT)
+    handler.on_event("ADDED", child())
+    assert house.changed() == set()
+    handler.on_event("MODIFIED", child(status="False"))
+    assert house.changed() == {ref()}
+    handler.on_event("MODIFIED", child(status="False", resourceVersion="8", annotations={"a": "b"}))
+    assert house.changed() == set()
 
 
 @pytest.mark.parametrize("kind", [KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL])
-def test_what_names_a_project_rings_it_in_its_own_namespace_and_cluster(house: House, kind: Kind) -> None:
-    house.ear(kind).heard("ADDED", naming("reporting"))
-    assert house.news() == {ref()}
-    house.ear(kind, "edge-1").heard("ADDED", naming("reporting", "team-b"))
-    assert house.news() == {ref(namespace="team-b", cluster="edge-1")}
-    house.ear(kind).heard("MODIFIED", naming("reporting", deletionTimestamp=DELETING))
-    assert house.news() == set()
-    house.ear(kind).heard("DELETED", naming("reporting"))
-    assert house.news() == {ref()}
+def test_what_names_a_project_signals_it_in_its_own_namespace_and_cluster(house: House, kind: Kind) -> None:
+    house.handler(kind).on_event("ADDED", naming("reporting"))
+    assert house.changed() == {ref()}
+    house.handler(kind, "edge-1").on_event("ADDED", naming("reporting", "team-b"))
+    assert house.changed() == {ref(namespace="team-b", cluster="edge-1")}
+    house.handler(kind).on_event("MODIFIED", naming("reporting", deletionTimestamp=DELETING))
+    assert house.changed() == set()
+    house.handler(kind).on_event("DELETED", naming("reporting"))
+    assert house.changed() == {ref()}
 
 
-def test_a_plane_rings_its_orders_on_every_cluster_and_no_others(house: House) -> None:
-    ear = house.ear(CONTROL_PLANE)
-    ear.heard("ADDED", plane())
-    assert house.news() == {ref(), ref(cluster="edge-1")}
-    ear.heard("MODIFIED", plane(credential="False"))
-    assert house.news() == {ref(), ref(cluster="edge-1")}
-    ear.heard("MODIFIED", plane(credential="False", resourceVersion="99"))
-    assert house.news() == set()
-    ear.heard("DELETED", plane(credential="False"))
-    assert house.news() == {ref(), ref(cluster="edge-1")}
+def test_a_plane_signals_its_orders_on_every_cluster_and_no_others(house: House) -> None:
+    handler = house.handler(CONTROL_PLANE)
+    handler.on_event("ADDED", plane())
+    assert house.changed() == {ref(), ref(cluster="edge-1")}
+    handler.on_event("MODIFIED", plane(credential="False"))
+    assert house.changed() == {ref(), ref(cluster="edge-1")}
+    handler.on_event("MODIFIED", plane(credential="False", resourceVersion="99"))
+    assert house.changed() == set()
+    handler.on_event("DELETED", plane(credential="False"))
+    assert house.changed() == {ref(), ref(cluster="edge-1")}
 
 
 def test_an_order_without_a_planes_namespace_means_its_own(house: House) -> None:
     near = order("near")
     del near["spec"]["controlPlaneRef"]["namespace"]
-    house.ear(KEYSTONE_PROJECT).heard("ADDED", near)
-    house.news()
-    house.ear(CONTROL_PLANE).heard("ADDED", plane(namespace="team-a"))
-    assert house.news() == {ref("near")}
+    house.handler(KEYSTONE_PROJECT).on_event("ADDED", near)
+    house.changed()
+    house.handler(CONTROL_PLANE).on_event("ADDED", plane(namespace="team-a"))
+    assert house.changed() == {ref("near")}
 
 
-def test_a_plane_rings_the_orders_of_the_moment(house: House) -> None:
-    ear = house.ear(CONTROL_PLANE)
-    ear.heard("ADDED", plane())
-    house.ear(KEYSTONE_PROJECT).heard("DELETED", order())
-    house.ear(KEYSTONE_PROJECT).heard("ADDED", order("later"))
-    house.news()
-    ear.heard("MODIFIED", plane(generation=2))
-    assert house.news() == {ref("later"), ref(cluster="edge-1")}
+def test_a_plane_signals_the_orders_of_the_moment(house: House) -> None:
+    handler = house.handler(CONTROL_PLANE)
+    handler.on_event("ADDED", plane())
+    house.handler(KEYSTONE_PROJECT).on_event("DELETED", order())
+    house.handler(KEYSTONE_PROJECT).on_event("ADDED", order("later"))
+    house.changed()
+    handler.on_event("MODIFIED", plane(generation=2))
+    assert house.changed() == {ref("later"), ref(cluster="edge-1")}
 
 
-def test_status_and_finalizer_writes_of_our_own_are_no_news(house: House) -> None:
-    ear = house.ear(KEYSTONE_PROJECT)
-    ear.heard("MODIFIED", order(finalizers=[FINALIZER]))
-    ear.heard("MODIFIED", ready(order(finalizers=[FINALIZER], resourceVersion="6")))
-    assert house.news() == set()
+def test_status_and_finalizer_writes_of_our_own_are_no_event(house: House) -> None:
+    handler = house.handler(KEYSTONE_PROJECT)
+    handler.on_event("MODIFIED", order(finalizers=[FINALIZER]))
+    handler.on_event("MODIFIED", ready(order(finalizers=[FINALIZER], resourceVersion="6")))
+    assert house.changed() == set()
 
 
-def test_an_order_that_lost_our_finalizer_or_its_status_is_news_once(house: House) -> None:
+def test_an_order_that_lost_our_finalizer_or_its_status_is_an_event_once(house: House) -> None:
     """`kubectl replace` with the order's own file takes the finalizer off, and changes nothing that people write."""
-    ear, whole = house.ear(KEYSTONE_PROJECT), ready(order(finalizers=[FINALIZER]))
-    ear.heard("MODIFIED", whole)
-    house.news()
-    for robbed in (ready(order()), order(finalizers=[FINALIZER])):
-        ear.heard("MODIFIED", robbed)
-        assert house.news() == {ref()}
-        ear.heard("MODIFIED", robbed)
-        ear.heard("MODIFIED", whole)
-        assert house.news() == set()
+    handler, whole = house.handler(KEYSTONE_PROJECT), ready(order(finalizers=[FINALIZER]))
+    handler.on_event("MODIFIED", whole)
+    house.changed()
+    for lost_ours in (ready(order()), order(finalizers=[FINALIZER])):
+        handler.on_event("MODIFIED", lost_ours)
+        assert house.changed() == {ref()}
+        handler.on_event("MODIFIED", lost_ours)
+        handler.on_event("MODIFIED", whole)
+        assert house.changed() == set()
 
 
-def test_an_order_that_is_let_go_is_no_news_for_it(house: House) -> None:
-    ear = house.ear(KEYSTONE_PROJECT)
-    ear.heard("MODIFIED", order(finalizers=[FINALIZER, "example.org/theirs"], deletionTimestamp=DELETING))
-    house.news()
-    ear.heard("MODIFIED", order(finalizers=["example.org/theirs"], deletionTimestamp=DELETING))
-    assert house.news() == set()
+def test_an_order_that_is_let_go_is_no_event_for_it(house: House) -> None:
+    handler = house.handler(KEYSTONE_PROJECT)
+    handler.on_event("MODIFIED", order(finalizers=[FINALIZER, "example.org/theirs"], deletionTimestamp=DELETING))
+    house.changed()
+    handler.on_event("MODIFIED", order(finalizers=["example.org/theirs"], deletionTimestamp=DELETING))
+    assert house.changed() == set()
 
 
 def test_a_new_list_says_what_vanished_and_what_came_and_what_changed(house: House) -> None:
-    house.ear(KEYSTONE_PROJECT).listed([order("other", plane="cp-ext", generation=2), order("new")])
-    assert house.news() == {ref(), ref("other"), ref("new")}
+    house.handler(KEYSTONE_PROJECT).listed([order("other", plane="cp-ext", generation=2), order("new")])
+    assert house.changed() == {ref(), ref("other"), ref("new")}
     assert ref() not in house.index
     assert ref("new") in house.index
 
 
-def test_a_new_list_that_says_nothing_new_rings_nobody(house: House) -> None:
-    house.ear(KEYSTONE_PROJECT).listed([order(), ready(order("other", plane="cp-ext"))])
-    house.ear(CONTROL_PLANE).listed([])
-    assert house.news() == set()
+def test_a_new_list_that_says_nothing_new_signals_nobody(house: House) -> None:
+    house.handler(KEYSTONE_PROJECT).listed([order(), ready(order("other", plane="cp-ext"))])
+    house.handler(CONTROL_PLANE).listed([])
+    assert house.changed() == set()
 
 
-def test_a_plane_that_vanished_while_nobody_listened_rings_its_orders(house: House) -> None:
-    ear = house.ear(CONTROL_PLANE)
-    ear.heard("ADDED", plane())
-    house.news()
-    ear.listed([])
-    assert house.news() == {ref(), ref(cluster="edge-1")}
+def test_a_plane_that_vanished_while_nobody_listened_signals_its_orders(house: House) -> None:
+    handler = house.handler(CONTROL_PLANE)
+    handler.on_event("ADDED", plane())
+    house.changed()
+    handler.listed([])
+    assert house.changed() == {ref(), ref(cluster="edge-1")}
 
 
 def test_a_cold_start_names_the_unconverged_first() -> None:
     house = House()
     leaving = order("leaving", deletionTimestamp=DELETING, finalizers=[FINALIZER])
-    house.ear(KEYSTONE_PROJECT).listed(
+    house.handler(KEYSTONE_PROJECT).listed(
         [ready(order("done")), order("young"), ready(leaving), ready(order("bad"), "False")]
     )
     assert house.cold == ([ref("bad"), ref("leaving"), ref("young")], [ref("done")])
-    assert house.news() == set(), "a cold start goes its own, gentle way"
-    house.ear(KORC_PROJECT).listed([child(status="True")])
-    house.ear(CONTROL_PLANE).listed([plane()])
+    assert house.changed() == set(), "a cold start goes its own, gentle way"
+    house.handler(KORC_PROJECT).listed([child(status="True")])
+    house.handler(CONTROL_PLANE).listed([plane()])
     assert ref("leaving") in house.index
 
 
 def test_an_order_on_its_way_out_without_our_finalizer_is_never_started(house: House) -> None:
-    ear = house.ear(KEYSTONE_PROJECT)
-    ear.heard("MODIFIED", order(deletionTimestamp=DELETING, finalizers=["somebody/else"]))
-    assert house.news() == {ref()}, "a run that is open looks again"
+    handler = house.handler(KEYSTONE_PROJECT)
+    handler.on_event("MODIFIED", order(deletionTimestamp=DELETING, finalizers=["somebody/else"]))
+    assert house.changed() == {ref()}, "a run that is open looks again"
     assert ref() not in house.index, "none is started"
 
 
@@ -232,15 +234,15 @@ def test_an_order_on_its_way_out_without_our_finalizer_is_never_started(house: H
 )
 def test_an_object_that_cannot_be_read_concerns_nobody_and_stops_nothing(house: House, broken: Object) -> None:
     for kind in (KORC_PROJECT, CONTROL_PLANE, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_PROJECT):
-        house.ear(kind).heard("ADDED", broken)
-        house.ear(kind).heard("DELETED", broken)
-    house.ear(KORC_PROJECT).heard("ADDED", child(status="True"))
-    assert ref() in house.news()
+        house.handler(kind).on_event("ADDED", broken)
+        house.handler(kind).on_event("DELETED", broken)
+    house.handler(KORC_PROJECT).on_event("ADDED", child(status="True"))
+    assert ref() in house.changed()
 
 
 def test_what_is_nothing_to_an_order_that_is_ready(house: House) -> None:
     """A child that K-ORC says is available, if nobody wrote to it, and whatever becomes of a probe; no other news."""
-    ear = house.ear(KORC_PROJECT)
+    handler = house.handler(KORC_PROJECT)
     managed, probe = child(), {**child("project-probe"), "spec": {"managementPolicy": "unmanaged"}}
     told = [
         ("ADDED", managed, False),
@@ -265,45 +267,45 @@ def test_what_is_nothing_to_an_order_that_is_ready(house: House) -> None:
         ("DELETED", probe, True),
         ("MODIFIED", probe, False),
     ]
-    for type_, found, minor in told:
-        ear.heard(type_, found)
-        assert house.minor[-1] is minor, (type_, found)
+    for type_, found, irrelevant_when_ready in told:
+        handler.on_event(type_, found)
+        assert house.irrelevant_when_ready[-1] is irrelevant_when_ready, (type_, found)
 
 
 def test_the_index_knows_which_orders_are_ready(house: House) -> None:
-    ear = house.ear(KEYSTONE_PROJECT)
-    ear.heard("MODIFIED", ready(order()))
+    handler = house.handler(KEYSTONE_PROJECT)
+    handler.on_event("MODIFIED", ready(order()))
     assert house.index.is_ready(ref())
-    ear.heard("MODIFIED", order(generation=2))
+    handler.on_event("MODIFIED", order(generation=2))
     assert not house.index.is_ready(ref())
-    ear.heard("MODIFIED", ready(order()))
-    ear.heard("DELETED", ready(order()))
+    handler.on_event("MODIFIED", ready(order()))
+    handler.on_event("DELETED", ready(order()))
     assert not house.index.is_ready(ref())
 
 
 def test_something_was_said_of_an_order_only_at_its_generation(house: House) -> None:
-    ear = house.ear(KEYSTONE_PROJECT)
+    handler = house.handler(KEYSTONE_PROJECT)
     told = ready(order(), "False")
     edited = {**told, "metadata": {**told["metadata"], "generation": 2}}
     leaving = {**edited, "metadata": {**edited["metadata"], "deletionTimestamp": DELETING, "finalizers": [FINALIZER]}}
-    for found, untold in ((order(), True), (told, False), (edited, True), (leaving, True)):
-        ear.heard("MODIFIED", found)
-        assert house.index.is_untold(ref()) is untold, found
+    for found, unreported in ((order(), True), (told, False), (edited, True), (leaving, True)):
+        handler.on_event("MODIFIED", found)
+        assert house.index.is_unreported(ref()) is unreported, found
 
 
 def test_a_list_in_pages_is_one_list() -> None:
     """What the pages of a list that broke off had told is news for the one that ends."""
     house = House()
-    ear = house.ear(KEYSTONE_PROJECT)
-    ear.listed([order("a"), ready(order("b"))], ends=False)
+    handler = house.handler(KEYSTONE_PROJECT)
+    handler.listed([order("a"), ready(order("b"))], ends=False)
     assert house.cold is None
-    ear.listed([order("a")], ends=False)
-    ear.listed([ready(order("c"))], begins=False)
+    handler.listed([order("a")], ends=False)
+    handler.listed([ready(order("c"))], begins=False)
     assert house.cold == ([ref("a")], [ref("b"), ref("c")])
     assert ref("b") not in house.index, "the list that ended has it no more"
-    house.news()
-    ear.listed([order("a", generation=2)], ends=False)
-    ear.listed([order("a", generation=2)], ends=False)
-    assert house.news() == set()
-    ear.listed([ready(order("d"))], begins=False)
-    assert house.news() == {ref("a"), ref("c"), ref("d")}
+    house.changed()
+    handler.listed([order("a", generation=2)], ends=False)
+    handler.listed([order("a", generation=2)], ends=False)
+    assert house.changed() == set()
+    handler.listed([ready(order("d"))], begins=False)
+    assert house.changed() == {ref("a"), ref("c"), ref("d")}

@@ -50,14 +50,14 @@ def beside(name: str, *, controller: bool = True, kind: str = "MariaDBDatabase",
 def house() -> House:
     """The same order at home and on a target cluster, one of another plane, and a plane with Keystone beside it."""
     house = House()
-    house.ear(MARIADB_DATABASE).listed([order("reports"), order("foreign", plane="other")])
-    house.ear(MARIADB_DATABASE, EDGE).listed([order("reports")])
-    house.ear(CONTROL_PLANE).listed([plane()])
+    house.handler(MARIADB_DATABASE).listed([order("reports"), order("foreign", plane="other")])
+    house.handler(MARIADB_DATABASE, EDGE).listed([order("reports")])
+    house.handler(CONTROL_PLANE).listed([plane()])
     for kind in (*AT_HOME, DATABASE):
-        house.ear(kind).listed([])
+        house.handler(kind).listed([])
     for kind in (SECRET, DATABASE):
-        house.ear(kind, EDGE).listed([])
-    house.news()
+        house.handler(kind, EDGE).listed([])
+    house.changed()
     return house
 
 
@@ -68,14 +68,14 @@ def placed(**keystone: Any) -> Object:
 @pytest.mark.row("M28")
 @pytest.mark.parametrize("kind", AT_HOME, ids=lambda kind: kind.kind)
 @pytest.mark.parametrize("cluster", ["", EDGE])
-def test_a_child_beside_the_plane_rings_the_order_of_its_three_labels(house: House, kind: Kind, cluster: str) -> None:
+def test_a_child_beside_the_plane_signals_the_order_of_its_three_labels(house: House, kind: Kind, cluster: str) -> None:
     of = database(cluster=cluster)
-    house.ear(kind).heard("ADDED", made(of))
-    assert house.news() == set(), "who made it knows of it"
-    house.ear(kind).heard("MODIFIED", made(of, version="8"))
-    assert house.news() == {of}
-    house.ear(kind).heard("DELETED", made(of, version="8"))
-    assert house.news() == {of}
+    house.handler(kind).on_event("ADDED", made(of))
+    assert house.changed() == set(), "who made it knows of it"
+    house.handler(kind).on_event("MODIFIED", made(of, version="8"))
+    assert house.changed() == {of}
+    house.handler(kind).on_event("DELETED", made(of, version="8"))
+    assert house.changed() == {of}
 
 
 @pytest.mark.row("M28")
@@ -84,100 +84,100 @@ def test_a_label_that_is_missing_names_nobody(house: House, kind: Kind) -> None:
     for gone in ownership_labels(database()):
         found = made(database())
         del found["metadata"]["labels"][gone]
-        house.ear(kind).heard("ADDED", found)
-        house.ear(kind).heard("MODIFIED", {"metadata": {**found["metadata"], "resourceVersion": "9"}})
-    assert house.news() == set()
+        house.handler(kind).on_event("ADDED", found)
+        house.handler(kind).on_event("MODIFIED", {"metadata": {**found["metadata"], "resourceVersion": "9"}})
+    assert house.changed() == set()
 
 
 @pytest.mark.parametrize("kind", AT_HOME, ids=lambda kind: kind.kind)
 def test_labels_in_a_namespace_that_an_order_has_nothing_in_are_anybodys_writing(house: House, kind: Kind) -> None:
     for namespace, of in (("team-b", database()), ("team-a", database(cluster=EDGE))):
-        house.ear(kind).heard("ADDED", made(of, namespace))
-        house.ear(kind).heard("MODIFIED", made(of, namespace, version="8"))
-        house.ear(kind).heard("DELETED", made(of, namespace, version="8"))
-        assert house.news() == set()
+        house.handler(kind).on_event("ADDED", made(of, namespace))
+        house.handler(kind).on_event("MODIFIED", made(of, namespace, version="8"))
+        house.handler(kind).on_event("DELETED", made(of, namespace, version="8"))
+        assert house.changed() == set()
     left = database("gone")
-    house.ear(kind).heard("DELETED", made(left, "team-b"))
-    assert house.news() == {left}, "nobody knows where it had its children"
+    house.handler(kind).on_event("DELETED", made(left, "team-b"))
+    assert house.changed() == {left}, "nobody knows where it had its children"
 
 
 @pytest.mark.row("M28")
-def test_databases_ring_only_from_where_a_plane_has_its_keystone(house: House) -> None:
+def test_databases_signal_only_from_where_a_plane_has_its_keystone(house: House) -> None:
     near, far = database(), database(cluster=EDGE)
 
     def change(cluster: str, namespace: str, of: OrderRef) -> set[OrderRef]:
-        ear = house.ear(DATABASE, cluster)
-        ear.heard("ADDED", made(of, namespace, name=of.cluster or "home"))
-        ear.heard("MODIFIED", says(made(of, namespace, name=of.cluster or "home"), "Ready", "False"))
-        ear.heard("DELETED", made(of, namespace, name=of.cluster or "home"))
-        return house.news()
+        handler = house.handler(DATABASE, cluster)
+        handler.on_event("ADDED", made(of, namespace, name=of.cluster or "home"))
+        handler.on_event("MODIFIED", says(made(of, namespace, name=of.cluster or "home"), "Ready", "False"))
+        handler.on_event("DELETED", made(of, namespace, name=of.cluster or "home"))
+        return house.changed()
 
     assert change("", "openstack", near) == {near}
     assert change("", "openstack", far) == {far}, "the label names the order's cluster, not the Database's"
     assert change("", "team-a", near) == set(), "anybody may write one in a namespace of theirs"
     assert change(EDGE, "openstack", near) == set()
-    house.ear(CONTROL_PLANE).heard("MODIFIED", placed(targetClusterRef={"name": EDGE}, namespace={"name": "ks"}))
-    house.news()
+    house.handler(CONTROL_PLANE).on_event("MODIFIED", placed(targetClusterRef={"name": EDGE}, namespace={"name": "ks"}))
+    house.changed()
     assert change("", "openstack", near) == set()
     assert change(EDGE, "ks", near) == {near}
-    house.ear(CONTROL_PLANE).heard("DELETED", plane())
-    house.news()
+    house.handler(CONTROL_PLANE).on_event("DELETED", plane())
+    house.changed()
     assert change(EDGE, "ks", near) == set()
 
 
 @pytest.mark.row("M28")
-def test_the_secret_beside_an_order_rings_it_on_its_own_cluster(house: House) -> None:
+def test_the_secret_beside_an_order_signals_it_on_its_own_cluster(house: House) -> None:
     for cluster in ("", EDGE):
-        ear = house.ear(SECRET, cluster)
-        ear.heard("ADDED", beside("reports"))
-        assert house.news() == set()
-        ear.heard("MODIFIED", beside("reports", version="8"))
-        assert house.news() == {database(cluster=cluster)}
-        ear.heard("DELETED", beside("reports", version="8"))
-        assert house.news() == {database(cluster=cluster)}
+        handler = house.handler(SECRET, cluster)
+        handler.on_event("ADDED", beside("reports"))
+        assert house.changed() == set()
+        handler.on_event("MODIFIED", beside("reports", version="8"))
+        assert house.changed() == {database(cluster=cluster)}
+        handler.on_event("DELETED", beside("reports", version="8"))
+        assert house.changed() == {database(cluster=cluster)}
     for owner in ({"controller": False}, {"kind": "KeystoneUser"}):
         stranger = made(None, "team-a", ownerReferences=beside("reports", **owner)["metadata"]["ownerReferences"])
-        house.ear(SECRET, EDGE).heard("ADDED", stranger)
-        house.ear(SECRET, EDGE).heard("DELETED", stranger)
-        assert house.news() == set()
+        house.handler(SECRET, EDGE).on_event("ADDED", stranger)
+        house.handler(SECRET, EDGE).on_event("DELETED", stranger)
+        assert house.changed() == set()
 
 
 @pytest.mark.row("M28")
 def test_labels_on_a_target_cluster_are_anybodys_writing(house: House) -> None:
-    ear = house.ear(SECRET, EDGE)
+    handler = house.handler(SECRET, EDGE)
     for version in ("7", "8"):
-        ear.heard("MODIFIED", made(database(), "team-a", version=version))
-    assert house.news() == set()
+        handler.on_event("MODIFIED", made(database(), "team-a", version=version))
+    assert house.changed() == set()
 
 
 @pytest.mark.row("M28")
-def test_a_plane_rings_its_orders_wherever_they_are_when_its_credentials_flip(house: House) -> None:
+def test_a_plane_signals_its_orders_wherever_they_are_when_its_credentials_flip(house: House) -> None:
     def condition(status: str, type_: str = "DBCredentialsReady") -> Object:
         found = plane()
         found["status"]["conditions"].append({"type": type_, "status": status})
         return found
 
     mine = {database(), database(cluster=EDGE)}
-    house.ear(CONTROL_PLANE).heard("MODIFIED", condition("True"))
-    assert house.news() == mine
-    house.ear(CONTROL_PLANE).heard("MODIFIED", condition("True"))
-    assert house.news() == set()
-    house.ear(CONTROL_PLANE).heard("MODIFIED", condition("False"))
-    assert house.news() == mine
-    house.ear(CONTROL_PLANE).heard("MODIFIED", condition("False"))
-    house.ear(CONTROL_PLANE).heard("MODIFIED", {**condition("False"), "status": {"phase": "other"}})
-    assert house.news() == mine, "a condition that is gone has flipped"
+    house.handler(CONTROL_PLANE).on_event("MODIFIED", condition("True"))
+    assert house.changed() == mine
+    house.handler(CONTROL_PLANE).on_event("MODIFIED", condition("True"))
+    assert house.changed() == set()
+    house.handler(CONTROL_PLANE).on_event("MODIFIED", condition("False"))
+    assert house.changed() == mine
+    house.handler(CONTROL_PLANE).on_event("MODIFIED", condition("False"))
+    house.handler(CONTROL_PLANE).on_event("MODIFIED", {**condition("False"), "status": {"phase": "other"}})
+    assert house.changed() == mine, "a condition that is gone has flipped"
 
 
 def test_what_is_well_again_is_nothing_to_a_ready_order(house: House) -> None:
-    house.ear(DATABASE).heard("ADDED", made(database()))
-    house.ear(DATABASE).heard("MODIFIED", says(made(database()), "Ready", "True"))
-    assert house.minor[-1]
-    house.ear(DATABASE).heard("MODIFIED", says(made(database()), "Ready", "False"))
-    assert not house.minor[-1]
-    house.ear(SECRET).heard("ADDED", made(database()))
-    house.ear(SECRET).heard("MODIFIED", made(database(), version="8"))
-    assert not house.minor[-1], "a credential that was issued anew has to be delivered"
+    house.handler(DATABASE).on_event("ADDED", made(database()))
+    house.handler(DATABASE).on_event("MODIFIED", says(made(database()), "Ready", "True"))
+    assert house.irrelevant_when_ready[-1]
+    house.handler(DATABASE).on_event("MODIFIED", says(made(database()), "Ready", "False"))
+    assert not house.irrelevant_when_ready[-1]
+    house.handler(SECRET).on_event("ADDED", made(database()))
+    house.handler(SECRET).on_event("MODIFIED", made(database(), version="8"))
+    assert not house.irrelevant_when_ready[-1], "a credential that was issued anew has to be delivered"
 
 
 def test_every_kind_that_is_taken_back_is_watched() -> None:
@@ -193,9 +193,9 @@ def test_a_plane_that_cannot_be_read_places_nothing(house: House) -> None:
         {"services": {"keystone": None}},
         {"services": {"keystone": {"namespace": None}}},
     ):
-        house.ear(CONTROL_PLANE).heard("MODIFIED", {**plane(), "spec": spec})
-    house.ear(CONTROL_PLANE).heard("MODIFIED", {**plane(), "spec": {"services": {"keystone": "odd"}}})
-    house.ear(CONTROL_PLANE).heard("MODIFIED", {**plane(), "spec": "odd"})
+        house.handler(CONTROL_PLANE).on_event("MODIFIED", {**plane(), "spec": spec})
+    house.handler(CONTROL_PLANE).on_event("MODIFIED", {**plane(), "spec": {"services": {"keystone": "odd"}}})
+    house.handler(CONTROL_PLANE).on_event("MODIFIED", {**plane(), "spec": "odd"})
 
 
 @pytest.mark.parametrize(
@@ -207,30 +207,30 @@ def test_labels_on_a_target_cluster_wake_no_order_of_the_management_cluster(of: 
     house, kind = House(), {each.kind.kind: each.kind for each in sources_of(REGISTRY)}[of.kind]
     theirs = [made(of, where, name="made") for where in ("openstack", "team-a", "theirs")]
     if listed == "before":
-        house.ear(kind).listed([order(of.name)])
-    house.ear(SECRET, EDGE).listed(theirs)
+        house.handler(kind).listed([order(of.name)])
+    house.handler(SECRET, EDGE).listed(theirs)
     if listed == "after":
-        house.ear(kind).listed([order(of.name)])
-    house.news()
+        house.handler(kind).listed([order(of.name)])
+    house.changed()
     for each in theirs:
         changed = {**each, "metadata": {**each["metadata"], "resourceVersion": "8"}}
         for event in ("MODIFIED", "DELETED", "ADDED"):
-            house.ear(SECRET, EDGE).heard(event, changed)
-    assert house.news() == set()
+            house.handler(SECRET, EDGE).on_event(event, changed)
+    assert house.changed() == set()
 
 
 @pytest.mark.parametrize("kind", AT_HOME, ids=lambda kind: kind.kind)
 def test_labels_that_were_listed_before_their_order_wake_it_from_its_own_places_alone(kind: Kind) -> None:
     """Where an order has its children is known once the order is."""
     house = House()
-    house.ear(kind).listed([made(database(), "theirs"), made(database(), "openstack")])
-    house.ear(MARIADB_DATABASE).listed([order("reports")])
-    house.news()
-    house.ear(kind).heard("MODIFIED", made(database(), "theirs", version="8"))
-    house.ear(kind).heard("DELETED", made(database(), "theirs", version="8"))
-    assert house.news() == set()
-    house.ear(kind).heard("MODIFIED", made(database(), "openstack", version="8"))
-    assert house.news() == {database()}
+    house.handler(kind).listed([made(database(), "theirs"), made(database(), "openstack")])
+    house.handler(MARIADB_DATABASE).listed([order("reports")])
+    house.changed()
+    house.handler(kind).on_event("MODIFIED", made(database(), "theirs", version="8"))
+    house.handler(kind).on_event("DELETED", made(database(), "theirs", version="8"))
+    assert house.changed() == set()
+    house.handler(kind).on_event("MODIFIED", made(database(), "openstack", version="8"))
+    assert house.changed() == {database()}
 
 
 def tls(**more: Any) -> Object:
@@ -242,29 +242,29 @@ def tls(**more: Any) -> Object:
 def test_what_a_plane_names_wakes_the_orders_that_are_built_from_it(house: House) -> None:
     """The database's authority, the login and the store; at home and, with Keystone, on a target cluster."""
     ours = {database(), database(cluster=EDGE)}
-    house.ear(CONTROL_PLANE).heard("MODIFIED", tls())
-    house.news()
+    house.handler(CONTROL_PLANE).on_event("MODIFIED", tls())
+    house.changed()
     for cluster, name, expected in (
         ("", "db-ca", ours),
         ("", "k-orc-clouds-yaml", ours),
         ("", "another", set()),
         (EDGE, "db-ca", set()),
     ):
-        secrets = house.ear(SECRET, cluster)
-        secrets.heard("MODIFIED", made(None, name=name))
-        assert house.news() == expected, name
-        secrets.heard("MODIFIED", made(None, name=name))
-        assert house.news() == set(), "nothing has changed"
-        secrets.heard("MODIFIED", made(None, name=name, version="8"))
-        assert house.news() == expected, name
-        assert not house.minor[-1]
+        secrets = house.handler(SECRET, cluster)
+        secrets.on_event("MODIFIED", made(None, name=name))
+        assert house.changed() == expected, name
+        secrets.on_event("MODIFIED", made(None, name=name))
+        assert house.changed() == set(), "nothing has changed"
+        secrets.on_event("MODIFIED", made(None, name=name, version="8"))
+        assert house.changed() == expected, name
+        assert not house.irrelevant_when_ready[-1]
     moved = tls(services={"keystone": {"targetClusterRef": {"name": EDGE}, "namespace": {"name": "identity"}}})
-    house.ear(CONTROL_PLANE).heard("MODIFIED", {**moved, "metadata": {**moved["metadata"], "generation": 2}})
-    house.news()
-    house.ear(SECRET, EDGE).heard("MODIFIED", made(None, "identity", name="db-ca"))
-    assert house.news() == ours
-    house.ear(SECRET).heard("MODIFIED", made(None, name="db-ca", version="9"))
-    assert house.news() == set()
+    house.handler(CONTROL_PLANE).on_event("MODIFIED", {**moved, "metadata": {**moved["metadata"], "generation": 2}})
+    house.changed()
+    house.handler(SECRET, EDGE).on_event("MODIFIED", made(None, "identity", name="db-ca"))
+    assert house.changed() == ours
+    house.handler(SECRET).on_event("MODIFIED", made(None, name="db-ca", version="9"))
+    assert house.changed() == set()
 
 
 @pytest.mark.parametrize("kind", [SECRET_STORE, CLUSTER_SECRET_STORE], ids=lambda kind: kind.kind)
@@ -272,24 +272,24 @@ def test_a_store_that_moves_wakes_the_orders_of_its_planes(house: House, kind: K
     name, namespace = "openbao-tenant-store", "openstack"
     if kind is CLUSTER_SECRET_STORE:
         name, namespace = "shared", ""
-        house.ear(CONTROL_PLANE).heard("MODIFIED", tls(secretStoreRef={"name": name}))
-        house.news()
-    stores = house.ear(kind)
+        house.handler(CONTROL_PLANE).on_event("MODIFIED", tls(secretStoreRef={"name": name}))
+        house.changed()
+    stores = house.handler(kind)
     stores.listed([made(None, namespace, name=name, generation=1), made(None, namespace, name="other", generation=1)])
-    house.news()
-    stores.heard("MODIFIED", says(made(None, namespace, name=name, generation=1, version="8"), "Ready", "True"))
-    assert house.news() == set(), "its controller looks at it every few minutes"
-    stores.heard("MODIFIED", made(None, namespace, name="other", generation=2))
-    assert house.news() == set()
-    stores.heard("MODIFIED", made(None, namespace, name=name, generation=2))
-    assert house.news() == {database(), database(cluster=EDGE)}
+    house.changed()
+    stores.on_event("MODIFIED", says(made(None, namespace, name=name, generation=1, version="8"), "Ready", "True"))
+    assert house.changed() == set(), "its controller looks at it every few minutes"
+    stores.on_event("MODIFIED", made(None, namespace, name="other", generation=2))
+    assert house.changed() == set()
+    stores.on_event("MODIFIED", made(None, namespace, name=name, generation=2))
+    assert house.changed() == {database(), database(cluster=EDGE)}
 
 
 @pytest.mark.parametrize("cluster", ["", EDGE])
 def test_a_strangers_secret_that_goes_wakes_the_database_that_waits_for_its_name(house: House, cluster: str) -> None:
     strangers = made(None, "team-a", name="reports-credentials")
-    house.ear(SECRET, cluster).heard("ADDED", strangers)
-    house.news()
-    house.ear(SECRET, cluster).heard("DELETED", strangers)
-    assert house.news() == {database(cluster=cluster)}
-    assert not house.minor[-1]
+    house.handler(SECRET, cluster).on_event("ADDED", strangers)
+    house.changed()
+    house.handler(SECRET, cluster).on_event("DELETED", strangers)
+    assert house.changed() == {database(cluster=cluster)}
+    assert not house.irrelevant_when_ready[-1]

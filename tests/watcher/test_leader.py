@@ -64,7 +64,7 @@ class Replica:
         self.leader = Leader(leases.seen_by(name), "c5c3-system", name, duration=0.6, renew=0.1)
         self.leading = False
         self.terms = 0
-        self.task = asyncio.ensure_future(self.leader.run(self._lead))
+        self.inputs = asyncio.ensure_future(self.leader.run(self._lead))
 
     async def _lead(self) -> None:
         self.leading = True
@@ -76,8 +76,8 @@ class Replica:
 
     async def die(self) -> None:
         """As kill -9 would: nothing is released."""
-        self.task.cancel()
-        await asyncio.wait([self.task])
+        self.inputs.cancel()
+        await asyncio.wait([self.inputs])
 
 
 async def test_exactly_one_of_two_leads_and_keeps_leading() -> None:
@@ -132,7 +132,7 @@ async def test_one_that_cannot_renew_stops_leading_before_the_other_may_begin() 
     await asyncio.sleep(0.5)
     assert two.leading
     assert not one.leading, "a standby again"
-    assert not one.task.done()
+    assert not one.inputs.done()
     await one.die()
     await two.die()
 

@@ -11,7 +11,7 @@ from temporalio.client import Client, WorkflowExecutionStatus
 from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
-from watcher.signals import NotTaken, TemporalDoorbell
+from watcher.signals import NotTaken, TemporalSignaller
 from workflows.reconcile import search
 from workflows.reconcile.order import OrderRef
 
@@ -28,14 +28,14 @@ async def events(client: Client, ref: OrderRef) -> list[EventType.ValueType]:
     return [event.event_type for event in history.events]
 
 
-async def test_a_missing_run_is_started_and_an_open_one_is_rung(
+async def test_a_missing_run_is_started_and_an_open_one_is_signalled(
     temporal_env: WorkflowEnvironment,
 ) -> None:
     client, ref = temporal_env.client, fresh("edge-1")
-    doorbell = TemporalDoorbell(client, QUEUE)
-    assert await doorbell.ring(ref, PLANE) == "rung"
+    signaller = TemporalSignaller(client, QUEUE)
+    assert await signaller.send_signal(ref, PLANE) == "rung"
     run = await client.get_workflow_handle(ref.workflow_id).describe()
-    assert await doorbell.ring(ref, PLANE) == "rung"
+    assert await signaller.send_signal(ref, PLANE) == "rung"
     assert (await client.get_workflow_handle(ref.workflow_id).describe()).run_id == run.run_id, "never two"
     assert (await events(client, ref)).count(EventType.EVENT_TYPE_WORKFLOW_EXECUTION_SIGNALED) == 2
     assert run.workflow_type == "KeystoneProject"
@@ -51,14 +51,14 @@ async def test_a_missing_run_is_started_and_an_open_one_is_rung(
 
 async def test_an_order_may_name_its_plane_by_any_letters(temporal_env: WorkflowEnvironment) -> None:
     """Only its run can say that there is no such plane."""
-    doorbell = TemporalDoorbell(temporal_env.client, QUEUE)
+    signaller = TemporalSignaller(temporal_env.client, QUEUE)
     for letter in "é漢😀":
-        assert await doorbell.ring(fresh(), ("openstack", letter * 60)) == "rung"
+        assert await signaller.send_signal(fresh(), ("openstack", letter * 60)) == "rung"
 
 
 async def test_a_run_has_no_argument_no_end_and_comes_back_after_a_failure(temporal_env: WorkflowEnvironment) -> None:
     client, ref = temporal_env.client, fresh()
-    await TemporalDoorbell(client, QUEUE).ring(ref, PLANE)
+    await TemporalSignaller(client, QUEUE).send_signal(ref, PLANE)
     history = await client.get_workflow_handle(ref.workflow_id).fetch_history()
     started = history.events[0].workflow_execution_started_event_attributes
     assert not started.input.payloads
@@ -70,38 +70,38 @@ async def test_a_run_has_no_argument_no_end_and_comes_back_after_a_failure(tempo
 
 async def test_a_new_order_of_the_same_name_is_served_by_the_same_id(temporal_env: WorkflowEnvironment) -> None:
     client, ref = temporal_env.client, fresh()
-    doorbell = TemporalDoorbell(client, QUEUE)
-    await doorbell.ring(ref, PLANE)
+    signaller = TemporalSignaller(client, QUEUE)
+    await signaller.send_signal(ref, PLANE)
     first = await client.get_workflow_handle(ref.workflow_id).describe()
     await client.get_workflow_handle(ref.workflow_id).terminate()
-    assert await doorbell.ring(ref, PLANE) == "rung"
+    assert await signaller.send_signal(ref, PLANE) == "rung"
     second = await client.get_workflow_handle(ref.workflow_id).describe()
     assert second.run_id != first.run_id
     assert second.status is WorkflowExecutionStatus.RUNNING
 
 
-async def test_an_order_that_is_gone_is_rung_and_never_started(temporal_env: WorkflowEnvironment) -> None:
+async def test_an_order_that_is_gone_is_signalled_and_never_started(temporal_env: WorkflowEnvironment) -> None:
     client, ref = temporal_env.client, fresh()
-    doorbell = TemporalDoorbell(client, QUEUE)
-    assert await doorbell.ring(ref, None) == "nobody"
-    await doorbell.ring(ref, PLANE)
-    assert await doorbell.ring(ref, None) == "signalled"
+    signaller = TemporalSignaller(client, QUEUE)
+    assert await signaller.send_signal(ref, None) == "nobody"
+    await signaller.send_signal(ref, PLANE)
+    assert await signaller.send_signal(ref, None) == "signalled"
     await client.get_workflow_handle(ref.workflow_id).terminate()
-    assert await doorbell.ring(ref, None) == "nobody"
+    assert await signaller.send_signal(ref, None) == "nobody"
 
 
 async def test_open_runs_are_those_of_the_kind_whatever_else_runs(temporal_env: WorkflowEnvironment) -> None:
     client, home, away, ended = temporal_env.client, fresh(), fresh("edge-1"), fresh()
-    doorbell = TemporalDoorbell(client, QUEUE)
+    signaller = TemporalSignaller(client, QUEUE)
     for ref in (home, away, ended):
-        await doorbell.ring(ref, PLANE)
+        await signaller.send_signal(ref, PLANE)
     await client.get_workflow_handle(ended.workflow_id).terminate()
     await client.start_workflow("Other", id=f"not-an-order-{home.name}", task_queue=QUEUE)
     seen: set[OrderRef] = set()
 
     async def look() -> None:
         seen.clear()
-        seen.update([ref async for ref in doorbell.open_runs("KeystoneProject")])
+        seen.update([ref async for ref in signaller.open_runs("KeystoneProject")])
 
     for _ in range(50):
         await look()
@@ -116,19 +116,19 @@ async def test_a_server_that_does_not_take_it_says_whether_it_would_take_any(tem
     where = temporal_env.client.service_client.config.target_host
     nowhere = await Client.connect(where, namespace="no-such-namespace")
     with pytest.raises(NotTaken, match="NOT_FOUND"):
-        await TemporalDoorbell(nowhere, QUEUE).ring(fresh(), PLANE)
+        await TemporalSignaller(nowhere, QUEUE).send_signal(fresh(), PLANE)
     with pytest.raises(NotTaken, match="NOT_FOUND"):
-        await TemporalDoorbell(nowhere, QUEUE).ring(fresh(), None)
+        await TemporalSignaller(nowhere, QUEUE).send_signal(fresh(), None)
 
 
 async def test_temporal_is_never_asked_for_an_id_that_a_database_cannot_store(
     temporal_env: WorkflowEnvironment,
 ) -> None:
-    doorbell = TemporalDoorbell(temporal_env.client, QUEUE)
+    signaller = TemporalSignaller(temporal_env.client, QUEUE)
     ref = fresh().model_copy(update={"name": "x" * 250})
     for plane in (PLANE, None):
         with pytest.raises(NotTaken, match="order under a shorter name") as caught:
-            await doorbell.ring(ref, plane)
+            await signaller.send_signal(ref, plane)
         assert not caught.value.everybody
     with pytest.raises(RPCError):
         await temporal_env.client.get_workflow_handle(ref.workflow_id).describe()

@@ -32,7 +32,7 @@ class Ledger:
             self.lists.append([])
         self.lists[-1] += [item["metadata"]["name"] for item in items]
 
-    def heard(self, type_: str, found: Object) -> None:
+    def on_event(self, type_: str, found: Object) -> None:
         self.events.append((type_, found["metadata"]["name"]))
 
 

@@ -20,7 +20,7 @@ from tests.watcher.apart import Mine, Place, operator, place_on, quiet, watching
 from tests.watcher.forwarder import forwarding
 from tests.watcher.objects import until
 from watcher.index import Plane
-from watcher.signals import TemporalDoorbell
+from watcher.signals import TemporalSignaller
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.reconcile.order import OrderRef
 
@@ -32,18 +32,18 @@ class Toy:
     """Stands for the real workflow. The first run of an order named `broken` fails; others wait for a second ring."""
 
     def __init__(self) -> None:
-        self._rings = 0
+        self._signals = 0
 
     @workflow.run
     async def run(self) -> None:
         info = workflow.info()
         if "broken" in info.workflow_id and info.attempt == 1:
             raise ApplicationError("as a run that cannot be replayed")
-        await workflow.wait_condition(lambda: self._rings >= 2)
+        await workflow.wait_condition(lambda: self._signals >= 2)
 
     @workflow.signal
     def changed(self) -> None:
-        self._rings += 1
+        self._signals += 1
 
 
 @pytest.fixture
@@ -55,14 +55,14 @@ async def place(api_stack: Stack) -> AsyncIterator[Place]:
 class Real(Mine):
     """Rings Temporal for one test's orders, and remembers."""
 
-    def __init__(self, namespace: str, through: TemporalDoorbell) -> None:
+    def __init__(self, namespace: str, through: TemporalSignaller) -> None:
         super().__init__(namespace)
         self._through = through
 
-    async def ring(self, ref: OrderRef, plane: Plane | None) -> str:
+    async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
         if ref.namespace in self.namespaces:
-            await self._through.ring(ref, plane)
-        return await super().ring(ref, plane)
+            await self._through.send_signal(ref, plane)
+        return await super().send_signal(ref, plane)
 
     async def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
         async for ref in self._through.open_runs(kind):
@@ -99,17 +99,17 @@ async def test_orders_written_while_temporal_is_away_are_started_when_it_is_back
     host, _, port = client.service_client.config.target_host.rpartition(":")
     async with forwarding(host, int(port)) as between:
         ours = await Client.connect(f"127.0.0.1:{between.port}")
-        doorbell = Real(place.namespace, TemporalDoorbell(ours, "nobody-polls-this"))
-        async with watching(await operator(api_stack, tmp_path), doorbell) as engine:
+        signaller = Real(place.namespace, TemporalSignaller(ours, "nobody-polls-this"))
+        async with watching(await operator(api_stack, tmp_path), signaller) as engine:
             between.swallow()
             between.cut()
             names = [f"o{n}" for n in range(20)]
             await asyncio.gather(*(place.order(name) for name in names))
-            await until(lambda: engine.bells.pending == 20)
-            await until(lambda: engine.bells.oldest > 3)
+            await until(lambda: engine.queue.pending == 20)
+            await until(lambda: engine.queue.oldest > 3)
             assert [await state(client, place.ref(name)) for name in names] == ["none"] * 20
             between.heal()
-            await until(lambda: not engine.bells.pending, 90)
+            await until(lambda: not engine.queue.pending, 90)
         assert [await state(client, place.ref(name)) for name in names] == ["RUNNING"] * 20
 
 
@@ -118,19 +118,19 @@ async def test_runs_whose_order_vanished_unheard_end_and_failed_runs_come_back(
     api_stack: Stack, place: Place, temporal_env: WorkflowEnvironment, tmp_path: Path
 ) -> None:
     client, queue = temporal_env.client, f"toys-{uuid.uuid4().hex[:8]}"
-    doorbell = Real(place.namespace, TemporalDoorbell(client, queue))
+    signaller = Real(place.namespace, TemporalSignaller(client, queue))
     async with Worker(client, task_queue=queue, workflows=[Toy], workflow_runner=UnsandboxedWorkflowRunner()):
-        async with watching(await operator(api_stack, tmp_path), doorbell):
+        async with watching(await operator(api_stack, tmp_path), signaller):
             vanishing, _, _ = await asyncio.gather(place.order("vanishing"), place.order("kept"), place.order("broken"))
             for name in ("vanishing", "kept", "broken"):
                 await until_state(client, place.ref(name), "RUNNING")
         await place.delete(KEYSTONE_PROJECT, vanishing)
         await place.order("written-meanwhile")
-        doorbell.take()
-        async with watching(await operator(api_stack, tmp_path), doorbell):
+        signaller.take()
+        async with watching(await operator(api_stack, tmp_path), signaller):
             await until_state(client, place.ref("vanishing"), "COMPLETED")
             await until_state(client, place.ref("written-meanwhile"), "RUNNING")
-            await quiet(doorbell)
+            await quiet(signaller)
         broken = place.ref("broken")
         for _ in range(300):
             if await attempt(client, broken) == 2 and await state(client, broken) in ("RUNNING", "COMPLETED"):

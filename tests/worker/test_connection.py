@@ -178,7 +178,7 @@ async def test_a_running_worker_is_given_what_was_rotated(
     front: Front, ca: Pair, other: Pair, client: Pair, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its next step is taken with the new key, and the one after with the new certificate."""
-    monkeypatch.setattr(temporal, "_LOOK_SECONDS", 0.2)
+    monkeypatch.setattr(temporal, "_POLL_SECONDS", 0.2)
     monkeypatch.setenv("TOY_FOLDER", str(tmp_path))
     monkeypatch.setenv("TOY_SECONDS", "0")
     key = tmp_path / "api-key"

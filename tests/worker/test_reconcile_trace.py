@@ -123,7 +123,7 @@ async def collector(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIter
 
 
 @pytest.mark.row("O04")
-async def test_a_pass_is_one_trace_from_the_ring_to_the_requests(
+async def test_a_reconciliation_is_one_trace_from_the_signal_to_the_requests(
     api_stack: Stack, temporal_env: WorkflowEnvironment, collector: Collector, tmp_path: Path
 ) -> None:
     common = {
@@ -150,9 +150,9 @@ async def test_a_pass_is_one_trace_from_the_ring_to_the_requests(
         for program in started:
             await program.kill()
         await kube.call(api_stack, "management", "DELETE", f"{ORDERS}/{name}")
-    ring = next(span for span in spans if span.name == "ring")
-    assert ring.parent == ""
-    steps = {span.name: span for span in spans if span.parent == ring.id}
+    signal = next(span for span in spans if span.name == "ring")
+    assert signal.parent == ""
+    steps = {span.name: span for span in spans if span.parent == signal.id}
     assert {"admit", "report"} <= steps.keys()
     assert "GET keystoneprojects" in {span.name for span in spans if span.parent == steps["admit"].id}
     assert "PATCH keystoneprojects" in {span.name for span in spans if span.parent == steps["report"].id}
@@ -174,8 +174,8 @@ async def pass_of(collector: Collector, seconds: float = 90) -> list[Span]:
     end = time.monotonic() + seconds
     while True:
         spans = collector.spans()
-        for ring in [span for span in spans if span.name == "ring"]:
-            trace = [span for span in spans if span.trace == ring.trace]
+        for signal in [span for span in spans if span.name == "ring"]:
+            trace = [span for span in spans if span.trace == signal.trace]
             if {"report", "PATCH keystoneprojects"} <= {span.name for span in trace}:
                 return trace
         assert time.monotonic() < end, sorted({span.name for span in spans})

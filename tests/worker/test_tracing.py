@@ -52,7 +52,7 @@ async def serving(env: WorkflowEnvironment, steps: Steps) -> AsyncIterator[tuple
         yield client, queue
 
 
-async def ring(client: Client, queue: str, order: str, passes: int) -> tuple[WorkflowHandle[Toy, None], int]:
+async def send_signal(client: Client, queue: str, order: str, passes: int) -> tuple[WorkflowHandle[Toy, None], int]:
     """Rings as the watcher does; the handle, and the trace of that ring."""
     with _watcher.start_as_current_span("ring") as span:
         handle = await client.start_workflow(
@@ -74,20 +74,22 @@ def requests_in(told: Told, step: ReadableSpan) -> list[ReadableSpan]:
     return [s for s in told.exporter.get_finished_spans() if s.parent and s.parent.span_id == step.context.span_id]
 
 
-async def test_each_pass_belongs_to_the_ring_that_caused_it(temporal_env: WorkflowEnvironment, told: Told) -> None:
+async def test_each_reconciliation_belongs_to_the_signal_that_caused_it(
+    temporal_env: WorkflowEnvironment, told: Told
+) -> None:
     order = f"KeystoneProject:team-a/{uuid.uuid4().hex[:8]}@edge-1"
     async with serving(temporal_env, Steps()) as (client, queue):
         traces = []
         for count in range(1, 6):  # the workflow continues as new in between
-            handle, ring_trace = await ring(client, queue, order, 5)
-            traces.append(ring_trace)
+            handle, signal_trace = await send_signal(client, queue, order, 5)
+            traces.append(signal_trace)
             await steps_ended(told, count)
         await handle.result()
     steps = await steps_ended(told, 5)
     assert [s.context.trace_id for s in steps if s.context] == traces
     assert len(set(traces)) == 5
-    rings = [s.context.span_id for s in told.exporter.get_finished_spans() if s.name == "ring" and s.context]
-    assert [s.parent.span_id for s in steps if s.parent] == rings
+    signals = [s.context.span_id for s in told.exporter.get_finished_spans() if s.name == "ring" and s.context]
+    assert [s.parent.span_id for s in steps if s.parent] == signals
     for step in steps:
         assert [s.name for s in requests_in(told, step)] == ["GET keystoneprojects"]
     assert {s.name for s in told.exporter.get_finished_spans()} == {"ring", "touch", "GET keystoneprojects"}
@@ -99,19 +101,19 @@ async def test_each_pass_belongs_to_the_ring_that_caused_it(temporal_env: Workfl
     }  # fmt: skip
 
 
-async def test_a_ring_from_outside_starts_a_trace_of_its_own(temporal_env: WorkflowEnvironment, told: Told) -> None:
+async def test_a_signal_from_outside_starts_a_trace_of_its_own(temporal_env: WorkflowEnvironment, told: Told) -> None:
     order = f"KeystoneProject:team-a/{uuid.uuid4().hex[:8]}"
     async with serving(temporal_env, Steps()) as (client, queue):
-        handle, ring_trace = await ring(client, queue, order, 2)
+        handle, signal_trace = await send_signal(client, queue, order, 2)
         await steps_ended(told, 1)
         bare = await Client.connect(temporal_env.client.service_client.config.target_host)
         await bare.get_workflow_handle(order).signal("changed")
         await handle.result()
     first, second = await steps_ended(told, 2)
     assert first.context
-    assert first.context.trace_id == ring_trace
+    assert first.context.trace_id == signal_trace
     assert second.context
-    assert second.context.trace_id != ring_trace
+    assert second.context.trace_id != signal_trace
 
 
 async def test_retries_stay_in_the_trace_and_only_failures_are_errors(
@@ -119,38 +121,38 @@ async def test_retries_stay_in_the_trace_and_only_failures_are_errors(
 ) -> None:
     benign = ApplicationError("still waiting", category=ApplicationErrorCategory.BENIGN)
     async with serving(temporal_env, Steps(ValueError("broken"), benign)) as (client, queue):
-        handle, ring_trace = await ring(client, queue, f"KeystoneProject:a/{uuid.uuid4().hex[:8]}", 1)
+        handle, signal_trace = await send_signal(client, queue, f"KeystoneProject:a/{uuid.uuid4().hex[:8]}", 1)
         await handle.result()
     steps = await steps_ended(told, 3)
-    assert {s.context.trace_id for s in steps if s.context} == {ring_trace}
+    assert {s.context.trace_id for s in steps if s.context} == {signal_trace}
     assert [(s.attributes or {})["attempt"] for s in steps] == [1, 2, 3]
     assert [s.status.status_code.name for s in steps] == ["ERROR", "UNSET", "UNSET"]
 
 
-async def test_a_pass_long_after_the_ring_is_a_trace_of_its_own(
+async def test_a_reconciliation_long_after_the_signal_is_a_trace_of_its_own(
     temporal_env: WorkflowEnvironment, told: Told, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A look of its own, not the ring, has caused it; its steps still belong together."""
-    monkeypatch.setattr(tracing_workflow, "_SAME_PASS", timedelta(seconds=5))
+    monkeypatch.setattr(tracing_workflow, "_SAME_RECONCILIATION", timedelta(seconds=5))
     async with serving(temporal_env, Steps()) as (client, queue):
         with _watcher.start_as_current_span("ring") as span:
-            ring_trace = span.get_span_context().trace_id
+            signal_trace = span.get_span_context().trace_id
             order = f"KeystoneProject:team-a/{uuid.uuid4().hex[:8]}"
             handle = await client.start_workflow(Sleepy.run, id=order, task_queue=queue, start_signal="changed")
         await handle.result()
     traces = [s.context.trace_id for s in await steps_ended(told, 3) if s.context]
-    assert traces[0] == ring_trace
-    assert traces[1] == traces[2] != ring_trace
+    assert traces[0] == signal_trace
+    assert traces[1] == traces[2] != signal_trace
 
 
-def test_a_late_attempt_is_a_root_linked_to_its_ring() -> None:
+def test_a_late_attempt_is_a_root_linked_to_its_signal() -> None:
     payload = PayloadConverter.default.to_payload(f"00-{1:032x}-{2:016x}-01")
-    ring_context = tracing._context({HEADER: payload})
+    signal_context = tracing._context({HEADER: payload})
     info = ActivityEnvironment.default_info()
     fresh = dataclasses.replace(info, scheduled_time=datetime.now(UTC))
     late = dataclasses.replace(info, scheduled_time=datetime.now(UTC) - timedelta(hours=3))
-    assert tracing._place(fresh, ring_context) == (ring_context, [])
-    context, (link,) = tracing._place(late, ring_context)
+    assert tracing._place(fresh, signal_context) == (signal_context, [])
+    context, (link,) = tracing._place(late, signal_context)
     assert trace.get_current_span(context).get_span_context().is_valid is False
     assert link.context.trace_id == 1
     assert tracing._place(late, tracing._context({})) == ({}, [])

@@ -12,21 +12,21 @@ class Toy:
     """Runs the step `touch` once for each ring, until as many as it is told have come; anew after every second."""
 
     @workflow.init
-    def __init__(self, passes: int, rings: int = 0) -> None:
-        self.rings = rings
+    def __init__(self, passes: int, signals: int = 0) -> None:
+        self.signals = signals
 
     @workflow.run
-    async def run(self, passes: int, rings: int = 0) -> None:
+    async def run(self, passes: int, signals: int = 0) -> None:
         for done in range(1, passes + 1):
-            await workflow.wait_condition(lambda: self.rings > 0)
-            self.rings -= 1
+            await workflow.wait_condition(lambda: self.signals > 0)
+            self.signals -= 1
             await workflow.execute_activity("touch", start_to_close_timeout=timedelta(seconds=25))
             if done == 2 and passes > 2:
-                workflow.continue_as_new(args=[passes - done, self.rings])
+                workflow.continue_as_new(args=[passes - done, self.signals])
 
     @workflow.signal
     async def changed(self) -> None:
-        self.rings += 1
+        self.signals += 1
 
 
 @workflow.defn(name="Sleepy")

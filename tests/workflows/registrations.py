@@ -9,7 +9,7 @@ from tests.workflows.things import NOW, SUCCESS, condition, korc
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
 from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile.child import Body, Found, Seen, Standing, key
+from workflows.reconcile.child import Body, ChildState, Phase, Seen, key
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import Act, Decision, Write
 
@@ -73,10 +73,10 @@ SWEEPING = Removing(
 )
 
 
-def does(decision: Decision | Found | Removing) -> list[tuple[Act, str, str]]:
+def does(decision: Decision | ChildState | Removing) -> list[tuple[Act, str, str]]:
     return [(write.act, write.kind, write.name) for write in decision.do]
 
 
-def stands(found: Found, standing: Standing) -> str:
-    assert found.standing is standing, found
+def stands(found: ChildState, phase: Phase) -> str:
+    assert found.phase is phase, found
     return found.message

@@ -13,7 +13,7 @@ from tests.workflows.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, c
 from workflows.api.keystoneservice import Account, AccountStatus
 from workflows.api.korc import KorcObject
 from workflows.keystoneservice import delivery, manifests
-from workflows.keystoneservice.account import generation_of, judge_account, refusal
+from workflows.keystoneservice.account import decide_account, generation_of, refusal
 from workflows.keystoneservice.manifests import GENERATION
 from workflows.reconcile.child import key
 from workflows.reconcile.korc import UNLATCHED_AT
@@ -36,14 +36,14 @@ def secret(generation: int) -> tuple[str, str]:
     return ("Secret", f"{P}password-v{generation}")
 
 
-def judged(
+def decided(
     live: Live,
     user: Account | None = CREATED,
     swept: Removing = NOTHING_SWEPT,
     *,
     status: AccountStatus = STATUS,
 ) -> Decision:
-    return judge_account(live.reg, user, status, live.seen, swept)
+    return decide_account(live.reg, user, status, live.seen, swept)
 
 
 def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]]) -> str:
@@ -51,7 +51,7 @@ def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]]) -> s
     status = reason in ("AccountProvisioned", "AccountNotDeclared")
     assert (verdict.type, verdict.status, verdict.reason) == ("AccountReady", status, reason), verdict
     assert does(decision) == [(act, *name) for act, name in do]
-    assert verdict.again == (None if status else 10)
+    assert verdict.requeue_after == (None if status else 10)
     return verdict.message
 
 
@@ -102,7 +102,11 @@ def test_the_planes_admin_is_refused_in_any_spelling_whatever_adopt_says(name: s
     reg, user = Live().reg, account(userName=name, domainName=domain, adopt=adopt)
     found = refusal(reg, user, None, unknown=False)
     assert found is not None
-    assert (found.verdict.reason, found.verdict.status, found.verdict.again) == ("ServiceAccountCollision", False, None)
+    assert (found.verdict.reason, found.verdict.status, found.verdict.requeue_after) == (
+        "ServiceAccountCollision",
+        False,
+        None,
+    )
     assert found.do == ()
     assert found.fields == {}, "status.account survives"
     for part in (repr(name), "openstack/cp", "userName", "domainName", "spec.korc.adminCredential"):
@@ -147,11 +151,11 @@ OTHER = account(create=True, domainName="Other")
 def test_a_domain_of_its_own_is_imported_beside_the_probes() -> None:
     live = Live()
     says(
-        judged(live, OTHER),
+        decided(live, OTHER),
         "ProbingForCollision",
         (Act.APPLY, DOMAIN), (Act.CREATE, PROJECT_PROBE), (Act.CREATE, USER_PROBE),
     )  # fmt: skip
-    says(judged(Live()), "ProbingForCollision", (Act.CREATE, PROJECT_PROBE), (Act.CREATE, USER_PROBE))
+    says(decided(Live()), "ProbingForCollision", (Act.CREATE, PROJECT_PROBE), (Act.CREATE, USER_PROBE))
 
 
 def test_a_domain_that_nobody_finds_is_said_along_with_the_project() -> None:
@@ -161,15 +165,15 @@ def test_a_domain_that_nobody_finds_is_said_along_with_the_project() -> None:
     imported = manifests.domain(live.reg, OTHER)
     assert imported is not None
     live.put(imported, *ABSENT)
-    assert "Domain" not in says(judged(live, OTHER), "ProbingForCollision"), "a minute is not long"
+    assert "Domain" not in says(decided(live, OTHER), "ProbingForCollision"), "a minute is not long"
     since = NOW - timedelta(minutes=3)
     pending = condition("Available", "False", "Progressing", ABSENT[1]["message"], since=since)
     live.put(imported, pending)
-    message = says(judged(live, OTHER), "ProbingForCollision")
+    message = says(decided(live, OTHER), "ProbingForCollision")
     assert "'service'" in message
     assert DOMAIN[1] in message
     live.put(imported, *stopped(AMBIGUOUS))
-    assert AMBIGUOUS in says(judged(live, OTHER), "ProbingForCollision", (Act.UNLATCH, DOMAIN))
+    assert AMBIGUOUS in says(decided(live, OTHER), "ProbingForCollision", (Act.UNLATCH, DOMAIN))
 
 
 @pytest.mark.row("S12")
@@ -181,7 +185,7 @@ def test_nothing_is_made_in_a_strangers_domain() -> None:
         if there:
             whole(live, OTHER)
         live.put(imported, *DONE, id_="theirs", labels={})
-        assert "was not created by this order" in says(judged(live, OTHER), "ServiceAccountError")
+        assert "was not created by this order" in says(decided(live, OTHER), "ServiceAccountError")
 
 
 @pytest.mark.row("A07")
@@ -195,13 +199,13 @@ def test_an_account_keeps_the_domain_it_is_bound_to_when_the_plane_renames_its_o
     user = account("reader", create=True, domainName=declared)
     live = Live(plane(domainName=then))
     whole(live, user)
-    says(judged(live, user), "AccountProvisioned")
+    says(decided(live, user), "AccountProvisioned")
     live.reg = live.reg.model_copy(update={"plane": plane(domainName=now)})
-    says(judged(live, user), "AccountProvisioned")
+    says(decided(live, user), "AccountProvisioned")
     # A user that is made anew goes where the project is.
     live.drop(manifests.user(live.reg, user, 1, None))
-    says(judged(live, user), "ProbingForCollision", (Act.CREATE, USER_PROBE))
-    probe = next(write for write in judged(live, user).do).body
+    says(decided(live, user), "ProbingForCollision", (Act.CREATE, USER_PROBE))
+    probe = next(write for write in decided(live, user).do).body
     project = live.children[f"Project/openstack/{P}project"].spec["resource"]
     assert probe["spec"]["import"]["filter"]["domainRef"] == project["domainRef"]
 
@@ -211,7 +215,7 @@ def test_an_account_keeps_the_domain_it_is_bound_to_when_the_plane_renames_its_o
 
 def test_a_referenced_project_is_imported_without_a_probe_and_the_user_asked_about() -> None:
     live = Live()
-    says(judged(live, account()), "ProbingForCollision", (Act.APPLY, PROJECT), (Act.CREATE, USER_PROBE))
+    says(decided(live, account()), "ProbingForCollision", (Act.APPLY, PROJECT), (Act.CREATE, USER_PROBE))
 
 
 @pytest.mark.parametrize("conditions", [DONE, stopped(AMBIGUOUS)])
@@ -222,11 +226,11 @@ def test_a_project_that_exists_is_a_collision_that_points_at_referencing_it(
     live.put(manifests.project_probe(live.reg, CREATED), *conditions)
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
-    message = says(judged(live), "ServiceAccountCollision")
+    message = says(decided(live), "ServiceAccountCollision")
     assert "project.create to false" in message
     assert "adopt" not in message
     # Consent to taking over a user is none to taking over a project.
-    says(judged(live, account(create=True, adopt=True)), "ServiceAccountCollision")
+    says(decided(live, account(create=True, adopt=True)), "ServiceAccountCollision")
 
 
 def test_no_user_is_made_before_its_projects_gate_is_passed() -> None:
@@ -234,11 +238,11 @@ def test_no_user_is_made_before_its_projects_gate_is_passed() -> None:
     live.put(manifests.project_probe(live.reg, CREATED), WORKING)
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
-    assert "project 'service'" in says(judged(live), "ProbingForCollision")
+    assert "project 'service'" in says(decided(live), "ProbingForCollision")
     live.put(manifests.project_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.project_claim(live.reg, CREATED)] = live.me
     says(
-        judged(live),
+        decided(live),
         "WaitingForServiceAccounts",
         (Act.CREATE, secret(1)), (Act.APPLY, PROJECT), (Act.DELETE, PROJECT_PROBE),
     )  # fmt: skip
@@ -253,7 +257,7 @@ def test_claims_of_project_and_user_are_told_apart_by_their_label() -> None:
         ("user", manifests.user_claim(live.reg, CREATED)),
     ):
         # One after the other: of two orders that want the same two, each could get one.
-        (claim,) = [write for write in judged(live).do if write.act is Act.CLAIM]
+        (claim,) = [write for write in decided(live).do if write.act is Act.CLAIM]
         assert (claim.body["metadata"]["labels"]["c5c3.io/claims"], claim.name) == (kind, name)
         live.claims[name] = live.me
 
@@ -263,7 +267,7 @@ def test_who_lost_the_project_claims_no_user() -> None:
     live.put(manifests.project_probe(live.reg, CREATED), *ABSENT)
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.project_claim(live.reg, CREATED)] = "KeystoneService:team-b/other"
-    says(judged(live), "ServiceAccountCollision")
+    says(decided(live), "ServiceAccountCollision")
 
 
 def test_a_password_made_before_the_order_was_to_adopt_is_made_anew() -> None:
@@ -273,7 +277,7 @@ def test_a_password_made_before_the_order_was_to_adopt_is_made_anew() -> None:
     put_secret(live, 1)
     adopting = account(create=True, adopt=True)
     live.claims[manifests.user_claim(live.reg, adopting)] = live.me
-    (write,) = judged(live, adopting).do
+    (write,) = decided(live, adopting).do
     assert (write.act, write.exact) == (Act.APPLY, True)
     assert write.body["metadata"]["annotations"] == {delivery.MAYBE_RECORDED: "true"}
 
@@ -286,8 +290,8 @@ def test_no_password_follows_while_a_role_blocks() -> None:
     put_user(live, over=over, mark="")
     wrong = account("reader", "typo", create=True)
     live.put(manifests.role_import(live.reg, "typo"), *ABSENT)
-    says(judged(live, wrong), "WaitingForServiceAccounts")
-    assert (Act.CREATE, *secret(2)) in does(judged(live, over)), "it does once nothing blocks"
+    says(decided(live, wrong), "WaitingForServiceAccounts")
+    assert (Act.CREATE, *secret(2)) in does(decided(live, over)), "it does once nothing blocks"
 
 
 # -- user and password ------------------------------------------------------------------------------------------
@@ -297,7 +301,7 @@ def test_a_user_that_exists_is_a_collision_that_points_at_adopt_or_removal() -> 
     live = Live()
     live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
     live.put(manifests.user_probe(live.reg, CREATED), *DONE)
-    message = says(judged(live), "ServiceAccountCollision")
+    message = says(decided(live), "ServiceAccountCollision")
     assert "spec.account.adopt" in message
     assert "remove the block" in message
 
@@ -307,13 +311,13 @@ def test_the_password_is_there_before_the_user_that_refers_to_it() -> None:
     live.put(manifests.project(live.reg, CREATED), WORKING)
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
-    first = judged(live)
+    first = decided(live)
     says(first, "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
     assert "data" not in first.do[0].body, "a judge sees no password"
     put_secret(live, 1)
-    assert PROJECT[1] in says(judged(live), "WaitingForServiceAccounts"), "no user waits for its project in K-ORC"
+    assert PROJECT[1] in says(decided(live), "WaitingForServiceAccounts"), "no user waits for its project in K-ORC"
     live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
-    second = judged(live)
+    second = decided(live)
     says(second, "WaitingForServiceAccounts", (Act.APPLY, USER), (Act.DELETE, USER_PROBE))
     body = second.do[0].body
     assert body["spec"]["resource"]["passwordRef"] == secret(1)[1]
@@ -331,12 +335,12 @@ def test_a_project_is_made_once_the_accounts_own_domain_is_there() -> None:
         live.put(probe, *ABSENT)
     for claim in (manifests.project_claim(live.reg, over), manifests.user_claim(live.reg, over)):
         live.claims[claim] = live.me
-    words = says(judged(live, over), "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
+    words = says(decided(live, over), "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
     assert PROJECT[1] in words
     assert f"Domain openstack/{imported['metadata']['name']} is not Available yet" in words
     put_secret(live, 1)
     live.put(imported, *DONE, id_="domain-0")
-    says(judged(live, over), "WaitingForServiceAccounts", (Act.APPLY, PROJECT), (Act.DELETE, PROJECT_PROBE))
+    says(decided(live, over), "WaitingForServiceAccounts", (Act.APPLY, PROJECT), (Act.DELETE, PROJECT_PROBE))
 
 
 @pytest.mark.row("S12")
@@ -346,13 +350,13 @@ def test_a_strangers_password_secret_is_refused() -> None:
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     put_secret(live, 1, labels={})
-    assert secret(1)[1] in says(judged(live), "ServiceAccountError")
+    assert secret(1)[1] in says(decided(live), "ServiceAccountError")
 
 
 def test_an_account_that_is_done_wants_nothing() -> None:
     live, user = Live(), account("reader", "member", create=True)
     whole(live, user)
-    decision = judged(live, user)
+    decision = decided(live, user)
     says(decision, "AccountProvisioned")
     assert decision.fields["account"] == {
         "secretName": "images-credentials",
@@ -362,25 +366,25 @@ def test_an_account_that_is_done_wants_nothing() -> None:
     }
     # What people and other programs write on it is no difference.
     put_user(live, over=user, annotations={"team": "x"})
-    says(judged(live, user), "AccountProvisioned")
+    says(decided(live, user), "AccountProvisioned")
 
 
 def test_the_user_may_be_available_for_an_older_generation() -> None:
     live = Live()
     whole(live)
     put_user(live, condition("Available", "True", "Success", generation=2))
-    says(judged(live), "AccountProvisioned")
+    says(decided(live), "AccountProvisioned")
     live.put(manifests.project(live.reg, CREATED), condition("Available", "True", "Success", generation=2), id_="p")
-    assert PROJECT[1] in says(judged(live), "WaitingForServiceAccounts")
+    assert PROJECT[1] in says(decided(live), "WaitingForServiceAccounts")
 
 
 @pytest.mark.row("A12")
 def test_an_emptied_annotation_is_one_new_generation() -> None:
     live = Live()
     whole(live, mark="")
-    says(judged(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
     put_secret(live, 2)
-    flip = judged(live)
+    flip = decided(live)
     says(flip, "WaitingForServiceAccounts", (Act.APPLY, USER))
     assert flip.do[0].exact, "a nudge that came meanwhile must not be written over"
     body = flip.do[0].body
@@ -390,11 +394,11 @@ def test_an_emptied_annotation_is_one_new_generation() -> None:
     assert flip.fields["account"]["lastPasswordRotation"] == "2026-11-30T11:59:00Z", "as old as its Secret"
     # Written, and not applied yet: the old one stays.
     put_user(live, generation=2, applied=1)
-    assert secret(2)[1] in says(judged(live), "WaitingForServiceAccounts")
+    assert secret(2)[1] in says(decided(live), "WaitingForServiceAccounts")
     # Applied: the old one goes.
     put_user(live, generation=2, applied=2)
     known = STATUS.model_copy(update={"password_generation": 2, "last_password_rotation": "2026-11-30T11:59:00Z"})
-    done = judged(live, status=known)
+    done = decided(live, status=known)
     says(done, "AccountProvisioned", (Act.DELETE, secret(1)))
     assert done.fields["account"]["lastPasswordRotation"] == "2026-11-30T11:59:00Z"
 
@@ -403,23 +407,23 @@ def test_a_rotation_during_a_rotation_goes_on_to_the_next() -> None:
     live = Live()
     whole(live, generation=2, applied=1, mark="")
     put_secret(live, 1)
-    says(judged(live), "WaitingForServiceAccounts", (Act.CREATE, secret(3)))
+    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(3)))
 
 
 @pytest.mark.row("A13")
 def test_a_wrong_mark_is_no_rotation_and_a_missing_one_is_written() -> None:
     live = Live()
     whole(live, mark="7")
-    says(judged(live), "AccountProvisioned")
+    says(decided(live), "AccountProvisioned")
     put_user(live, mark=None)
-    missing = judged(live)
+    missing = decided(live)
     says(missing, "WaitingForServiceAccounts", (Act.APPLY, USER))
     assert missing.do[0].body["metadata"]["annotations"] == {GENERATION: "1"}
     # Another write keeps what the annotation says, unless it says nothing.
     older = manifests.user(live.reg, CREATED, 1, "7")
     older["spec"]["cloudCredentialsRef"] = {"secretName": "old", "cloudName": "admin"}
     live.put(older, *DONE, id_="user-0", resource={"appliedPasswordRef": secret(1)[1]})
-    assert judged(live).do[0].body["metadata"]["annotations"] == {GENERATION: "7"}
+    assert decided(live).do[0].body["metadata"]["annotations"] == {GENERATION: "7"}
 
 
 def test_a_generation_that_cannot_be_read_is_the_first() -> None:
@@ -430,7 +434,7 @@ def test_a_generation_that_cannot_be_read_is_the_first() -> None:
         body["spec"]["resource"] = {**body["spec"]["resource"], "passwordRef": ref}
         user = live.put(body, *DONE, id_="user-0", resource={"appliedPasswordRef": ref})
         assert generation_of(user) == 1
-        says(judged(live), "WaitingForServiceAccounts", (Act.APPLY, USER))
+        says(decided(live), "WaitingForServiceAccounts", (Act.APPLY, USER))
 
 
 @pytest.mark.row("A11")
@@ -438,7 +442,7 @@ def test_an_applied_password_that_is_nowhere_any_more_is_replaced_by_the_next() 
     live = Live()
     whole(live)
     live.drop(delivery.password_secret(live.reg, 1))
-    says(judged(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
 
 
 @pytest.mark.row("S12", "A11")
@@ -449,9 +453,9 @@ def test_a_tenants_secret_of_a_passwords_name_stands_for_no_password() -> None:
     hostile = delivery.password_secret(live.reg, 1)
     hostile["metadata"] = {**hostile["metadata"], "namespace": "team-a"}
     live.put(hostile, data={"password": "theirs"})
-    says(judged(live), "AccountProvisioned")
+    says(decided(live), "AccountProvisioned")
     live.drop(delivery.password_secret(live.reg, 1))
-    says(judged(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
 
 
 @pytest.mark.row("A11", "A21")
@@ -460,10 +464,10 @@ def test_an_applied_password_that_was_emptied_is_replaced_by_the_next(data: dict
     live = Live()
     whole(live)
     put_secret(live, 1, data=data)
-    says(judged(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
     partial = put_secret(live, 1, data=data).model_copy(update={"partial": True, "data": {}})
     live.children[key("Secret", "openstack", secret(1)[1])] = partial
-    says(judged(live), "AccountProvisioned")
+    says(decided(live), "AccountProvisioned")
 
 
 def test_a_password_that_was_emptied_before_it_was_applied_is_filled_as_it_was_read() -> None:
@@ -471,8 +475,8 @@ def test_a_password_that_was_emptied_before_it_was_applied_is_filled_as_it_was_r
     whole(live, applied=None)
     put_user(live, WORKING, applied=None, id_="")
     put_secret(live, 1, data={"password": ""})
-    says(judged(live), "WaitingForServiceAccounts", (Act.APPLY, secret(1)))
-    assert judged(live).do[0].exact, "nobody's password is written over"
+    says(decided(live), "WaitingForServiceAccounts", (Act.APPLY, secret(1)))
+    assert decided(live).do[0].exact, "nobody's password is written over"
 
 
 @pytest.mark.parametrize("roles", [(), ("reader", "Member")])
@@ -483,9 +487,9 @@ def test_a_korc_that_knows_no_assignments_serves_an_account_without_roles(roles:
         live.drop(manifests.assignment(live.reg, role))
     live.unserved = frozenset({"RoleAssignment"})
     if not roles:
-        says(judged(live, user), "AccountProvisioned")
+        says(decided(live, user), "AccountProvisioned")
         return
-    message = says(judged(live, user), "ServiceAccountError")
+    message = says(decided(live, user), "ServiceAccountError")
     for part in ("'reader', 'Member'", "RoleAssignment (openstack.k-orc.cloud/v1alpha1)", "Install", "no roles"):
         assert part in message
 
@@ -496,10 +500,10 @@ def test_a_password_that_was_lost_before_it_was_applied_is_made_anew() -> None:
     whole(live, applied=None)
     live.drop(delivery.password_secret(live.reg, 1))
     put_user(live, WORKING, applied=None, id_="")
-    says(judged(live), "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
+    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
     whole(live, generation=2, applied=1)
     live.drop(delivery.password_secret(live.reg, 2))
-    says(judged(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
 
 
 @pytest.mark.row("A11")
@@ -509,15 +513,15 @@ def test_a_password_that_came_after_its_user_is_followed_by_the_next() -> None:
     whole(live, applied=None)
     live.drop(delivery.password_secret(live.reg, 1))
     put_user(live, WORKING, applied=None, id_="")
-    (made,) = judged(live).do
+    (made,) = decided(live).do
     live.put(made.body, data={"password": "new"})
-    assert judged(live).do == (), "K-ORC is to report it first"
+    assert decided(live).do == (), "K-ORC is to report it first"
     put_user(live, *DONE, applied=1)
-    says(judged(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
-    (made,) = judged(live).do
+    says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    (made,) = decided(live).do
     live.put(made.body, data={"password": "newer"})
     put_user(live, *DONE, applied=2, generation=2)
-    says(judged(live), "AccountProvisioned", (Act.DELETE, secret(1)))
+    says(decided(live), "AccountProvisioned", (Act.DELETE, secret(1)))
 
 
 def first_password(live: Live, over: Account) -> None:
@@ -525,7 +529,7 @@ def first_password(live: Live, over: Account) -> None:
     live.drop(delivery.password_secret(live.reg, 1))
     live.drop(manifests.user(live.reg, over, 1, None))
     live.claims[manifests.user_claim(live.reg, over)] = live.me
-    (made,) = (write for write in judged(live, over).do if write.kind == "Secret")
+    (made,) = (write for write in decided(live, over).do if write.kind == "Secret")
     live.put(made.body, data={"password": "the first"})
 
 
@@ -535,20 +539,20 @@ def test_an_adopted_user_gets_a_second_password_once() -> None:
     whole(live, adopting, applied=None)
     first_password(live, adopting)
     put_user(live, over=adopting, applied=None)
-    says(judged(live, adopting), "WaitingForServiceAccounts")
+    says(decided(live, adopting), "WaitingForServiceAccounts")
     put_user(live, over=adopting)
     for later in (adopting, account(create=True)):  # consent may be taken out again once it was used
-        says(judged(live, later), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+        says(decided(live, later), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
     put_secret(live, 2)
     put_user(live, over=adopting, generation=2, applied=2)
-    says(judged(live, adopting), "AccountProvisioned", (Act.DELETE, secret(1)))
+    says(decided(live, adopting), "AccountProvisioned", (Act.DELETE, secret(1)))
 
 
 def test_an_account_that_was_not_taken_over_by_us_is_left_alone() -> None:
     """As the reference leaves it, or one that adopts by a later edit, whatever holds it meanwhile."""
     live, adopting = Live(), account(create=True, adopt=True)
     whole(live, adopting)
-    says(judged(live, adopting), "AccountProvisioned")
+    says(decided(live, adopting), "AccountProvisioned")
 
 
 @pytest.mark.row("A19")
@@ -556,9 +560,9 @@ def test_no_new_password_is_due_before_korc_has_reported_the_first() -> None:
     """What it reports first may only be recorded, so a nudge waits until after it."""
     live, adopting = Live(), account(create=True, adopt=True)
     whole(live, adopting, applied=None, mark="")
-    says(judged(live, adopting), "WaitingForServiceAccounts")
+    says(decided(live, adopting), "WaitingForServiceAccounts")
     put_user(live, over=adopting, mark="")
-    says(judged(live, adopting), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
+    says(decided(live, adopting), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
 
 
 def test_superseded_passwords_go_and_nothing_else_of_the_kind() -> None:
@@ -572,12 +576,12 @@ def test_superseded_passwords_go_and_nothing_else_of_the_kind() -> None:
     live.put({"kind": "Secret", "metadata": meta})
     # 12 is of a user that is no more: the rotation to come must not find its password made.
     says(
-        judged(live),
+        decided(live),
         "AccountProvisioned",
         (Act.DELETE, secret(1)), (Act.DELETE, secret(2)), (Act.DELETE, secret(12)),
     )  # fmt: skip
     put_user(live, generation=3, applied=2)
-    says(judged(live), "WaitingForServiceAccounts")
+    says(decided(live), "WaitingForServiceAccounts")
 
 
 @pytest.mark.row("S12")
@@ -586,7 +590,7 @@ def test_a_strangers_user_is_refused_and_nothing_is_bound_to_it() -> None:
     live.put(manifests.project(live.reg, user), *DONE, id_="project-0")
     put_user(live, over=user, generation=4, applied=4, labels={})
     put_secret(live, 1)
-    decision = judged(live, user)
+    decision = decided(live, user)
     assert "was not created by this order" in says(decision, "ServiceAccountError")
     assert decision.fields["account"] == {
         "secretName": "images-credentials",
@@ -601,7 +605,7 @@ def test_no_role_is_bound_while_a_latched_user_is_asked_about() -> None:
     put_secret(live, 1)
     put_user(live, *stopped(REFUSED, since=NOW - timedelta(minutes=3)), over=user, applied=None, id_="")
     live.put(manifests.user_probe(live.reg, user), *DONE, age=timedelta(minutes=2))
-    says(judged(live, user), "ServiceAccountCollision")
+    says(decided(live, user), "ServiceAccountCollision")
 
 
 # -- what is waited for -----------------------------------------------------------------------------------------
@@ -613,20 +617,20 @@ def test_terminal_errors_are_told_in_order_project_user_role() -> None:
     whole(live, user)
     live.put(manifests.role_import(live.reg, "member"), *stopped(conflict("two of them")))
     live.put(manifests.assignment(live.reg, "member"), *stopped(conflict("later")))
-    message = says(judged(live, user), "ServiceAccountsFailed")
+    message = says(decided(live, user), "ServiceAccountsFailed")
     assert "two of them" in message
     assert "'member'" in message
     put_user(live, *stopped(conflict("no such domain")), over=user)
-    assert "no such domain" in says(judged(live, user), "ServiceAccountsFailed")
+    assert "no such domain" in says(decided(live, user), "ServiceAccountsFailed")
     live.put(manifests.project(live.reg, user), *stopped(conflict("quota")), id_="p")
-    assert "quota" in says(judged(live, user), "ServiceAccountsFailed")
+    assert "quota" in says(decided(live, user), "ServiceAccountsFailed")
 
 
 def test_a_users_gate_comes_before_its_projects_error() -> None:
     live = Live()
     live.put(manifests.project(live.reg, CREATED), *stopped(conflict("quota")), id_="p")
     live.put(manifests.user_probe(live.reg, CREATED), WORKING)
-    assert "user 'images'" in says(judged(live), "ProbingForCollision")
+    assert "user 'images'" in says(decided(live), "ProbingForCollision")
 
 
 @pytest.mark.row("A17")
@@ -634,14 +638,14 @@ def test_the_wait_names_the_project_then_the_user_then_the_password_then_the_rol
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     live.put(manifests.role_import(live.reg, "reader"), WORKING)
-    message = says(judged(live, user), "WaitingForServiceAccounts")
+    message = says(decided(live, user), "WaitingForServiceAccounts")
     assert "Role 'reader'" in message
     put_user(live, over=user, generation=1, applied=None)
-    assert "not applied" in says(judged(live, user), "WaitingForServiceAccounts")
+    assert "not applied" in says(decided(live, user), "WaitingForServiceAccounts")
     put_user(live, WORKING, over=user, applied=None, id_="")
-    assert USER[1] in says(judged(live, user), "WaitingForServiceAccounts")
+    assert USER[1] in says(decided(live, user), "WaitingForServiceAccounts")
     live.put(manifests.project(live.reg, user), WORKING)
-    assert PROJECT[1] in says(judged(live, user), "WaitingForServiceAccounts")
+    assert PROJECT[1] in says(decided(live, user), "WaitingForServiceAccounts")
 
 
 def test_waits_on_an_external_plane_are_classified_project_before_user() -> None:
@@ -649,15 +653,15 @@ def test_waits_on_an_external_plane_are_classified_project_before_user() -> None
     whole(live, user)
     x509 = condition("Progressing", "True", "TransientError", "x509: unknown authority")
     put_user(live, x509, over=user, applied=None, id_="")
-    assert says(judged(live, user), "TLSVerificationFailed") == f"{URL}: x509: unknown authority"
+    assert says(decided(live, user), "TLSVerificationFailed") == f"{URL}: x509: unknown authority"
     live.put(manifests.project(live.reg, user), DENIED, id_="")
-    assert says(judged(live, user), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
+    assert says(decided(live, user), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
     # Of the roles every blocked one is heard, not only the first.
     live, user = Live(plane(external=URL)), account("reader", "member", create=True)
     whole(live, user)
     live.put(manifests.role_import(live.reg, "reader"), *ABSENT)
     live.put(manifests.role_import(live.reg, "member"), DENIED)
-    says(judged(live, user), "AuthenticationFailed")
+    says(decided(live, user), "AuthenticationFailed")
 
 
 @pytest.mark.row("A15", "S26")
@@ -666,21 +670,21 @@ def test_roles_are_imported_and_assigned_and_one_that_is_long_missing_may_not_ex
     whole(live, account(create=True))
     slug = f"reader-{eight_hex('reader')}"
     role, assign = ("Role", f"{P}role-{slug}"), ("RoleAssignment", f"{P}assign-{slug}")
-    says(judged(live, user), "WaitingForServiceAccounts", (Act.APPLY, role))
+    says(decided(live, user), "WaitingForServiceAccounts", (Act.APPLY, role))
     live.put(manifests.role_import(live.reg, "reader"), *ABSENT)
-    assert "may not exist" not in says(judged(live, user), "WaitingForServiceAccounts")
+    assert "may not exist" not in says(decided(live, user), "WaitingForServiceAccounts")
     since = NOW - timedelta(minutes=3)
     live.put(manifests.role_import(live.reg, "reader"), condition("Available", "False", "Progressing", ABSENT[1]["message"], since=since))  # fmt: skip  # noqa: E501
-    message = says(judged(live, user), "WaitingForServiceAccounts")
+    message = says(decided(live, user), "WaitingForServiceAccounts")
     assert message.endswith(
         f"{ABSENT[1]['message']} (it has been looked for for minutes and may not exist in Keystone)"
     )
     live.put(manifests.role_import(live.reg, "reader"), *DONE, id_="r")
-    says(judged(live, user), "WaitingForServiceAccounts", (Act.APPLY, assign))
+    says(decided(live, user), "WaitingForServiceAccounts", (Act.APPLY, assign))
     live.put(manifests.assignment(live.reg, "reader"), WORKING)
-    assert assign[1] in says(judged(live, user), "WaitingForServiceAccounts")
+    assert assign[1] in says(decided(live, user), "WaitingForServiceAccounts")
     live.put(manifests.assignment(live.reg, "reader"), AVAILABLE)
-    says(judged(live, user), "AccountProvisioned")
+    says(decided(live, user), "AccountProvisioned")
 
 
 @pytest.mark.row("S12")
@@ -688,7 +692,7 @@ def test_a_strangers_assignment_is_refused() -> None:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     live.put(manifests.assignment(live.reg, "reader"), *DONE, labels={})
-    assert "was not created by this order" in says(judged(live, user), "ServiceAccountError")
+    assert "was not created by this order" in says(decided(live, user), "ServiceAccountError")
 
 
 def test_an_assignment_that_k_orc_has_made_and_not_found_is_looked_for_again() -> None:
@@ -698,10 +702,10 @@ def test_an_assignment_that_k_orc_has_made_and_not_found_is_looked_for_again() -
     body, assign = manifests.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
     words = "role assignment succeeded but could not be found in OpenStack"
     live.put(body, *stopped(words, "UnrecoverableError"))
-    message = says(judged(live, user), "ServiceAccountsFailed", (Act.UNLATCH, ("RoleAssignment", assign)))
+    message = says(decided(live, user), "ServiceAccountsFailed", (Act.UNLATCH, ("RoleAssignment", assign)))
     assert words in message
     live.put(body, *stopped(words, "UnrecoverableError"), annotations={UNLATCHED_AT: NOW.isoformat()})
-    assert "after a pause" in says(judged(live, user), "ServiceAccountsFailed")
+    assert "after a pause" in says(decided(live, user), "ServiceAccountsFailed")
 
 
 # -- what is made anew in Keystone --------------------------------------------------------------------------------
@@ -721,20 +725,20 @@ def test_an_assignment_of_what_is_no_more_goes_and_is_made_anew(
     body, assign = manifests.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
     ids = {"userID": "user-0", "projectID": "project-0", "roleID": "role-0"}
     live.put(body, *DONE, resource=ids)
-    says(judged(live, user), "AccountProvisioned")
+    says(decided(live, user), "AccountProvisioned")
     live.put(body, *DONE, resource={**ids, field: "before"})
-    decision = judged(live, user)
+    decision = decided(live, user)
     message = says(decision, "WaitingForServiceAccounts", (Act.DELETE, ("RoleAssignment", assign)))
     for part in ("Role 'reader'", f"{field} before", f"{changed[0]} openstack/{changed[1]} is", "made anew"):
         assert part in message
     assert decision.stays
     for told in ({k: v for k, v in ids.items() if k != field}, {**ids, field: ""}, {}):
         live.put(body, *DONE, resource=told)
-        says(judged(live, user), "AccountProvisioned")
+        says(decided(live, user), "AccountProvisioned")
     live.put(body, *DONE, resource={**ids, field: "before"}, deleting=True)
-    says(judged(live, user), "WaitingForServiceAccounts")
+    says(decided(live, user), "WaitingForServiceAccounts")
     live.drop(body)
-    says(judged(live, user), "WaitingForServiceAccounts", (Act.APPLY, ("RoleAssignment", assign)))
+    says(decided(live, user), "WaitingForServiceAccounts", (Act.APPLY, ("RoleAssignment", assign)))
 
 
 def test_a_role_that_was_deleted_in_keystone_is_looked_for_anew_behind_its_assignment() -> None:
@@ -744,17 +748,17 @@ def test_a_role_that_was_deleted_in_keystone_is_looked_for_anew_behind_its_assig
     role, assign = ("Role", imported["metadata"]["name"]), ("RoleAssignment", assigned["metadata"]["name"])
     gone = stopped("resource has been deleted from OpenStack", "UnrecoverableError")
     live.put(imported, *gone, id_="role-0")
-    message = says(judged(live, user), "ServiceAccountsFailed", (Act.DELETE, assign))
+    message = says(decided(live, user), "ServiceAccountsFailed", (Act.DELETE, assign))
     for part in ("Role 'reader'", "resource has been deleted from OpenStack", "anew"):
         assert part in message
     live.put(assigned, *DONE, deleting=True)
-    says(judged(live, user), "ServiceAccountsFailed")
+    says(decided(live, user), "ServiceAccountsFailed")
     live.drop(assigned)
-    says(judged(live, user), "ServiceAccountsFailed", (Act.DELETE, role))
+    says(decided(live, user), "ServiceAccountsFailed", (Act.DELETE, role))
     live.put(imported, *gone, id_="role-0", deleting=True)
-    says(judged(live, user), "WaitingForServiceAccounts")
+    says(decided(live, user), "WaitingForServiceAccounts")
     live.drop(imported)
-    says(judged(live, user), "WaitingForServiceAccounts", (Act.APPLY, role))
+    says(decided(live, user), "WaitingForServiceAccounts", (Act.APPLY, role))
 
 
 @pytest.mark.parametrize(
@@ -769,7 +773,7 @@ def test_a_role_import_that_failed_otherwise_stays(words: str, reason: str, id_:
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     live.put(manifests.role_import(live.reg, "reader"), *stopped(words, reason), id_=id_)
-    says(judged(live, user), "ServiceAccountsFailed")
+    says(decided(live, user), "ServiceAccountsFailed")
 
 
 def test_a_role_is_not_looked_for_anew_behind_a_strangers_assignment() -> None:
@@ -778,7 +782,7 @@ def test_a_role_is_not_looked_for_anew_behind_a_strangers_assignment() -> None:
     gone = stopped("resource has been deleted from OpenStack", "UnrecoverableError")
     live.put(manifests.role_import(live.reg, "reader"), *gone, id_="role-0")
     live.put(manifests.assignment(live.reg, "reader"), *DONE, labels={})
-    says(judged(live, user), "ServiceAccountError")
+    says(decided(live, user), "ServiceAccountError")
 
 
 def test_an_assignment_is_not_measured_by_a_strangers_role() -> None:
@@ -786,7 +790,7 @@ def test_an_assignment_is_not_measured_by_a_strangers_role() -> None:
     whole(live, user)
     live.put(manifests.assignment(live.reg, "reader"), *DONE, resource={"roleID": "role-0"})
     live.put(manifests.role_import(live.reg, "reader"), *DONE, id_="theirs", labels={})
-    says(judged(live, user), "ServiceAccountError")
+    says(decided(live, user), "ServiceAccountError")
 
 
 # -- rivals -----------------------------------------------------------------------------------------------------
@@ -807,11 +811,11 @@ def test_adopt_does_not_take_the_user_that_another_managed_child_keeps(domain: s
     live.put(theirs, *DONE, id_="u", labels={})
     whole_but_user = manifests.project(live.reg, user)
     live.put(whole_but_user, *DONE, id_="project-0")
-    assert "User openstack/theirs" in judged(live, user).verdict.message
-    assert judged(live, user).verdict.reason == "ServiceAccountCollision"
+    assert "User openstack/theirs" in decided(live, user).verdict.message
+    assert decided(live, user).verdict.reason == "ServiceAccountCollision"
     elsewhere = {**spec, "resource": {"name": "reports", "domainRef": "unknown"}}
     live.put({**theirs, "spec": elsewhere}, *DONE, id_="u", labels={})
-    assert judged(live, user).verdict.reason == "WaitingForServiceAccounts"
+    assert decided(live, user).verdict.reason == "WaitingForServiceAccounts"
 
 
 # -- what is deleted by hand, or spelled otherwise ----------------------------------------------------------------
@@ -824,12 +828,12 @@ def test_a_user_that_somebody_deletes_goes_with_its_assignments_and_all_come_bac
     assigned = manifests.assignment(live.reg, "reader")
     assign = ("RoleAssignment", assigned["metadata"]["name"])
     put_user(live, over=user, deleting=True)
-    message = says(judged(live, user), "WaitingForServiceAccounts", (Act.DELETE, assign))
+    message = says(decided(live, user), "WaitingForServiceAccounts", (Act.DELETE, assign))
     assert "is being deleted (held by openstack.k-orc.cloud/" in message
     live.put(assigned, *DONE, deleting=True)
-    says(judged(live, user), "WaitingForServiceAccounts")
+    says(decided(live, user), "WaitingForServiceAccounts")
     live.drop(assigned)
-    says(judged(live, user), "WaitingForServiceAccounts")  # one that referred to it now would hold it again
+    says(decided(live, user), "WaitingForServiceAccounts")  # one that referred to it now would hold it again
 
 
 def test_a_project_that_somebody_deletes_takes_the_user_along_and_an_import_takes_nothing() -> None:
@@ -837,7 +841,7 @@ def test_a_project_that_somebody_deletes_takes_the_user_along_and_an_import_take
         live, user = Live(), account(create=create)
         whole(live, user)
         live.put(manifests.project(live.reg, user), *DONE, id_="project-0", deleting=True)
-        says(judged(live, user), "WaitingForServiceAccounts", *([(Act.DELETE, USER)] if create else []))
+        says(decided(live, user), "WaitingForServiceAccounts", *([(Act.DELETE, USER)] if create else []))
 
 
 def test_a_user_that_korc_has_no_id_of_does_not_go_with_its_project() -> None:
@@ -846,7 +850,7 @@ def test_a_user_that_korc_has_no_id_of_does_not_go_with_its_project() -> None:
     whole(live, user)
     put_user(live, *stopped(REFUSED), over=user, applied=None, id_="")
     live.put(manifests.project(live.reg, user), *DONE, id_="project-0", deleting=True)
-    assert (Act.DELETE, *USER) not in does(judged(live, user))
+    assert (Act.DELETE, *USER) not in does(decided(live, user))
 
 
 @pytest.mark.row("S26", "A15")
@@ -857,15 +861,15 @@ def test_a_role_that_is_spelled_otherwise_is_bound_after_it_was_taken_back() -> 
     now = account("member", create=True)
     role, assign = (("Role", f"{P}role-member-{eight_hex('member')}"),
                     ("RoleAssignment", f"{P}assign-member-{eight_hex('member')}"))  # fmt: skip
-    message = says(judged(live, now), "WaitingForServiceAccounts", (Act.APPLY, role))
+    message = says(decided(live, now), "WaitingForServiceAccounts", (Act.APPLY, role))
     assert "Role 'member'" in message
     live.put(manifests.role_import(live.reg, "member"), *DONE, id_="role-0")
-    assert "binds it as 'Member'" in says(judged(live, now), "WaitingForServiceAccounts")
+    assert "binds it as 'Member'" in says(decided(live, now), "WaitingForServiceAccounts")
     live.put(manifests.assignment(live.reg, "member"), *DONE)
-    says(judged(live, now), "WaitingForServiceAccounts", (Act.DELETE, assign))
+    says(decided(live, now), "WaitingForServiceAccounts", (Act.DELETE, assign))
     for former in (manifests.assignment(live.reg, "Member"), manifests.assignment(live.reg, "member")):
         live.drop(former)
-    says(judged(live, now), "WaitingForServiceAccounts", (Act.APPLY, assign))
+    says(decided(live, now), "WaitingForServiceAccounts", (Act.APPLY, assign))
 
 
 def test_nothing_is_bound_to_a_role_whose_import_is_a_strangers() -> None:
@@ -873,7 +877,7 @@ def test_nothing_is_bound_to_a_role_whose_import_is_a_strangers() -> None:
     whole(live, user)
     live.drop(manifests.assignment(live.reg, "reader"))
     live.put(manifests.role_import(live.reg, "reader"), *DONE, id_="admin", labels={})
-    says(judged(live, user), "ServiceAccountError")
+    says(decided(live, user), "ServiceAccountError")
 
 
 # -- blocks that go ---------------------------------------------------------------------------------------------
@@ -882,10 +886,10 @@ def test_nothing_is_bound_to_a_role_whose_import_is_a_strangers() -> None:
 @pytest.mark.row("S03", "S27")
 def test_a_block_that_is_not_declared_has_no_status_and_is_held_while_it_goes() -> None:
     live = Live()
-    decision = judged(live, None)
+    decision = decided(live, None)
     says(decision, "AccountNotDeclared")
     assert decision.fields == {"account": None}
-    going = judged(live, None, SWEEPING)
+    going = decided(live, None, SWEEPING)
     says(going, "WaitingForServiceAccounts", (Act.DELETE, ("Role", "old")))
     assert going.fields == {"account": None}
 
@@ -894,7 +898,7 @@ def test_a_block_that_is_not_declared_has_no_status_and_is_held_while_it_goes() 
 def test_a_removed_role_holds_an_account_that_is_done_otherwise() -> None:
     live = Live()
     whole(live)
-    held = judged(live, CREATED, SWEEPING)
+    held = decided(live, CREATED, SWEEPING)
     assert "Role openstack/old to be gone" in says(held, "WaitingForServiceAccounts", (Act.DELETE, ("Role", "old")))
     assert held.fields["account"]["userID"] == "user-0"
 
@@ -907,7 +911,7 @@ def test_a_user_that_is_made_anew_begins_at_the_first_generation() -> None:
     live.put(manifests.user_probe(live.reg, CREATED), *ABSENT)
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     known = STATUS.model_copy(update={"password_generation": 3, "last_password_rotation": "2026-11-30T11:59:00Z"})
-    decision = judged(live, status=known)
+    decision = decided(live, status=known)
     says(decision, "WaitingForServiceAccounts", (Act.CREATE, secret(1)), (Act.DELETE, secret(3)))
     assert decision.fields["account"] == {
         "secretName": "images-credentials", "userID": "", "projectID": "project-0",
@@ -922,7 +926,7 @@ def test_a_new_password_that_waits_for_a_role_is_reported() -> None:
     live, user = Live(), account("raeder", create=True)
     whole(live, user, mark="")
     live.put(manifests.role_import(live.reg, "raeder"), *ABSENT)
-    message = says(judged(live, user), "WaitingForServiceAccounts")
+    message = says(decided(live, user), "WaitingForServiceAccounts")
     assert "'raeder'" in message
     assert "A new password is due" in message
 
@@ -937,6 +941,6 @@ def test_a_password_that_keystone_has_let_expire_is_no_login() -> None:
     ):
         sent = {"appliedPasswordRef": delivery.password_name(live.reg.order, 1), "passwordExpiresAt": expiry}
         live.put(manifests.user(live.reg, CREATED, 1, "1"), *DONE, resource=sent, id_="user-0")
-        message = says(judged(live), reason)
-        assert judged(live).fields["account"].get("passwordExpiresAt", "") == expiry
+        message = says(decided(live), reason)
+        assert decided(live).fields["account"].get("passwordExpiresAt", "") == expiry
         assert ("--ignore-password-expiry" in message) is (reason == "ServiceAccountsFailed")

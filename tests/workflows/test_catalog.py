@@ -12,7 +12,7 @@ from tests.workflows.test_registration import P, catalog
 from tests.workflows.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from workflows.api.keystoneservice import Catalog
 from workflows.keystoneservice import manifests
-from workflows.keystoneservice.catalog import judge_catalog
+from workflows.keystoneservice.catalog import decide_catalog
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import Act, Decision
 
@@ -24,16 +24,16 @@ WORKING = condition("Progressing", "True", "Progressing", "Waiting for Secret/x 
 DENIED = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 401")
 
 
-def judged(live: Live, entry: Catalog | None = TWO, swept: Removing = NOTHING_SWEPT) -> Decision:
-    return judge_catalog(live.reg, entry, live.seen, swept)
+def decided(live: Live, entry: Catalog | None = TWO, swept: Removing = NOTHING_SWEPT) -> Decision:
+    return decide_catalog(live.reg, entry, live.seen, swept)
 
 
-def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]], again: float | None = 10) -> str:
+def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]], requeue_after: float | None = 10) -> str:
     verdict = decision.verdict
     status = reason in ("CatalogRegistered", "CatalogNotDeclared")
     assert (verdict.type, verdict.status, verdict.reason) == ("CatalogReady", status, reason), verdict
     assert does(decision) == [(act, *name) for act, name in do]
-    assert verdict.again == (None if status else again)
+    assert verdict.requeue_after == (None if status else requeue_after)
     return verdict.message
 
 
@@ -47,62 +47,62 @@ def whole(live: Live, entry: Catalog = TWO) -> None:
 @pytest.mark.row("C02")
 def test_a_probe_is_asked_first_and_nothing_else_is_made() -> None:
     live = Live()
-    assert "'images'" in says(judged(live), "ProbingForCollision", (Act.CREATE, PROBE))
+    assert "'images'" in says(decided(live), "ProbingForCollision", (Act.CREATE, PROBE))
     for conditions in ((), (WORKING,), (DENIED,)):
         live.put(manifests.service_probe(live.reg, TWO), *conditions)
-        says(judged(live), "ProbingForCollision")
+        says(decided(live), "ProbingForCollision")
 
 
 def test_an_undecided_probe_on_an_external_plane_is_classified() -> None:
     live = Live(plane(external=URL))
     live.put(manifests.service_probe(live.reg, TWO), DENIED)
-    assert says(judged(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
+    assert says(decided(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
 
 
 @pytest.mark.parametrize("conditions", [DONE, stopped(AMBIGUOUS)])
 def test_a_row_that_exists_is_a_collision_that_names_both_remedies(conditions: tuple[dict[str, Any], ...]) -> None:
     live = Live()
     live.put(manifests.service_probe(live.reg, TWO), *conditions)
-    message = says(judged(live), "ServiceCollision")
+    message = says(decided(live), "ServiceCollision")
     for part in ("'images'", "'image'", "spec.catalog.adopt", "serviceName"):
         assert part in message
     live.put(manifests.service_probe(live.reg, TWO), *conditions, age=timedelta(minutes=3))
-    says(judged(live), "ServiceCollision", (Act.DELETE, PROBE))
+    says(decided(live), "ServiceCollision", (Act.DELETE, PROBE))
 
 
 def test_an_absent_row_is_claimed_and_then_created_and_the_probe_dropped() -> None:
     live = Live()
     live.put(manifests.service_probe(live.reg, TWO), *ABSENT)
     claim = manifests.service_claim(live.reg, TWO)
-    decision = judged(live)
+    decision = decided(live)
     says(decision, "WaitingForCatalog", (Act.CLAIM, ("Lease", claim)))
     labels = {"c5c3.io/claims": "service", "c5c3.io/claims-exactly": "true"}
     assert decision.do[0].body["metadata"] == {"namespace": "openstack", "labels": labels}
     live.claims[claim] = live.me
-    says(judged(live), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
+    says(decided(live), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
     for holder in ("KeystoneService:team-b/images", ""):
         live.claims[claim] = holder
-        assert claim in says(judged(live), "ServiceCollision")
+        assert claim in says(decided(live), "ServiceCollision")
 
 
 def test_adopt_skips_the_probe_and_drops_one_that_is_there() -> None:
     entry = TWO.model_copy(update={"adopt": True})
     live = Live()
     live.claims[manifests.service_claim(live.reg, entry)] = live.me
-    says(judged(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
+    says(decided(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
     live.put(manifests.service_probe(live.reg, entry), *DONE)
-    says(judged(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
+    says(decided(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
     live.put(manifests.service_probe(live.reg, entry), *DONE, deleting=True)
-    says(judged(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
+    says(decided(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
 
 
 @pytest.mark.row("C05")
 def test_an_own_service_settles_the_verdict_and_a_leftover_probe_goes() -> None:
     live = Live()
     whole(live)
-    says(judged(live), "CatalogRegistered")
+    says(decided(live), "CatalogRegistered")
     live.put(manifests.service_probe(live.reg, TWO), *DONE)
-    says(judged(live), "CatalogRegistered", (Act.DELETE, PROBE))
+    says(decided(live), "CatalogRegistered", (Act.DELETE, PROBE))
 
 
 @pytest.mark.row("S12")
@@ -115,7 +115,7 @@ def test_a_strangers_object_is_refused_and_never_written(what: str) -> None:
         whole(live)
         body = manifests.service(live.reg, TWO) if what == "service" else manifests.endpoint(live.reg, TWO.endpoints[1])
         live.put(body, *DONE, id_="theirs", labels={"c5c3.io/keystoneservice-name": "images"})
-    decision = judged(live)
+    decision = decided(live)
     assert "was not created by this order" in says(decision, "CatalogError")
     if what == "service":
         assert decision.fields["catalog"]["serviceID"] == "", "a stranger's id is none of ours"
@@ -127,16 +127,16 @@ def test_a_strangers_object_is_refused_and_never_written(what: str) -> None:
 def test_endpoints_follow_the_service_once_it_is_available() -> None:
     live = Live()
     live.put(manifests.service(live.reg, TWO), WORKING)
-    assert SERVICE[1] in says(judged(live), "WaitingForCatalog")
+    assert SERVICE[1] in says(decided(live), "WaitingForCatalog")
     live.put(manifests.service(live.reg, TWO), *DONE, id_="service-0")
-    assert PUBLIC[1] in says(judged(live), "WaitingForCatalog", (Act.APPLY, PUBLIC), (Act.APPLY, INTERNAL))
+    assert PUBLIC[1] in says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC), (Act.APPLY, INTERNAL))
 
 
 @pytest.mark.row("C06")
 def test_a_row_without_endpoints_is_ready_alone() -> None:
     live, alone = Live(), catalog()
     whole(live, alone)
-    decision = judged(live, alone)
+    decision = decided(live, alone)
     assert "0 endpoints" in says(decision, "CatalogRegistered")
     assert decision.fields == {"catalog": {"serviceID": "service-0", "endpoints": []}}
 
@@ -144,13 +144,13 @@ def test_a_row_without_endpoints_is_ready_alone() -> None:
 @pytest.mark.row("S27")
 def test_status_has_one_row_per_declared_interface_and_ids_once_known() -> None:
     live = Live()
-    assert judged(live).fields["catalog"] == {
+    assert decided(live).fields["catalog"] == {
         "serviceID": "",
         "endpoints": [{"interface": "public", "id": ""}, {"interface": "internal", "id": ""}],
     }
     whole(live)
     live.put(manifests.endpoint(live.reg, TWO.endpoints[1]), WORKING)
-    decision = judged(live)
+    decision = decided(live)
     assert INTERNAL[1] in says(decision, "WaitingForCatalog")
     assert decision.fields["catalog"] == {
         "serviceID": "service-0",
@@ -163,12 +163,12 @@ def test_terminal_errors_are_told_the_services_before_the_endpoints() -> None:
     live = Live()
     whole(live)
     live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), *stopped(conflict("bad url")), id_="e")
-    assert "bad url" in says(judged(live), "CatalogFailed")
+    assert "bad url" in says(decided(live), "CatalogFailed")
     live.put(manifests.service(live.reg, TWO), *stopped(conflict("no right")), id_="s")
-    assert "no right" in says(judged(live), "CatalogFailed")
+    assert "no right" in says(decided(live), "CatalogFailed")
     # An Endpoint that has failed is told before a Service that is only waited for.
     live.put(manifests.service(live.reg, TWO), WORKING, id_="s")
-    assert "bad url" in says(judged(live), "CatalogFailed")
+    assert "bad url" in says(decided(live), "CatalogFailed")
 
 
 def test_a_change_that_keystone_refuses_is_no_entry_in_the_catalog() -> None:
@@ -177,14 +177,14 @@ def test_a_change_that_keystone_refuses_is_no_entry_in_the_catalog() -> None:
     whole(live)
     refused = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 400")
     live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), AVAILABLE, refused, id_="e")
-    assert "but got 400" in says(judged(live), "WaitingForCatalog")
+    assert "but got 400" in says(decided(live), "WaitingForCatalog")
 
 
 def test_terminal_errors_are_not_classified() -> None:
     live = Live(plane(external=URL))
     whole(live)
     live.put(manifests.service(live.reg, TWO), *stopped(conflict("x509")), id_="s")
-    assert "K-ORC has given up" in says(judged(live), "CatalogFailed")
+    assert "K-ORC has given up" in says(decided(live), "CatalogFailed")
 
 
 @pytest.mark.row("C09")
@@ -194,16 +194,16 @@ def test_available_for_an_older_generation_does_not_count(which: str) -> None:
     whole(live)
     body = manifests.service(live.reg, TWO) if which == "service" else manifests.endpoint(live.reg, TWO.endpoints[0])
     live.put(body, condition("Available", "True", "Success", generation=2), id_="x")
-    assert body["metadata"]["name"] in says(judged(live), "WaitingForCatalog")
+    assert body["metadata"]["name"] in says(decided(live), "WaitingForCatalog")
 
 
 def test_a_wait_on_an_external_plane_is_classified_by_the_one_object_waited_on() -> None:
     live = Live(plane(external=URL))
     whole(live)
     live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), DENIED, id_="e")
-    assert says(judged(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
+    assert says(decided(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
     live.put(manifests.service(live.reg, TWO), WORKING, id_="s")
-    says(judged(live), "WaitingForCatalog")
+    says(decided(live), "WaitingForCatalog")
 
 
 def test_a_changed_url_is_projected() -> None:
@@ -211,7 +211,7 @@ def test_a_changed_url_is_projected() -> None:
     whole(live)
     body = manifests.endpoint(live.reg, TWO.endpoints[0].model_copy(update={"url": "https://old"}))
     live.put(body, AVAILABLE, id_="e")
-    says(judged(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
+    says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
 
 
 def test_a_service_that_somebody_deletes_goes_with_its_endpoints_and_all_come_back() -> None:
@@ -219,14 +219,14 @@ def test_a_service_that_somebody_deletes_goes_with_its_endpoints_and_all_come_ba
     live = Live()
     whole(live)
     live.put(manifests.service(live.reg, TWO), *DONE, id_="s", deleting=True)
-    said = says(judged(live), "WaitingForCatalog", (Act.DELETE, PUBLIC), (Act.DELETE, INTERNAL))
+    said = says(decided(live), "WaitingForCatalog", (Act.DELETE, PUBLIC), (Act.DELETE, INTERNAL))
     assert "made anew once it is gone" in said
     for each in TWO.endpoints:
         live.put(manifests.endpoint(live.reg, each), *DONE, id_="e", deleting=True)
-    says(judged(live), "WaitingForCatalog")
+    says(decided(live), "WaitingForCatalog")
     for each in TWO.endpoints:
         live.drop(manifests.endpoint(live.reg, each))
-    says(judged(live), "WaitingForCatalog")  # one that referred to it now would hold it again
+    says(decided(live), "WaitingForCatalog")  # one that referred to it now would hold it again
 
 
 # -- rivals -----------------------------------------------------------------------------------------------------
@@ -239,13 +239,13 @@ def test_adopt_does_not_take_what_another_managed_service_keeps() -> None:
     theirs = manifests.service(live.reg, TWO)
     theirs = {**theirs, "metadata": {**theirs["metadata"], "name": "theirs", "labels": {}}}
     live.put(theirs, *DONE, id_="s", labels={})
-    assert "Service openstack/theirs" in says(judged(live, entry), "ServiceCollision")
+    assert "Service openstack/theirs" in says(decided(live, entry), "ServiceCollision")
     for other in ({"type": "other"}, {"name": "other"}):
         resource = {**theirs["spec"]["resource"], **other}
         live.put({**theirs, "spec": {**theirs["spec"], "resource": resource}}, *DONE, id_="s", labels={})
-        assert judged(live, entry).verdict.reason == "WaitingForCatalog"
+        assert decided(live, entry).verdict.reason == "WaitingForCatalog"
     live.put({**theirs, "spec": {**theirs["spec"], "managementPolicy": "unmanaged"}}, *DONE, id_="s", labels={})
-    assert judged(live, entry).verdict.reason == "WaitingForCatalog"
+    assert decided(live, entry).verdict.reason == "WaitingForCatalog"
 
 
 # -- latches ----------------------------------------------------------------------------------------------------
@@ -257,22 +257,22 @@ def test_a_latched_service_without_an_id_is_cleared_only_past_a_fresh_probe() ->
     live = Live()
     whole(live)
     live.put(manifests.service(live.reg, TWO), *LATCHED)
-    says(judged(live), "WaitingForCatalog", (Act.CREATE, PROBE))
+    says(decided(live), "WaitingForCatalog", (Act.CREATE, PROBE))
     live.put(manifests.service_probe(live.reg, TWO), *ABSENT, age=timedelta(minutes=4))
-    says(judged(live), "WaitingForCatalog", (Act.DELETE, PROBE))
+    says(decided(live), "WaitingForCatalog", (Act.DELETE, PROBE))
     live.put(manifests.service_probe(live.reg, TWO), *ABSENT, age=timedelta(minutes=2))
-    says(judged(live), "CatalogFailed", (Act.UNLATCH, SERVICE))
+    says(decided(live), "CatalogFailed", (Act.UNLATCH, SERVICE))
     live.put(manifests.service_probe(live.reg, TWO), *DONE, age=timedelta(minutes=2))
-    says(judged(live), "ServiceCollision")
+    says(decided(live), "ServiceCollision")
     # Who consented to a takeover is not asked.
-    says(judged(live, TWO.model_copy(update={"adopt": True})), "CatalogFailed", (Act.UNLATCH, SERVICE))
+    says(decided(live, TWO.model_copy(update={"adopt": True})), "CatalogFailed", (Act.UNLATCH, SERVICE))
 
 
 def test_a_latched_endpoint_is_cleared() -> None:
     live = Live()
     whole(live)
     live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), *LATCHED)
-    assert REFUSED in says(judged(live), "CatalogFailed", (Act.UNLATCH, PUBLIC))
+    assert REFUSED in says(decided(live), "CatalogFailed", (Act.UNLATCH, PUBLIC))
 
 
 # -- blocks that go ---------------------------------------------------------------------------------------------
@@ -281,10 +281,10 @@ def test_a_latched_endpoint_is_cleared() -> None:
 @pytest.mark.row("S03", "S13")
 def test_a_block_that_is_not_declared_is_true_once_nothing_is_left_of_it() -> None:
     live = Live()
-    decision = judged(live, None)
+    decision = decided(live, None)
     says(decision, "CatalogNotDeclared")
     assert decision.fields == {"catalog": None}
-    going = judged(live, None, SWEEPING)
+    going = decided(live, None, SWEEPING)
     message = says(going, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
     assert "Role openstack/old to be gone" in message
     assert going.fields == {"catalog": None}
@@ -295,11 +295,11 @@ def test_a_block_that_is_not_declared_is_true_once_nothing_is_left_of_it() -> No
 def test_a_sweep_holds_the_condition_and_hides_no_other_trouble() -> None:
     live = Live()
     whole(live)
-    held = judged(live, TWO, SWEEPING)
+    held = decided(live, TWO, SWEEPING)
     says(held, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
     assert held.fields["catalog"]["serviceID"] == "service-0"
     live.put(manifests.service(live.reg, TWO), *stopped(conflict("no right")), id_="s")
-    assert "no right" in says(judged(live, TWO, SWEEPING), "CatalogFailed", (Act.DELETE, ("Role", "old")))
+    assert "no right" in says(decided(live, TWO, SWEEPING), "CatalogFailed", (Act.DELETE, ("Role", "old")))
 
 
 # -- what is made anew in Keystone --------------------------------------------------------------------------------
@@ -311,20 +311,20 @@ def test_an_endpoint_of_a_service_that_is_no_more_goes_and_is_made_anew() -> Non
     whole(live)
     for endpoint in TWO.endpoints:
         live.put(manifests.endpoint(live.reg, endpoint), *DONE, id_="e", resource={"serviceID": "service-0"})
-    says(judged(live), "CatalogRegistered")
+    says(decided(live), "CatalogRegistered")
     live.put(manifests.service(live.reg, TWO), *DONE, id_="service-1")
     live.put(manifests.endpoint(live.reg, internal), *DONE, id_="e", resource={"serviceID": "service-1"})
-    decision = judged(live)
+    decision = decided(live)
     message = says(decision, "WaitingForCatalog", (Act.DELETE, PUBLIC))
     for part in ("serviceID service-0", f"Service openstack/{P}service is service-1", "made anew"):
         assert part in message
     assert decision.stays
     live.put(manifests.endpoint(live.reg, public), *DONE, id_="e", resource={"serviceID": "service-0"}, deleting=True)
-    says(judged(live), "WaitingForCatalog")
+    says(decided(live), "WaitingForCatalog")
     live.drop(manifests.endpoint(live.reg, public))
-    says(judged(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
+    says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
     live.put(manifests.endpoint(live.reg, public), *DONE, id_="e", resource={"serviceID": "service-1"})
-    says(judged(live), "CatalogRegistered")
+    says(decided(live), "CatalogRegistered")
 
 
 @pytest.mark.parametrize("told", [{}, {"serviceID": ""}])
@@ -333,11 +333,11 @@ def test_an_id_that_is_not_known_is_no_difference(told: dict[str, str]) -> None:
     whole(live)
     live.put(manifests.service(live.reg, TWO), *DONE, id_="service-1")
     live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), *DONE, id_="e", resource=told)
-    says(judged(live), "CatalogRegistered")
+    says(decided(live), "CatalogRegistered")
 
 
 def test_an_endpoint_that_k_orc_is_not_done_with_is_left_to_it() -> None:
     live = Live()
     whole(live)
     live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), WORKING, id_="e", resource={"serviceID": "gone"})
-    says(judged(live), "WaitingForCatalog")
+    says(decided(live), "WaitingForCatalog")

@@ -247,7 +247,7 @@ def test_a_stored_role_that_differs_in_anything_differs(change: Object) -> None:
 def test_planes_that_issue_no_credentials(spec: Object, word: str) -> None:
     gate = gates.dynamic(plane(**spec))
     assert gate is not None
-    assert (gate.reason, gate.again) == (reasons.DYNAMIC_UNAVAILABLE, 600)
+    assert (gate.reason, gate.requeue_after) == (reasons.DYNAMIC_UNAVAILABLE, 600)
     assert word in gate.message
     assert [(v.type, v.reason) for v in KIND.refused({}, gate)] == [
         ("DatabaseReady", gate.reason),
@@ -264,7 +264,7 @@ def test_planes_that_do() -> None:
     waiting = plane().model_copy(update={"status": plane().status.model_copy(update={"conditions": ()})})
     gate = gates.dynamic(waiting)
     assert gate is not None
-    assert (gate.reason, gate.again) == (reasons.WAITING_FOR_DB_CREDENTIALS, 10)
+    assert (gate.reason, gate.requeue_after) == (reasons.WAITING_FOR_DB_CREDENTIALS, 10)
     assert "setup-database-tenant.sh" in gate.message
 
 
@@ -277,17 +277,17 @@ def test_a_name_that_no_label_carries_reads_as_an_invalid_one() -> None:
 # -- provision ---------------------------------------------------------------------------------------------------------
 
 
-def judged(scene: Scene) -> Decision:
-    return provision.judge_ground(scene.want, scene.seen)
+def decided(scene: Scene) -> Decision:
+    return provision.decide_ground(scene.want, scene.seen)
 
 
 @pytest.mark.row("M06")
 def test_without_a_ready_server_nothing_is_done() -> None:
     scene = Scene(ordered())
-    assert "does not exist" in judged(scene).verdict.message
+    assert "does not exist" in decided(scene).verdict.message
     scene.put(manifests.mariadb(scene.want), {"conditions": [{"type": "Ready", "status": "False", "reason": "Down"}]})
-    decision = judged(scene)
-    assert (decision.verdict.reason, decision.verdict.again, decision.do) == ("ClusterNotReady", 10, ())
+    decision = decided(scene)
+    assert (decision.verdict.reason, decision.verdict.requeue_after, decision.do) == ("ClusterNotReady", 10, ())
     assert "openstack/mariadb is not Ready (Down)" in decision.verdict.message
 
 
@@ -299,8 +299,8 @@ def test_without_a_ready_server_nothing_is_done() -> None:
 def test_refused_names_ask_for_nothing_and_for_no_quick_look(name: str, reason: str) -> None:
     scene = Scene(ordered(order(name)))
     scene.server()
-    decision = judged(scene)
-    assert (decision.verdict.reason, decision.verdict.again, decision.do) == (reason, 600, ())
+    decision = decided(scene)
+    assert (decision.verdict.reason, decision.verdict.requeue_after, decision.do) == (reason, 600, ())
 
 
 @pytest.mark.row("M09")
@@ -320,7 +320,7 @@ def test_a_schema_that_another_database_has_is_a_collision(spec: Object, taken: 
     scene.server()
     name = "reports_db" if "name" not in spec else "somebodys"
     scene.put({"kind": "Database", "metadata": {"name": name, "namespace": "openstack"}}, spec=spec)
-    decision = judged(scene)
+    decision = decided(scene)
     assert (decision.verdict.reason == "DatabaseCollision") == taken
     assert "somebodys" not in decision.verdict.message
     assert (provision.taken_by(scene.want, scene.seen) == f"Database openstack/{name}") == taken
@@ -332,26 +332,26 @@ def test_the_same_order_on_another_cluster_is_somebody_else() -> None:
     scene.server()
     twin = ordered(order(cluster="edge-1"))
     scene.put(manifests.database(twin), READY)
-    assert judged(scene).verdict.reason == "DatabaseCollision"
+    assert decided(scene).verdict.reason == "DatabaseCollision"
     own = Scene(twin)
     own.server()
     own.put(manifests.database(twin), READY)
-    assert judged(own).verdict.reason == "WaitingForClientCertificate"
+    assert decided(own).verdict.reason == "WaitingForClientCertificate"
 
 
 @pytest.mark.row("M09")
 def test_a_new_schema_is_claimed_and_another_orders_claim_is_a_collision() -> None:
     scene = Scene(ordered())
     scene.server()
-    (write,) = judged(scene).do
+    (write,) = decided(scene).do
     assert (write.act, write.name) == (Act.CLAIM, manifests.claim(scene.want))
     scene.claims[write.name] = "MariaDBDatabase:team-b/other"
-    decision = judged(scene)
+    decision = decided(scene)
     assert (decision.verdict.reason, decision.do) == ("DatabaseCollision", ())
     assert "team-b" not in decision.verdict.message
     assert provision.taken_by(scene.want, scene.seen) == "MariaDBDatabase:team-b/other"
     scene.claims[write.name] = scene.want.order.workflow_id
-    assert judged(scene).verdict.reason == "WaitingForClientCertificate"
+    assert decided(scene).verdict.reason == "WaitingForClientCertificate"
     assert manifests.claim(ordered(databaseName="Reports_db")) != manifests.claim(scene.want)
 
 
@@ -360,16 +360,16 @@ def test_the_client_certificate_is_waited_for_until_all_three_keys_are_there() -
     scene = Scene(ordered())
     scene.server()
     scene.claims[manifests.claim(scene.want)] = scene.want.order.workflow_id
-    decision = judged(scene)
+    decision = decided(scene)
     assert [(w.act, w.kind) for w in decision.do] == [(Act.APPLY, "ServiceAccount"), (Act.APPLY, "Certificate")]
     assert decision.verdict.reason == "WaitingForClientCertificate"
     scene.client()
-    assert judged(scene).verdict.status
+    assert decided(scene).verdict.status
     keys = ("tls.crt", "tls.key", "ca.crt")
     for lacking in keys:
         data = {each: "" if each == lacking else "print" for each in keys}
         scene.put(manifests.client_secret("openstack"), data=data)
-        decision = judged(scene)
+        decision = decided(scene)
         assert (decision.verdict.reason, decision.do) == ("WaitingForClientCertificate", ())
         assert lacking in decision.verdict.message
 
@@ -381,9 +381,9 @@ def test_a_certificate_that_somebody_has_changed_is_mended_and_their_other_field
     scene.client()
     spec = {**manifests.certificate("openstack")["spec"], "revisionHistoryLimit": 1, "renewBefore": "720h0m0s"}
     scene.put(manifests.certificate("openstack"), spec=spec)
-    assert judged(scene).verdict.status
+    assert decided(scene).verdict.status
     scene.put(manifests.certificate("openstack"), spec={**spec, "duration": "24h"})
-    assert [(w.act, w.kind) for w in judged(scene).do] == [(Act.APPLY, "Certificate")]
+    assert [(w.act, w.kind) for w in decided(scene).do] == [(Act.APPLY, "Certificate")]
 
 
 def test_the_identity_is_not_looked_for_once_it_has_served() -> None:
@@ -392,11 +392,11 @@ def test_the_identity_is_not_looked_for_once_it_has_served() -> None:
     scene.client()
     scene.credential()
     del scene.objects["ServiceAccount/openstack/order-db-creds"]
-    assert judged(scene).verdict.status
+    assert decided(scene).verdict.status
 
 
 def credential(scene: Scene) -> Decision:
-    return provision.judge_credential(scene.want, scene.seen)
+    return provision.decide_credential(scene.want, scene.seen)
 
 
 def test_schema_before_generator_and_each_waited_for_by_name() -> None:
@@ -444,7 +444,7 @@ def test_a_credential_whose_refresh_is_overdue_is_not_ready(hours: int, there: b
     decision = credential(scene)
     assert decision.verdict.status == there
     assert decision.verdict.until == (NOW + timedelta(hours=26 - hours) if there else None)
-    assert (decision.verdict.reason, decision.verdict.again) == (
+    assert (decision.verdict.reason, decision.verdict.requeue_after) == (
         ("DatabaseProvisioned", None) if there else ("CredentialRefreshOverdue", 10)
     )
     assert (refreshed in decision.verdict.message) != there
@@ -486,7 +486,7 @@ def test_a_strangers_database_is_refused_and_a_policy_edit_is_applied() -> None:
     scene = Scene(ordered())
     scene.put(manifests.database(scene.want), READY, metadata={"labels": {}})
     decision = credential(scene)
-    assert (decision.verdict.reason, decision.verdict.again, decision.do) == ("DatabaseCollision", 600, ())
+    assert (decision.verdict.reason, decision.verdict.requeue_after, decision.do) == ("DatabaseCollision", 600, ())
     scene = Scene(ordered())
     scene.credential()
     scene.want = ordered(deletionPolicy="Delete")
@@ -543,14 +543,14 @@ def test_the_address_is_the_service_on_keystones_cluster_and_the_published_one_e
     for want, word in ((ordered(of=placed), "the management cluster"), (ordered(order(cluster="edge-2")), "edge-2")):
         refused = delivery.address(want)
         assert isinstance(refused, Decision)
-        assert (refused.verdict.reason, refused.verdict.again) == ("DatabaseNotPublished", 600)
+        assert (refused.verdict.reason, refused.verdict.requeue_after) == ("DatabaseNotPublished", 600)
         for each in (word, "publishedDatabaseEndpoint", ".svc:3306", "openstack/cp"):
             assert each in refused.verdict.message
     database = {"clusterRef": {"name": "mariadb"}}
     wrong = plane(infrastructure={"database": database, "publishedDatabaseEndpoint": "db"})
     refused = delivery.address(ordered(order(cluster="edge-2"), wrong))
     assert isinstance(refused, Decision)
-    assert (refused.verdict.reason, refused.verdict.again) == ("DeliveryError", 600)
+    assert (refused.verdict.reason, refused.verdict.requeue_after) == ("DeliveryError", 600)
 
 
 @pytest.mark.row("M19")
@@ -574,7 +574,7 @@ def test_the_address_is_where_the_server_accepts_writes(spec: Object, host: str,
 TO = delivery.Address(host="h", port=1)
 
 
-def parcel(want: Ordered, **more: Any) -> delivery.Parcel:
+def parcel(want: Ordered, **more: Any) -> delivery.DeliveryState:
     issued = {"username": "v-1", "password": "p1"}
     meta = {"name": "c", "namespace": "openstack"}
     wanted = {"host": "h", "port": "1", "database": "d", **issued}
@@ -586,12 +586,12 @@ def parcel(want: Ordered, **more: Any) -> delivery.Parcel:
         "ours": frozenset(wanted),
         "wanted": wanted,
     }
-    return delivery.Parcel(**(base | more))
+    return delivery.DeliveryState(**(base | more))
 
 
 def test_what_is_delivered_is_said_in_status() -> None:
     want = ordered()
-    decision = delivery.judge_delivery(want, TO, parcel(want))
+    decision = delivery.decide_delivery(want, TO, parcel(want))
     assert (decision.verdict.reason, decision.verdict.status, decision.do) == ("Delivered", True, ())
     assert decision.fields == {
         "host": "h",
@@ -609,41 +609,41 @@ def test_what_differs_is_written_and_a_strangers_is_not() -> None:
     assert right.live is not None
     edited = right.live.model_copy(update={"data": {**right.live.data, "password": "other"}})
     for live in (None, edited):
-        decision = delivery.judge_delivery(want, TO, parcel(want, live=live))
+        decision = delivery.decide_delivery(want, TO, parcel(want, live=live))
         assert (decision.verdict.reason, len(decision.do)) == ("WaitingForCredentials", 1)
     more = right.live.model_copy(update={"data": {**right.live.data, "theirs": "kept"}})
-    assert delivery.judge_delivery(want, TO, parcel(want, live=more)).verdict.status
+    assert delivery.decide_delivery(want, TO, parcel(want, live=more)).verdict.status
     theirs = KorcObject.model_validate(
         {"metadata": {"name": "reports-db-credentials", "labels": right.live.metadata.labels}}
     )
-    assert [each.act for each in delivery.judge_delivery(want, TO, parcel(want, live=theirs)).do] == [Act.APPLY], (
+    assert [each.act for each in delivery.decide_delivery(want, TO, parcel(want, live=theirs)).do] == [Act.APPLY], (
         "a backup has no owner references, and the labels say whose it is"
     )
     another = theirs.metadata.model_copy(update={"owner_references": ({"uid": "x", "controller": True},)})
     theirs = theirs.model_copy(update={"metadata": another})
-    decision = delivery.judge_delivery(want, TO, parcel(want, live=theirs))
-    assert (decision.verdict.reason, decision.verdict.again, decision.do) == ("DeliveryRefused", 600, ())
+    decision = delivery.decide_delivery(want, TO, parcel(want, live=theirs))
+    assert (decision.verdict.reason, decision.verdict.requeue_after, decision.do) == ("DeliveryRefused", 600, ())
 
 
 @pytest.mark.row("M21")
 def test_an_authority_is_delivered_under_tls_and_dropped_without_it() -> None:
     want = ordered()
     missing = delivery.Ca(where="Secret openstack/ca")
-    decision = delivery.judge_delivery(want, TO, parcel(want, ca=missing))
+    decision = delivery.decide_delivery(want, TO, parcel(want, ca=missing))
     assert (decision.verdict.reason, decision.do) == ("WaitingForCABundle", ())
     there = missing.model_copy(update={"value": "ca"})
     right = parcel(want)
     with_ca = parcel(want, ca=there, wanted={**right.wanted, "ca.crt": "ca"})
-    assert len(delivery.judge_delivery(want, TO, with_ca).do) == 1
+    assert len(delivery.decide_delivery(want, TO, with_ca).do) == 1
     assert right.live is not None
     held = right.live.model_copy(update={"data": {**right.live.data, "ca.crt": "ca"}})
     ours = right.ours | {"ca.crt"}
-    decision = delivery.judge_delivery(want, TO, with_ca.model_copy(update={"live": held, "ours": ours}))
+    decision = delivery.decide_delivery(want, TO, with_ca.model_copy(update={"live": held, "ours": ours}))
     assert decision.fields["secretKeys"][-1] == "ca.crt"
-    assert decision.verdict.again == 3600, "nobody hears when it is renewed"
+    assert decision.verdict.requeue_after == 3600, "nobody hears when it is renewed"
     # Off again: ours goes; one that somebody else has put there stays.
-    assert len(delivery.judge_delivery(want, TO, parcel(want, live=held, ours=ours)).do) == 1
-    assert delivery.judge_delivery(want, TO, parcel(want, live=held)).verdict.status
+    assert len(delivery.decide_delivery(want, TO, parcel(want, live=held, ours=ours)).do) == 1
+    assert delivery.decide_delivery(want, TO, parcel(want, live=held)).verdict.status
 
 
 @pytest.mark.parametrize(
@@ -661,9 +661,9 @@ def test_when_there_is_an_authority_to_deliver(tls: Object, name: str | None) ->
 
 
 def test_a_skipped_delivery_looks_again_when_the_schema_does() -> None:
-    verdict = Verdict(type="DatabaseReady", status=False, reason="DatabaseNameReserved", message="m", again=600)
+    verdict = Verdict(type="DatabaseReady", status=False, reason="DatabaseNameReserved", message="m", requeue_after=600)
     skipped = delivery.skipped(verdict)
-    assert (skipped.type, skipped.reason, skipped.again) == ("DeliveryReady", "WaitingForCredentials", 600)
+    assert (skipped.type, skipped.reason, skipped.requeue_after) == ("DeliveryReady", "WaitingForCredentials", 600)
     assert "DatabaseNameReserved" in skipped.message
 
 
@@ -673,7 +673,7 @@ def test_a_skipped_delivery_looks_again_when_the_schema_does() -> None:
 def teardown(scene: Scene, policy: str = "") -> Removing:
     spec = MariaDBDatabaseSpec.model_validate({"controlPlaneRef": {"name": "cp"}, "deletionPolicy": policy})
     marks = manifests.marks(scene.want.order, scene.want.uid)
-    return removal.judge_teardown(spec, marks, scene.want.plane, scene.seen)
+    return removal.decide_teardown(spec, marks, scene.want.plane, scene.seen)
 
 
 @pytest.mark.row("M23", "M24")

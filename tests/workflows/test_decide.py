@@ -23,10 +23,10 @@ from tests.workflows.things import (
 )
 from workflows.api.korc import KorcObject
 from workflows.keystoneproject import manifests
-from workflows.keystoneproject.decide import judge
+from workflows.keystoneproject.decide import decide
 from workflows.reconcile.child import Seen
 from workflows.reconcile.korc import UNLATCHED_AT
-from workflows.reconcile.removal import Removing, judge_removal
+from workflows.reconcile.removal import Removing, decide_removal
 from workflows.reconcile.verdict import Act, Decision
 
 URL = "https://keystone.example.com/v3"
@@ -53,7 +53,7 @@ def ask(
 ) -> Decision:
     where = plane(external=external, **admin)
     claims = {} if claimed_by is None else {manifests.claim(where, name): claimed_by}
-    return judge(ORDER, name, where, seen(project, probe, claims))
+    return decide(ORDER, name, where, seen(project, probe, claims))
 
 
 def seen(project: KorcObject | None, probe: KorcObject | None, claims: dict[str, str] | None = None) -> Seen:
@@ -67,12 +67,12 @@ CLAIM, APPLY = (Act.CLAIM, manifests.claim(plane(), "billing")), (Act.APPLY, PRO
 UNLATCH, DETACH, DELETE = (Act.UNLATCH, PROJECT), (Act.DETACH, PROJECT), (Act.DELETE, PROJECT)
 
 
-def says(decision: Decision, reason: str, *do: tuple[Act, str], again: float | None = 10) -> str:
+def says(decision: Decision, reason: str, *do: tuple[Act, str], requeue_after: float | None = 10) -> str:
     """Asserts what is found, what is to be done, and when to look again; the message."""
     verdict = decision.verdict
     assert (verdict.type, verdict.status, verdict.reason) == ("ProjectReady", reason == "ProjectProvisioned", reason)
     assert tuple((write.act, write.name) for write in decision.do) == do
-    assert verdict.again == again
+    assert verdict.requeue_after == requeue_after
     assert verdict.message
     if not verdict.status:
         assert decision.fields == {}
@@ -96,7 +96,7 @@ SERVICES = ("glance", "placement", "barbican", "neutron", "cinder", "nova")
     ],
 )
 def test_a_reserved_name_is_refused_in_any_spelling_and_nothing_is_created(name: str, spelling: Any) -> None:
-    message = says(ask(name=spelling(name)), "ProjectCollision", again=600)
+    message = says(ask(name=spelling(name)), "ProjectCollision", requeue_after=600)
     assert spelling(name) in message
     assert "openstack/cp" in message
 
@@ -106,20 +106,22 @@ def test_a_reserved_name_is_refused_in_any_spelling_and_nothing_is_created(name:
     ["administrator", "admin2", "service-glance2", "service-", "service", "glance", "service-keystone", "service-heat",
      "service_glance", " admin", "xservice-nova"],
 )  # fmt: skip
-def test_neighbours_of_reserved_names_pass(name: str) -> None:
+def test_neighbours_of_reserved_names_reconciliation(name: str) -> None:
     says(ask(name=name), "ProbingForCollision", APPLY_PROBE)
 
 
 def test_the_reserved_admin_project_is_the_planes_own() -> None:
-    says(ask(name="SYSTEM", projectName="system"), "ProjectCollision", again=600)
+    says(ask(name="SYSTEM", projectName="system"), "ProjectCollision", requeue_after=600)
     says(ask(name="admin", projectName="system"), "ProbingForCollision", APPLY_PROBE)
 
 
 def test_nobody_is_told_to_delete_an_order_that_has_the_planes_admin_project() -> None:
     """The plane may come to use a project that was ordered."""
-    assert "delete this order" in says(ask(name="billing", projectName="billing"), "ProjectCollision", again=600)
+    assert "delete this order" in says(
+        ask(name="billing", projectName="billing"), "ProjectCollision", requeue_after=600
+    )
     for project in (managed(AVAILABLE, id_="p-1"), managed()):
-        message = says(ask(project, projectName="Billing"), "ProjectCollision", again=600)
+        message = says(ask(project, projectName="Billing"), "ProjectCollision", requeue_after=600)
         assert "delete this order" not in message
         assert "spec.korc.adminCredential" in message
 
@@ -197,7 +199,7 @@ def test_a_probe_of_an_earlier_order_is_waited_for_or_dropped() -> None:
 
 def test_a_project_that_is_there_is_ready() -> None:
     decision = ask(managed(AVAILABLE, SUCCESS, id_="p-1"))
-    assert "'billing'" in says(decision, "ProjectProvisioned", again=None)
+    assert "'billing'" in says(decision, "ProjectProvisioned", requeue_after=None)
     assert decision.fields == {"projectID": "p-1", "projectName": "billing", "domainName": "Default"}
 
 
@@ -295,7 +297,7 @@ def test_what_korc_or_people_add_is_no_difference() -> None:
     body["metadata"]["labels"]["team"] = "x"
     body["spec"]["managedOptions"] = {"onDelete": "delete"}
     body["spec"]["resource"]["description"] = "mine"
-    says(ask(korc(AVAILABLE, id_="p-1", body=body)), "ProjectProvisioned", again=None)
+    says(ask(korc(AVAILABLE, id_="p-1", body=body)), "ProjectProvisioned", requeue_after=None)
 
 
 # -- a latched connection failure -------------------------------------------------------------------------------
@@ -375,7 +377,7 @@ MARKS = manifests.marks(ORDER)
 
 
 def removal(project: KorcObject | None = None, probe: KorcObject | None = None, *, gone: bool = False) -> Removing:
-    return judge_removal(("Project",), MARKS, None if gone else plane(), seen(project, probe))
+    return decide_removal(("Project",), MARKS, None if gone else plane(), seen(project, probe))
 
 
 def does(removing: Removing) -> tuple[tuple[Act, str], ...]:

@@ -23,7 +23,7 @@ def test_a_cluster_name_that_does_not_is_told_and_nobody_looks_again(name: str) 
     gate = gates.cluster_name(order(cluster=name))
     assert gate is not None
     assert gate.reason == "ClusterNameTooLong"
-    assert gate.again is None
+    assert gate.requeue_after is None
     assert name in gate.message
     assert "63" in gate.message
 
@@ -36,7 +36,7 @@ def test_an_order_name_that_does_not_is_told() -> None:
     gate = gates.order_name(order("n" * 64))
     assert gate is not None
     assert gate.reason == ""
-    assert gate.again is None
+    assert gate.requeue_after is None
 
 
 def test_an_assigned_namespace_passes_on_exactly_its_cluster() -> None:
@@ -54,7 +54,7 @@ def test_no_plane_at_home_says_so() -> None:
     assert gate is not None
     assert gate.reason == "ControlPlaneNotFound"
     assert KEY in gate.message
-    assert gate.again == 10
+    assert gate.requeue_after == 10
 
 
 def test_an_unassigned_namespace_is_told_where_and_how() -> None:
@@ -62,7 +62,7 @@ def test_an_unassigned_namespace_is_told_where_and_how() -> None:
         gate = gates.assignment(ref, KEY, plane())
         assert gate is not None
         assert gate.reason == "NamespaceNotAssigned"
-        assert gate.again == 60
+        assert gate.requeue_after == 60
         for part in ("spec.namespaceAssignments", "team-a", KEY, where):
             assert part in gate.message
 
@@ -92,4 +92,4 @@ def test_the_admin_credential_has_to_be_ready() -> None:
     assert gate is not None
     assert gate.reason == "WaitingForAdminCredential"
     assert KEY in gate.message
-    assert gate.again == 10
+    assert gate.requeue_after == 10

@@ -12,10 +12,10 @@ from tests.workflows.things import plane
 from workflows.api.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
 from workflows.api.meta import Model
 from workflows.keystoneservice import delivery, identity, manifests, sweep
-from workflows.keystoneservice.account import judge_account
-from workflows.keystoneservice.catalog import judge_catalog
+from workflows.keystoneservice.account import decide_account
+from workflows.keystoneservice.catalog import decide_catalog
 from workflows.keystoneservice.identity import Claims, Replaced
-from workflows.reconcile.removal import Removing, judge_removal
+from workflows.reconcile.removal import Removing, decide_removal
 from workflows.reconcile.verdict import Act, Decision
 
 ENTRY = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
@@ -58,14 +58,14 @@ def replaced(live: Live, user: Account, claims: Claims = frozenset()) -> Replace
     return identity.replaced("account", live.reg, spec(None, user), live.seen, claims)
 
 
-def judged(live: Live, user: Account, claims: Claims = frozenset()) -> Decision:
+def decided(live: Live, user: Account, claims: Claims = frozenset()) -> Decision:
     gone, declared = replaced(live, user, claims), spec(ENTRY, user)
     marks, kinds = manifests.marks(live.reg.order, live.reg.uid), ("Secret", *sweep.KINDS["account"][:-1])
-    swept: Removing = judge_removal(
+    swept: Removing = decide_removal(
         kinds, marks, live.reg.plane, live.seen,
         lambda name: name not in gone.names and sweep.keeps(live.reg.order, declared)(name),
     )  # fmt: skip
-    return judge_account(live.reg, user, AccountStatus(password_generation=1), live.seen, swept, gone.was)
+    return decide_account(live.reg, user, AccountStatus(password_generation=1), live.seen, swept, gone.was)
 
 
 @pytest.mark.parametrize("claims", [None, frozenset()])
@@ -81,7 +81,7 @@ def test_another_user_goes_with_its_passwords_and_bindings_before_the_new_one_is
     live, new = there(), account("reader", create=True, userName="newer")
     assert replaced(live, new, held()).names == BOUND
     assert replaced(live, new) == Replaced(), "who claimed nothing did not make it under that name"
-    decision = judged(live, new, held())
+    decision = decided(live, new, held())
     assert decision.verdict.reason == "WaitingForServiceAccounts"
     assert "user 'images'" in decision.verdict.message
     assert does(decision) == [
@@ -93,7 +93,7 @@ def test_another_user_goes_with_its_passwords_and_bindings_before_the_new_one_is
     for body in (delivery.password_secret(live.reg, 1), manifests.assignment(live.reg, "reader"),
                  manifests.user(live.reg, USER, 1, None)):  # fmt: skip
         live.drop(body)
-    assert (Act.CREATE, "User", f"{P}user-probe") in does(judged(live, new, held()))
+    assert (Act.CREATE, "User", f"{P}user-probe") in does(decided(live, new, held()))
 
 
 @pytest.mark.row("S13")
@@ -125,8 +125,8 @@ def test_another_service_goes_with_its_endpoints() -> None:
         gone = identity.replaced("catalog", live.reg, spec(new, None), live.seen, made)
         assert gone.names == {f"{P}service", f"{P}endpoint-public"}
         kinds, marks = sweep.KINDS["catalog"], manifests.marks(live.reg.order, live.reg.uid)
-        swept = judge_removal(kinds, marks, live.reg.plane, live.seen, lambda name: name == f"{P}service-probe")
-        decision = judge_catalog(live.reg, new, live.seen, swept, gone.was)
+        swept = decide_removal(kinds, marks, live.reg.plane, live.seen, lambda name: name == f"{P}service-probe")
+        decision = decide_catalog(live.reg, new, live.seen, swept, gone.was)
         assert decision.verdict.reason == "WaitingForCatalog"
         assert "service 'images' of type 'image'" in decision.verdict.message
         assert {(act, name) for act, _, name in does(decision)} == {(Act.DELETE, each) for each in gone.names}
@@ -174,7 +174,7 @@ def test_an_admin_domain_that_was_renamed_is_told_from_another_domain_by_the_cla
     live = there(domainName="Default")
     moved = account("reader", create=True, domainName="Ops")
     former = frozenset({manifests.user_claim(live.reg, USER)})
-    assert former < set(identity.telling("account", live.reg, spec(None, moved), live.seen))
+    assert former < set(identity.deciding_claims("account", live.reg, spec(None, moved), live.seen))
     assert replaced(live, moved, former).names == {f"{P}project"} | BOUND
     assert replaced(live, moved, frozenset()) == Replaced(), "nobody can tell, so nothing goes"
 

@@ -12,7 +12,7 @@ from tests.workflows.test_registration import P, account
 from tests.workflows.things import NOW, condition
 from workflows.api.korc import KorcObject
 from workflows.keystoneservice import delivery, manifests
-from workflows.keystoneservice.publish import Content, judge_publish
+from workflows.keystoneservice.publish import Content, decide_publish
 from workflows.reconcile.child import fingerprint
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.verdict import Act, Decision
@@ -30,8 +30,8 @@ def content(password: str = "one", digest: str = ONE) -> Content:
     return Content(digest=digest, source={key: fingerprint(value.encode()) for key, value in values.items()})
 
 
-def judged(live: Live, what: Content | None = None, generation: int = 1) -> Decision:
-    return judge_publish(live.reg, generation, what or content(), live.seen)
+def decided(live: Live, what: Content | None = None, generation: int = 1) -> Decision:
+    return decide_publish(live.reg, generation, what or content(), live.seen)
 
 
 def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]]) -> str:
@@ -45,7 +45,7 @@ def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]]) -> s
 
 def waits(decision: Decision, *do: tuple[Act, tuple[str, str]]) -> str:
     message = says(decision, "WaitingForServiceAccounts", *do)
-    assert (decision.verdict.again, decision.stays) == (10, True)
+    assert (decision.verdict.requeue_after, decision.stays) == (10, True)
     return message
 
 
@@ -80,24 +80,24 @@ def whole(live: Live) -> None:
 @pytest.mark.row("A18")
 def test_one_thing_comes_after_the_other() -> None:
     live = Live()
-    waits(judged(live), (Act.APPLY, SOURCE))
+    waits(decided(live), (Act.APPLY, SOURCE))
     put_source(live)
-    waits(judged(live), (Act.APPLY, PUSH))
+    waits(decided(live), (Act.APPLY, PUSH))
     for conditions in ((condition("Ready", "False", "Errored", "sealed", generation=None),), ()):
         put_push(live, *(conditions or (condition("Ready", "Unknown", generation=None),)), synced="")
-        waits(judged(live))
+        waits(decided(live))
     put_push(live, synced="")
-    waits(judged(live))
+    waits(decided(live))
     put_push(live)
-    decision = judged(live)
+    decision = decided(live)
     waits(decision, (Act.APPLY, FETCH))
     assert decision.do[0].body["metadata"]["annotations"] == {delivery.FORCE_SYNC: f"{ONE}/1-a"}
     put_fetch(live)
-    assert "does not exist yet" in waits(judged(live))
+    assert "does not exist yet" in waits(decided(live))
     put_consumer(live, "")
-    assert "does not hold the current password" in waits(judged(live))
+    assert "does not hold the current password" in waits(decided(live))
     put_consumer(live)
-    message = says(judged(live), "AccountProvisioned")
+    message = says(decided(live), "AccountProvisioned")
     assert "team-a/images-credentials" in message
 
 
@@ -105,12 +105,12 @@ def test_the_words_of_external_secrets_are_in_every_wait() -> None:
     live = Live()
     put_source(live)
     put_push(live, condition("Ready", "False", "Errored", "could not write: sealed", generation=None), synced="")
-    assert "Errored: could not write: sealed" in waits(judged(live))
+    assert "Errored: could not write: sealed" in waits(decided(live))
     live.put(delivery.push_secret(live.reg, ONE))
-    assert "has not reported" in waits(judged(live))
+    assert "has not reported" in waits(decided(live))
     put_push(live)
     put_fetch(live, f"{ONE}/1-a", condition("Ready", "False", "SecretSyncedError", "no such path", generation=None))
-    assert "SecretSyncedError: no such path" in waits(judged(live))
+    assert "SecretSyncedError: no such path" in waits(decided(live))
 
 
 def test_a_push_that_was_taken_back_for_want_of_its_source_is_made_anew() -> None:
@@ -120,28 +120,28 @@ def test_a_push_that_was_taken_back_for_want_of_its_source_is_made_anew() -> Non
     gone = condition("Ready", "False", "SourceDeleted", "source secret deleted", generation=None)
     put_push(live, gone)
     live.drop(delivery.source_secret(live.reg))
-    waits(judged(live), (Act.APPLY, SOURCE))
+    waits(decided(live), (Act.APPLY, SOURCE))
     put_source(live)
-    decision = judged(live)
+    decision = decided(live)
     assert "source secret deleted" in waits(decision, (Act.DELETE, PUSH))
     assert decision.do[0].exact, "one that has pushed since has a key in OpenBao, which would go along"
     put_push(live, gone, deleting=True)
-    waits(judged(live))
+    waits(decided(live))
     live.drop(delivery.push_secret(live.reg, ONE))
-    waits(judged(live), (Act.APPLY, PUSH))
+    waits(decided(live), (Act.APPLY, PUSH))
     # Whatever else it says, and even that word on a push that went well, is no reason to take a key out of OpenBao.
     for status, reason in (("False", "Errored"), ("Unknown", "SourceDeleted")):
         put_push(live, condition("Ready", status, reason, "", generation=None))
-        waits(judged(live))
+        waits(decided(live))
     put_push(live, condition("Ready", "True", "SourceDeleted", "", generation=None))
-    says(judged(live), "AccountProvisioned")
+    says(decided(live), "AccountProvisioned")
 
 
 @pytest.mark.row("A21")
 def test_a_password_that_is_not_there_is_a_wait() -> None:
     live = Live()
     whole(live)
-    decision = judge_publish(live.reg, 3, None, live.seen)
+    decision = decide_publish(live.reg, 3, None, live.seen)
     assert f"openstack/{P}password-v3" in waits(decision)
 
 
@@ -149,27 +149,27 @@ def test_a_password_that_is_not_there_is_a_wait() -> None:
 def test_a_rotated_password_is_pushed_and_fetched_and_the_old_one_never_reads_ready() -> None:
     live, new = Live(), content("two", TWO)
     whole(live)
-    waits(judged(live, new), (Act.APPLY, SOURCE))
+    waits(decided(live, new), (Act.APPLY, SOURCE))
     put_source(live, new)
-    waits(judged(live, new), (Act.APPLY, PUSH))
+    waits(decided(live, new), (Act.APPLY, PUSH))
     # Ready still, of the push before.
     put_push(live, digest=TWO, synced="1-a")
-    assert "has not brought" in waits(judged(live, new))
+    assert "has not brought" in waits(decided(live, new))
     put_push(live, digest=TWO, synced="1-b")
-    decision = judged(live, new)
+    decision = decided(live, new)
     waits(decision, (Act.APPLY, FETCH))
     assert decision.do[0].body["metadata"]["annotations"] == {delivery.FORCE_SYNC: f"{TWO}/1-b"}
     put_fetch(live, f"{TWO}/1-b")
-    assert "does not hold the current password" in waits(judged(live, new))
+    assert "does not hold the current password" in waits(decided(live, new))
     put_consumer(live, "two")
-    says(judged(live, new), "AccountProvisioned")
+    says(decided(live, new), "AccountProvisioned")
 
 
 def test_a_later_push_of_the_same_content_is_fetched_once_more() -> None:
     live = Live()
     whole(live)
     put_push(live, synced="1-z")
-    waits(judged(live), (Act.APPLY, FETCH))
+    waits(decided(live), (Act.APPLY, FETCH))
 
 
 def test_the_authority_of_keystone_is_delivered_and_renewed() -> None:
@@ -177,18 +177,18 @@ def test_the_authority_of_keystone_is_delivered_and_renewed() -> None:
     whole(live)
     private = content()
     private = private.model_copy(update={"source": {**private.source, "cacert": fingerprint(b"CA-1")}, "digest": TWO})
-    waits(judged(live, private), (Act.APPLY, SOURCE))
+    waits(decided(live, private), (Act.APPLY, SOURCE))
     put_source(live, private)
-    waits(judged(live, private), (Act.APPLY, PUSH))
+    waits(decided(live, private), (Act.APPLY, PUSH))
     put_push(live, digest=TWO, synced="1-b")
-    decision = judged(live, private)
+    decision = decided(live, private)
     waits(decision, (Act.APPLY, FETCH))
     assert decision.do[0].body["spec"]["data"][-1]["secretKey"] == "cacert"
     live.put(delivery.external_secret(live.reg, TWO, "1-b", authority=True), READY)
-    waits(judged(live, private))
+    waits(decided(live, private))
     data = {key: private.source[key] for key in ("password", "clouds.yaml", "cacert")}
     live.put({"kind": "Secret", "metadata": {"name": "images-credentials", "namespace": "team-a"}}, data=data)
-    says(judged(live, private), "AccountProvisioned")
+    says(decided(live, private), "AccountProvisioned")
     assert delivery.digest(b"clouds") != delivery.digest(b"clouds", b"CA-1")
 
 
@@ -197,9 +197,9 @@ def test_a_consumer_secret_that_was_edited_or_deleted_is_noticed() -> None:
     live = Live()
     whole(live)
     put_consumer(live, "mine")
-    waits(judged(live))
+    waits(decided(live))
     live.drop(delivery.consumer(live.reg.order))
-    waits(judged(live))
+    waits(decided(live))
 
 
 @pytest.mark.row("S30")
@@ -209,10 +209,10 @@ def test_objects_of_the_reference_operator_are_taken_as_they_are() -> None:
     whole(live)
     put_push(live, labels={})
     put_fetch(live, labels={})
-    says(judged(live), "AccountProvisioned")
+    says(decided(live), "AccountProvisioned")
     # Whatever has to be written for another reason gets them.
     put_push(live, digest=TWO, labels={})
-    (written,) = judged(live).do
+    (written,) = decided(live).do
     assert written.body["metadata"]["labels"] == manifests.labels(live.reg.order)
 
 
@@ -223,7 +223,7 @@ def test_owner_references_of_before_are_put_right_by_one_write_each(labelled: bo
     live = Live()
     live.reg = live.reg.model_copy(update={"namespace_uid": "n-1"})
     whole(live)
-    says(judged(live), "AccountProvisioned")
+    says(decided(live), "AccountProvisioned")
     marks: dict[str, Any] = {} if labelled else {"labels": {}}
     before = [{**OWNER, "apiVersion": "c5c3.io/v1alpha1", "blockOwnerDeletion": True}]
     for put, what in ((put_source, SOURCE), (put_push, PUSH), (put_fetch, FETCH)):
@@ -231,13 +231,13 @@ def test_owner_references_of_before_are_put_right_by_one_write_each(labelled: bo
         child = live.children[f"{what[0]}/team-a/{what[1]}"]
         old = child.metadata.model_copy(update={"owner_references": tuple(before)})
         live.children[f"{what[0]}/team-a/{what[1]}"] = child.model_copy(update={"metadata": old})
-        decision = judged(live)
+        decision = decided(live)
         waits(decision, (Act.APPLY, what))
         written = decision.do[0].body["metadata"]
         assert [each["kind"] for each in written["ownerReferences"]] == ["KeystoneService", "Namespace"]
         assert ("labels" in written) == (labelled or what == SOURCE)
         put(live, **({} if what == SOURCE else marks))
-    says(judged(live), "AccountProvisioned")
+    says(decided(live), "AccountProvisioned")
 
 
 def test_a_consumer_secret_out_of_a_backup_is_the_orders() -> None:
@@ -247,7 +247,7 @@ def test_a_consumer_secret_out_of_a_backup_is_the_orders() -> None:
     live.drop(delivery.external_secret(live.reg, ONE, "1-a"))
     meta = {"name": "images-credentials", "namespace": "team-a", "labels": manifests.labels(live.reg.order)}
     live.put({"kind": "Secret", "metadata": meta})
-    waits(judged(live), (Act.APPLY, FETCH))
+    waits(decided(live), (Act.APPLY, FETCH))
 
 
 @pytest.mark.row("S12")
@@ -264,14 +264,14 @@ def test_a_strangers_object_is_refused(what: str) -> None:
         if kind == what:
             stranger = {**body, "metadata": {**body["metadata"], "ownerReferences": [{**OWNER, "uid": "u-2"}]}}
             live.put({k: v for k, v in stranger.items() if k != "data"}, READY, labels={})
-    assert "was not created by this order" in says(judged(live), "ServiceAccountError")
+    assert "was not created by this order" in says(decided(live), "ServiceAccountError")
 
 
 def test_what_is_going_is_waited_for() -> None:
     live = Live()
     whole(live)
     put_push(live, deleting=True)
-    assert "is being deleted" in waits(judged(live))
+    assert "is being deleted" in waits(decided(live))
 
 
 def test_what_others_add_is_no_difference() -> None:
@@ -284,7 +284,7 @@ def test_what_others_add_is_no_difference() -> None:
         {"kind": "App", "name": "x", "uid": "x"}, *body["metadata"]["ownerReferences"],
     ]  # fmt: skip
     live.put(body, READY, synced="1-a")
-    says(judged(live), "AccountProvisioned")
+    says(decided(live), "AccountProvisioned")
 
 
 def test_an_owner_that_is_gone_or_changed_is_a_difference() -> None:
@@ -293,7 +293,7 @@ def test_an_owner_that_is_gone_or_changed_is_a_difference() -> None:
     body = delivery.push_secret(live.reg, ONE)
     for owners in ([], [{**OWNER, "uid": "u-0"}]):
         live.put({**body, "metadata": {**body["metadata"], "ownerReferences": owners}}, READY, synced="1-a")
-        waits(judged(live), (Act.APPLY, PUSH))
+        waits(decided(live), (Act.APPLY, PUSH))
 
 
 @pytest.mark.row("S12")
@@ -303,15 +303,15 @@ def test_a_strangers_secret_of_the_name_is_not_handed_to_external_secrets() -> N
     put_source(live)
     put_push(live)
     put_consumer(live, "theirs")
-    message = says(judged(live), "ServiceAccountError")
+    message = says(decided(live), "ServiceAccountError")
     assert "Secret team-a/images-credentials exists and was not created by this order" in message
     meta = {"name": "images-credentials", "namespace": "team-a", "labels": {}}
     for kind, name in (("ExternalSecret", "images"), ("Deployment", "images-credentials")):
         live.put({"kind": "Secret", "metadata": {**meta, "ownerReferences": [{"kind": kind, "name": name}]}})
-        says(judged(live), "ServiceAccountError")
+        says(decided(live), "ServiceAccountError")
     owner = {"kind": "ExternalSecret", "name": "images-credentials"}
     live.put({"kind": "Secret", "metadata": {**meta, "ownerReferences": [owner]}})
-    waits(judged(live), (Act.APPLY, FETCH))
+    waits(decided(live), (Act.APPLY, FETCH))
 
 
 @pytest.mark.parametrize(("age", "fetched", "repeats"), [(11, "1-a", True), (1, "1-a", False), (11, "0-a", False)])
@@ -323,11 +323,11 @@ def test_a_stale_fetch_is_repeated_once_after_a_pause(age: int, fetched: str, re
     live.children[name] = external.model_copy(
         update={"status": external.status.model_copy(update={"refresh_time": at})}
     )
-    waits(judged(live), *([(Act.PATCH, PUSH)] if repeats else []))
+    waits(decided(live), *([(Act.PATCH, PUSH)] if repeats else []))
     put_push(live, annotations={delivery.PUSH_AGAIN: at})
-    waits(judged(live))
+    waits(decided(live))
     put_push(live, synced="1-b")
-    waits(judged(live), (Act.APPLY, FETCH))
+    waits(decided(live), (Act.APPLY, FETCH))
 
 
 def test_an_upgrade_causes_no_fetch_for_inherited_labels_and_a_later_change_does() -> None:
@@ -339,10 +339,10 @@ def test_an_upgrade_causes_no_fetch_for_inherited_labels_and_a_later_change_does
 
     def labelled(value: str) -> Decision:
         live.reg = live.reg.model_copy(update={"inherited": Inherited(labels={"cost-center": value})})
-        (write,) = judged(live).do
+        (write,) = decided(live).do
         assert (write.kind, write.body["metadata"]["labels"]["cost-center"]) == ("Secret", value)
         live.put(write.body, data=content().source)
-        return judged(live)
+        return decided(live)
 
     says(labelled("7"), "AccountProvisioned")
     waits(labelled("8"), (Act.APPLY, FETCH))
@@ -362,5 +362,5 @@ def test_keys_of_deployment_tools_are_not_inherited() -> None:
 def test_a_delivered_account_is_ready_until_its_password_expires() -> None:
     live = Live()
     whole(live)
-    assert judged(live).verdict.until is None
-    assert judged(live, content().model_copy(update={"expires": NOW.isoformat()})).verdict.until == NOW
+    assert decided(live).verdict.until is None
+    assert decided(live, content().model_copy(update={"expires": NOW.isoformat()})).verdict.until == NOW

@@ -51,12 +51,12 @@ def test_who_may_register(namespace: str, spec: dict[str, Any], admitted: bool) 
 def test_a_refusal_names_the_plane_the_namespace_and_the_field() -> None:
     gate = gates.consent(order(), "openstack/cp", over())
     assert gate is not None
-    assert (gate.reason, gate.again) == ("NamespaceNotAllowed", 10)
+    assert (gate.reason, gate.requeue_after) == ("NamespaceNotAllowed", 10)
     for part in ("openstack/cp", "'team-a'", "spec.korc.serviceRegistrations.allowedNamespaces"):
         assert part in gate.message
     missing = gates.consent(order(), "openstack/cp", None)
     assert missing is not None
-    assert (missing.reason, missing.again) == ("ControlPlaneNotFound", 10)
+    assert (missing.reason, missing.requeue_after) == ("ControlPlaneNotFound", 10)
 
 
 @pytest.mark.row("S03")
@@ -64,7 +64,7 @@ def test_a_gate_speaks_on_declared_blocks_only() -> None:
     gate = shared.admin_credential(plane(ready=False))
     assert gate is not None
     both = KIND.refused(BOTH, gate)
-    assert [(v.type, v.status, v.reason, v.again) for v in both] == [
+    assert [(v.type, v.status, v.reason, v.requeue_after) for v in both] == [
         ("CatalogReady", False, "WaitingForAdminCredential", 10),
         ("AccountReady", False, "WaitingForAdminCredential", 10),
     ]

@@ -13,12 +13,12 @@ from tests.workflows.things import ABSENT, AVAILABLE, NOW, SUCCESS, condition, k
 from workflows.api.keystoneservice import AccountStatus
 from workflows.api.korc import KorcObject
 from workflows.keystoneproject import manifests as project_children
-from workflows.keystoneproject.decide import judge
+from workflows.keystoneproject.decide import decide
 from workflows.keystoneservice import delivery, manifests
-from workflows.keystoneservice.account import judge_account
-from workflows.keystoneservice.catalog import judge_catalog
+from workflows.keystoneservice.account import decide_account
+from workflows.keystoneservice.catalog import decide_catalog
 from workflows.reconcile.child import Body, Seen, key
-from workflows.reconcile.removal import judge_removal
+from workflows.reconcile.removal import decide_removal
 from workflows.reconcile.resource import KEYSTONE_ID
 from workflows.reconcile.verdict import Act, Decision
 
@@ -52,8 +52,8 @@ def seen(*there: KorcObject, known: str = "") -> Seen:
     return Seen(children=found, claims=claims, uid="uid-1", ids={"Project": known}, now=NOW)
 
 
-def judged(*there: KorcObject, known: str = "") -> Decision:
-    return judge(ORDER, "billing", PLANE, seen(*there, known=known))
+def decided(*there: KorcObject, known: str = "") -> Decision:
+    return decide(ORDER, "billing", PLANE, seen(*there, known=known))
 
 
 def acts(decision: Any) -> list[tuple[Act, str]]:
@@ -64,7 +64,7 @@ def acts(decision: Any) -> list[tuple[Act, str]]:
 
 
 def test_a_project_is_created_with_a_tag_of_its_order() -> None:
-    (create, drop) = judged(asked(*ABSENT)).do
+    (create, drop) = decided(asked(*ABSENT)).do
     assert (create.act, create.name, drop.act, drop.name) == (Act.APPLY, PROJECT, Act.DELETE, PROBE)
     assert create.body["spec"]["resource"] == {"name": "billing", "domainRef": "cp-domain-default", "tags": [TAG]}
 
@@ -72,21 +72,21 @@ def test_a_project_is_created_with_a_tag_of_its_order() -> None:
 @pytest.mark.parametrize("tag", [None, TAG, "c5c3-order-of-before-the-restore", "finance"])
 def test_the_tags_of_a_stored_project_count_as_declared(tag: str | None) -> None:
     there = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1")
-    assert judged(there, known="p-1").verdict.reason == "ProjectProvisioned"
-    assert judged(there, known="p-1").do == ()
+    assert decided(there, known="p-1").verdict.reason == "ProjectProvisioned"
+    assert decided(there, known="p-1").do == ()
     fetched = condition("Available", "True", "Success", since=NOW)
-    (update,) = judged(tagged(fetched, tag=tag, id_="p-1", name="older"), known="p-1").do
+    (update,) = decided(tagged(fetched, tag=tag, id_="p-1", name="older"), known="p-1").do
     assert update.body["spec"]["resource"].get("tags") == ([tag] if tag else None)
 
 
 def test_a_tagged_project_that_k_orc_makes_anew_is_the_orders() -> None:
-    decision = judged(tagged(AVAILABLE, SUCCESS, id_="p-2"), known="p-1")
+    decision = decided(tagged(AVAILABLE, SUCCESS, id_="p-2"), known="p-1")
     assert (decision.verdict.reason, decision.fields["projectID"]) == ("ProjectProvisioned", "p-2")
 
 
 def test_a_project_that_was_taken_over_for_one_that_vanished_is_left_alone() -> None:
     theirs = tagged(AVAILABLE, SUCCESS, tag=None, id_="p-2")
-    decision = judged(theirs, known="p-1")
+    decision = decided(theirs, known="p-1")
     assert decision.verdict.reason == "ProjectCollision"
     for part in ("'billing'", "p-1, is gone", "p-2", "never taken over"):
         assert part in decision.verdict.message
@@ -94,31 +94,31 @@ def test_a_project_that_was_taken_over_for_one_that_vanished_is_left_alone() -> 
     assert decision.do[0].body["spec"]["cloudCredentialsRef"] != PLANE.managed_cred_ref, "K-ORC is to write nothing"
     body = {**project_children.project(ORDER, PLANE, "billing")}
     body["spec"] = {**body["spec"], "managedOptions": {"onDelete": "detach"}}
-    assert acts(judged(korc(AVAILABLE, body=body, id_="p-2"), known="p-1")) == [(Act.DELETE, PROJECT)]
+    assert acts(decided(korc(AVAILABLE, body=body, id_="p-2"), known="p-1")) == [(Act.DELETE, PROJECT)]
 
 
 def test_a_name_that_keystone_refuses_is_a_collision_once_the_probe_has_found_it() -> None:
     """An order that was placed in an outage: K-ORC could not list, and the probe called the name free."""
     refused = tagged(*stopped(CONFLICT, since=NOW - timedelta(minutes=2)))
-    assert acts(judged(refused)) == [(Act.CREATE, PROBE)]
-    decision = judged(refused, asked(AVAILABLE, id_="theirs"))
+    assert acts(decided(refused)) == [(Act.CREATE, PROBE)]
+    decision = decided(refused, asked(AVAILABLE, id_="theirs"))
     assert (decision.verdict.reason, acts(decision)) == ("ProjectCollision", [(Act.DELETE, PROJECT)])
-    assert judged(asked(AVAILABLE, id_="theirs")).verdict.reason == "ProjectCollision"
-    assert acts(judged(refused, asked(*ABSENT))) == [(Act.UNLATCH, PROJECT)], "it is free again"
+    assert decided(asked(AVAILABLE, id_="theirs")).verdict.reason == "ProjectCollision"
+    assert acts(decided(refused, asked(*ABSENT))) == [(Act.UNLATCH, PROJECT)], "it is free again"
 
 
 def test_a_collision_says_that_what_the_order_had_made_is_gone() -> None:
     found = asked(AVAILABLE, id_="theirs")
-    assert "What it had made, p-1, is gone" in judged(found, known="p-1").verdict.message
-    assert "failed midway" in judged(found).verdict.message
+    assert "What it had made, p-1, is gone" in decided(found, known="p-1").verdict.message
+    assert "failed midway" in decided(found).verdict.message
 
 
 def test_a_project_that_lost_its_id_is_found_again() -> None:
     for tag, first in ((TAG, (Act.UNLATCH, PROJECT)), (None, (Act.CREATE, PROBE))):
-        assert acts(judged(tagged(AVAILABLE, SUCCESS, tag=tag), known="p-1")) == [first]
+        assert acts(decided(tagged(AVAILABLE, SUCCESS, tag=tag), known="p-1")) == [first]
     plain = tagged(AVAILABLE, SUCCESS, tag=None)
-    assert acts(judged(plain, asked(AVAILABLE, id_="p-1"), known="p-1")) == [(Act.UNLATCH, PROJECT)]
-    assert judged(plain, asked(AVAILABLE, id_="theirs"), known="p-1").verdict.reason == "ProjectCollision"
+    assert acts(decided(plain, asked(AVAILABLE, id_="p-1"), known="p-1")) == [(Act.UNLATCH, PROJECT)]
+    assert decided(plain, asked(AVAILABLE, id_="theirs"), known="p-1").verdict.reason == "ProjectCollision"
 
 
 # -- its removal ------------------------------------------------------------------------------------------------
@@ -126,7 +126,7 @@ def test_a_project_that_lost_its_id_is_found_again() -> None:
 
 def removed(*there: KorcObject, known: str = "") -> list[tuple[Act, str]]:
     marks = project_children.marks(ORDER)
-    return acts(judge_removal(("Project",), marks, PLANE, seen(*there, known=known)))
+    return acts(decide_removal(("Project",), marks, PLANE, seen(*there, known=known)))
 
 
 def test_a_deletion_takes_only_the_resource_that_the_order_made() -> None:
@@ -147,7 +147,7 @@ def test_what_k_orc_can_only_find_if_it_is_ours_is_deleted_without_a_question(
 
 
 def catalog_of(live: Live, *, adopt: bool = False) -> Decision:
-    return judge_catalog(live.reg, CATALOG.model_copy(update={"adopt": adopt}), live.seen, NOTHING_SWEPT)
+    return decide_catalog(live.reg, CATALOG.model_copy(update={"adopt": adopt}), live.seen, NOTHING_SWEPT)
 
 
 def unnamed(body: Body) -> Body:
@@ -186,7 +186,7 @@ def test_a_service_of_another_id_is_left_alone_unless_the_order_adopts(annotated
     assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(Act.DETACH, *SERVICE)])
     assert decision.fields["catalog"]["serviceID"] == ("" if annotated else "s-1")
     marks = manifests.marks(live.reg.order, live.reg.uid)
-    assert does(judge_removal(("Service",), marks, PLANE, live.seen)) == [(Act.DETACH, *SERVICE)]
+    assert does(decide_removal(("Service",), marks, PLANE, live.seen)) == [(Act.DETACH, *SERVICE)]
     assert catalog_of(live, adopt=True).verdict.reason != "ServiceCollision"
 
 
@@ -195,7 +195,7 @@ def test_a_service_of_another_id_is_left_alone_unless_the_order_adopts(annotated
 
 def account_of(live: Live, *, adopt: bool = False) -> Decision:
     wanted = ACCOUNT.model_copy(update={"adopt": adopt})
-    return judge_account(live.reg, wanted, AccountStatus(), live.seen, NOTHING_SWEPT)
+    return decide_account(live.reg, wanted, AccountStatus(), live.seen, NOTHING_SWEPT)
 
 
 def with_project_and_password(**marks: str | None) -> Live:
@@ -244,7 +244,7 @@ def test_a_user_of_another_id_gets_no_role_and_no_password() -> None:
     live = with_project_and_password()
     put_user(live, id_="u-2", annotations={KEYSTONE_ID: "u-1", manifests.GENERATION: ""})
     wanted = account("reader", create=True)
-    decision = judge_account(live.reg, wanted, AccountStatus(), live.seen, NOTHING_SWEPT)
+    decision = decide_account(live.reg, wanted, AccountStatus(), live.seen, NOTHING_SWEPT)
     assert decision.verdict.reason == "ServiceAccountCollision"
     assert (Act.DETACH, *USER) in does(decision)
     assert not {write.kind for write in decision.do} & {"Role", "RoleAssignment"}

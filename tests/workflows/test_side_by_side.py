@@ -31,7 +31,7 @@ async def test_answers_come_in_the_order_of_the_blocks() -> None:
 
 @pytest.mark.row("S20")
 @pytest.mark.parametrize("slow", [0, 1])
-async def test_none_works_on_when_the_pass_is_over(slow: int) -> None:
+async def test_none_works_on_when_the_reconciliation_is_over(slow: int) -> None:
     log: list[str] = []
     delays = [0.02 if slow == which else 0 for which in (0, 1)]
     with pytest.raises(Moved):

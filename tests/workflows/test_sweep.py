@@ -14,7 +14,7 @@ from workflows.api.keystoneservice import Account, Catalog
 from workflows.api.korc import GROUP
 from workflows.keystoneservice import delivery, manifests, sweep
 from workflows.reconcile.child import key
-from workflows.reconcile.removal import Removing, held_pushes, judge_pushed, judge_removal
+from workflows.reconcile.removal import Removing, decide_pushed, decide_removal, held_pushes
 from workflows.reconcile.verdict import Act
 
 KINDS = (*sweep.BESIDE_THE_PLANE, *sweep.BESIDE_THE_ORDER, sweep.SECRETS)
@@ -32,12 +32,12 @@ def whole() -> Live:
 
 def removal(live: Live, *, gone: bool = False, since: datetime | None = None) -> Removing:
     marks = manifests.marks(live.reg.order, live.reg.uid)
-    return judge_removal(KINDS, marks, None if gone else plane(), live.seen, since=since)
+    return decide_removal(KINDS, marks, None if gone else plane(), live.seen, since=since)
 
 
 def swept(live: Live, entry: Catalog | None, user: Account | None) -> Removing:
     marks, declared = manifests.marks(live.reg.order, live.reg.uid), spec(entry, user)
-    return judge_removal(
+    return decide_removal(
         KINDS, marks, plane(), live.seen, sweep.keeps(live.reg.order, declared)
     )  # fmt: skip
 
@@ -155,7 +155,7 @@ def test_anothers_resource_is_let_go_of_before_anything_else(deleting: bool) -> 
     live, name = whole(), f"{P}project"
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=())
     seen = live.seen.model_copy(update={"ids": {"Project": "y"}})
-    found = judge_removal(KINDS, manifests.marks(live.reg.order, live.reg.uid), plane(), seen)
+    found = decide_removal(KINDS, manifests.marks(live.reg.order, live.reg.uid), plane(), seen)
     assert next(write.act for write in found.do if write.name == name) is Act.DETACH
 
 
@@ -229,7 +229,7 @@ def test_what_was_pushed_is_let_go_of_only_when_nobody_can_take_it_back() -> Non
 
     def acts(live: Live, *lost: str) -> list[Act]:
         marks = manifests.marks(live.reg.order, live.reg.uid)
-        found = judge_removal(KINDS, marks, plane(), live.seen, lost=lost)
+        found = decide_removal(KINDS, marks, plane(), live.seen, lost=lost)
         assert any(message in left for left in found.left), "someone can see why"
         return [act for act, kind, _ in does(found) if kind == "PushSecret"]
 
@@ -255,7 +255,7 @@ def test_without_a_plane_only_what_nobody_can_take_back_is_let_go_of() -> None:
     """External Secrets takes back the rest by itself, when the order has long been released."""
 
     def acts(live: Live, *lost: str) -> list[tuple[Act, str, str]]:
-        return does(judge_pushed(manifests.marks(live.reg.order, live.reg.uid), live.seen, lost))
+        return does(decide_pushed(manifests.marks(live.reg.order, live.reg.uid), live.seen, lost))
 
     assert acts(pushed(seconds=1)) == []
     assert acts(pushed(seconds=1), f"{P}backup") == [(Act.DETACH, "PushSecret", f"{P}backup")]

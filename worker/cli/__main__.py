@@ -187,7 +187,7 @@ async def resync(reach: Reach, *, kind: OrderKind, place: OrderRef, timeout: flo
     """Have a full pass made over an order now, and show what it found."""
     ref = place.model_copy(update={"kind": kind.name})
     found = await act.resynced(reach, ref, None if no_wait else timeout)
-    show.json(found) if output == "json" else act.show_pass(show.console(), found)
+    show.json(found) if output == "json" else act.show_reconciliation(show.console(), found)
     return 0
 
 

@@ -149,7 +149,7 @@ async def _no_answer(client: Client, task_queue: str, ref: OrderRef, seconds: fl
     )
 
 
-def show_pass(out: Console, found: Resynced) -> None:
+def show_reconciliation(out: Console, found: Resynced) -> None:
     if found.found is None:
         out.print(f"{found.order}: a pass is asked for")
         return

@@ -61,10 +61,10 @@ def resources(kinds: Iterable[OrderKind], *places: Beside) -> tuple[Kind, ...]:
 async def found(order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: str) -> tuple[list[Child], list[str]]:
     """The children there, and what could not be read, in words."""
     marks = order.marks(ref, uid)
-    looks = [(place, kind) for place in places for kind in place.kinds]
-    answers = await asyncio.gather(*(_look(place, kind, marks) for place, kind in looks))
+    queries = [(place, kind) for place in places for kind in place.kinds]
+    answers = await asyncio.gather(*(_list(place, kind, marks) for place, kind in queries))
     children: dict[tuple[str, str, str, str], Child] = {}
-    for (place, kind), (items, _) in zip(looks, answers, strict=True):
+    for (place, kind), (items, _) in zip(queries, answers, strict=True):
         for item in items:
             meta = Meta.model_validate(item["metadata"])
             if marks.own(meta) or _consumed(order, kind, meta, ref):
@@ -80,7 +80,7 @@ def _consumed(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) -> bool:
     return kind is SECRET and EXTERNAL_SECRET in resources([order], Beside.ORDER) and beside
 
 
-async def _look(place: Place, kind: Kind, marks: Marks) -> tuple[list[Object], str]:
+async def _list(place: Place, kind: Kind, marks: Marks) -> tuple[list[Object], str]:
     if place.labelled and any(len(value) > LABEL_LIMIT for value in marks.labels.values()):
         return [], ""  # no object can carry such a label, nor can the server be asked for one
     labels = marks.labels if place.labelled else None
@@ -115,7 +115,7 @@ def child_of(kind: Kind, cluster: str, raw: Object) -> Child:
     """How a child stands, by what is on it."""
     child = KorcObject.model_validate({key: value for key, value in raw.items() if key != "data"})
     meta = child.metadata
-    state, words = _standing(kind, child, raw)
+    state, words = _state(kind, child, raw)
     if child.deleting:
         held = ", ".join(meta.finalizers) or "nobody"
         state, words = "deleting", f"held by {held}" + (f"; {words}" if words else "")
@@ -131,7 +131,7 @@ def child_of(kind: Kind, cluster: str, raw: Object) -> Child:
     )
 
 
-def _standing(kind: Kind, child: KorcObject, raw: Object) -> tuple[str, str]:
+def _state(kind: Kind, child: KorcObject, raw: Object) -> tuple[str, str]:
     if kind is LEASE:
         return "there", f"held by {(raw.get('spec') or {}).get('holderIdentity') or 'nobody'}"
     if kind.group == GROUP:

@@ -29,7 +29,7 @@ from workflows.reconcile.kind import Beside, OrderKind
 from workflows.reconcile.order import OrderRef, plane_of
 
 
-class Said(Model):
+class ExplainedCondition(Model):
     """One condition, and what would help when it is not True."""
 
     type: str
@@ -47,7 +47,7 @@ class Explained(Model):
 
     workflow_id: str
     order: Order | None = None
-    conditions: tuple[Said, ...] = ()
+    conditions: tuple[ExplainedCondition, ...] = ()
     children: tuple[Child, ...] = ()
     run: Run | None = None
     unread: tuple[str, ...] = ()
@@ -85,13 +85,13 @@ async def explained(reach: Reach, ref: OrderRef) -> Explained:
     )
 
 
-def _conditions(kind: str, raw: Object) -> tuple[Said, ...]:
+def _conditions(kind: str, raw: Object) -> tuple[ExplainedCondition, ...]:
     generation = raw["metadata"].get("generation") or 0
     said = []
     for each in orders.conditions_of(raw):
         row = remedy(kind, each.type, each.reason) if each.status != "True" else None
         said.append(
-            Said(
+            ExplainedCondition(
                 type=each.type,
                 status=each.status,
                 reason=each.reason,
@@ -124,10 +124,10 @@ async def _children(
         except (Unregistered, BadKubeconfig, ClusterError) as error:
             unread.append(str(error))
     uid = raw["metadata"]["uid"] if raw else ""
-    looked, unreadable = await children.found(
+    result, unreadable = await children.found(
         kind, children.places(kind, management, home or management, keystone, ref, planes), ref, uid
     )
-    return looked, [*unread, *unreadable]
+    return result, [*unread, *unreadable]
 
 
 async def _run(reach: Reach, ref: OrderRef, unread: list[str]) -> Run | None:

@@ -21,7 +21,7 @@ from workflows.api.meta import Condition, Meta, Model, find
 from workflows.reconcile.kind import OrderKind, Registry
 from workflows.reconcile.order import OrderRef, finalizer, plane_of
 
-_NOBODY_YET = "no status yet: nobody has looked at it (`c5c3-orders doctor` says whether watcher and worker run)"
+_NO_STATUS = "no status yet: nobody has looked at it (`c5c3-orders doctor` says whether watcher and worker run)"
 
 
 class Order(Model):
@@ -94,10 +94,10 @@ async def _of_cluster(clusters: Clusters, name: str, kinds: Sequence[OrderKind],
     kinds = [kind for kind in kinds if kind.on_targets or not cluster.name]
     if namespace is not None:
         served = (namespace,) if served == (None,) or namespace in served else ()
-    looks = [(kind.resource, each) for kind in kinds for each in served]
-    found = await asyncio.gather(*(_of_kind(cluster, name, *look) for look in looks))
+    queries = [(kind.resource, each) for kind in kinds for each in served]
+    found = await asyncio.gather(*(_of_kind(cluster, name, *query) for query in queries))
     unread = [each for one in found for each in one.unread]
-    if len(unread) == len(looks) > 1 and all("no answer" in each.error for each in unread):
+    if len(unread) == len(queries) > 1 and all("no answer" in each.error for each in unread):
         unread = [Unread(cluster=name, what="the cluster", error=unread[0].error)]
     return Listed(orders=tuple(order for one in found for order in one.orders), unread=tuple(unread))
 
@@ -117,7 +117,7 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
     ready = find(conditions, "Ready")
     unready = next((each for each in conditions if each.type != "Ready" and each.status != "True"), None)
     said = unready or ready
-    reason, message = (said.reason, said.message) if said else ("-", _NOBODY_YET)
+    reason, message = (said.reason, said.message) if said else ("-", _NO_STATUS)
     if meta.deletion_timestamp and ready is not None and unready is None:
         reason, message = "Deleting", ready.message
     elif unready is not None and ready is not None and _is_a_note(ready, conditions):

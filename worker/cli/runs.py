@@ -44,7 +44,7 @@ class Step(Model):
     next_try: datetime | None = None
 
 
-class Pass(Model):
+class Reconciliation(Model):
     """One pass over the order. `causes` are the rings that it answers."""
 
     at: datetime
@@ -63,7 +63,7 @@ class Run(Model):
     status: str
     started: datetime
     link: str = ""
-    passes: tuple[Pass, ...] = ()
+    passes: tuple[Reconciliation, ...] = ()
     pending: tuple[Step, ...] = ()
     untaken: datetime | None = None
 
@@ -77,7 +77,7 @@ async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> Run | 
         if error.status != RPCStatusCode.NOT_FOUND:
             raise
         return None
-    found: list[Pass] = []
+    found: list[Reconciliation] = []
     run_id = described.run_id
     for _ in range(_RUNS_BACK):
         try:
@@ -86,7 +86,7 @@ async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> Run | 
             if error.status != RPCStatusCode.NOT_FOUND:
                 raise
             break  # its retention is over
-        found += reversed(await passes_of(client, history.events))
+        found += reversed(await reconciliations_of(client, history.events))
         run_id = history.events[0].workflow_execution_started_event_attributes.continued_execution_run_id
         if len(found) >= passes or not run_id:
             break
@@ -109,7 +109,7 @@ def _untaken(described: DescribeWorkflowExecutionResponse) -> datetime | None:
     return task.original_scheduled_time.ToDatetime(UTC) if waits else None
 
 
-async def passes_of(client: Client, events: Sequence[HistoryEvent]) -> list[Pass]:
+async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> list[Reconciliation]:
     """The passes of one run's history, the oldest first."""
     ends = {scheduled: event for event in events if (scheduled := _scheduled_by(event))}
     attempts = {
@@ -119,7 +119,7 @@ async def passes_of(client: Client, events: Sequence[HistoryEvent]) -> list[Pass
         for event in events
         if event.HasField("activity_task_started_event_attributes")
     }
-    passes: list[Pass] = []
+    passes: list[Reconciliation] = []
     steps: list[Step] = []
     causes: list[str] = []
     for event in events:
@@ -130,7 +130,7 @@ async def passes_of(client: Client, events: Sequence[HistoryEvent]) -> list[Pass
         step = await _step(client, event, ends.get(event.event_id), attempts.get(event.event_id, 1))
         if name in _FIRST_STEPS or not passes:
             steps = []
-            passes.append(Pass(at=step.at, causes=tuple(dict.fromkeys(causes))))
+            passes.append(Reconciliation(at=step.at, causes=tuple(dict.fromkeys(causes))))
             causes = []
         steps.append(step)
         passes[-1] = passes[-1].model_copy(update={"steps": tuple(steps)})

@@ -1,6 +1,6 @@
 """What a KeystoneProject's children mean, and the writes that move them on. A pure function of what was seen.
 
-`judge` is asked again after every write, until it wants none.
+`decide` is asked again after every write, until it wants none.
 """
 
 from __future__ import annotations
@@ -11,46 +11,46 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
 from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile import gated, korc
-from workflows.reconcile.child import Body, Seen, Standing
+from workflows.reconcile.child import Body, Phase, Seen
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Task
+from workflows.reconcile.steps import StepInput
 from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
 
 RESERVED_SERVICES = ("glance", "placement", "barbican", "neutron", "cinder", "nova")
 """Built-in services whose project `service-<name>` the plane creates itself, enabled or not."""
 
 _REASONS = {
-    Standing.REFUSED: reasons.ERROR,
-    Standing.COLLISION: reasons.COLLISION,
-    Standing.PROBING: reasons.PROBING,
-    Standing.FAILED: reasons.FAILED,
-    Standing.WAITING: reasons.WAITING,
+    Phase.REFUSED: reasons.ERROR,
+    Phase.COLLISION: reasons.COLLISION,
+    Phase.PROBING: reasons.PROBING,
+    Phase.FAILED: reasons.FAILED,
+    Phase.WAITING: reasons.WAITING,
 }
 
 
-def reads(task: Task, seen: Seen) -> Iterator[Body]:
+def reads(inputs: StepInput, seen: Seen) -> Iterator[Body]:
     """The managed Project, and then its probe if there may be one."""
-    project = manifests.project(task.ref, task.admitted_plane, _name(task))
+    project = manifests.project(inputs.ref, inputs.admitted_plane, _name(inputs))
     yield project
     if not seen.has_read(project):
         return
     live = seen.of(project)
     undecided = live is None or (korc.terminal(live) is not None and not live.status.id)
     # A new order has a Project only if an earlier attempt was interrupted, and that may have left a probe.
-    if undecided if task.order.status.get("conditions") else live is not None:
-        yield manifests.probe(task.ref, task.admitted_plane, _name(task))
+    if undecided if inputs.order.status.get("conditions") else live is not None:
+        yield manifests.probe(inputs.ref, inputs.admitted_plane, _name(inputs))
 
 
-def judge_step(task: Task, seen: Seen) -> Decision:
-    return judge(task.ref, _name(task), task.admitted_plane, seen)
+def decide_step(inputs: StepInput, seen: Seen) -> Decision:
+    return decide(inputs.ref, _name(inputs), inputs.admitted_plane, seen)
 
 
-def _name(task: Task) -> str:
-    return KeystoneProjectSpec.model_validate(task.order.spec).effective_name(task.ref.name)
+def _name(inputs: StepInput) -> str:
+    return KeystoneProjectSpec.model_validate(inputs.order.spec).effective_name(inputs.ref.name)
 
 
-def judge(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decision:
+def decide(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decision:
     """How the order stands. `name` is the project's effective name."""
     live = seen.of(manifests.project(order, plane, name))
     if _reserved(plane, name):
@@ -63,16 +63,16 @@ def judge(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decisi
         )
         message = f"ControlPlane {plane.key} reserves the project name {name!r} for itself; {remedy}"
         return Decision(verdict=false(reasons.PROJECT_READY, reasons.COLLISION, message, REFRESH_SECONDS))
-    found = gated.judge_gated(order, _project(order, name, plane), seen)
+    found = gated.decide_gated(order, _project(order, name, plane), seen)
     if found.ready and live is not None:
         message = f"Project {name!r} exists in domain {plane.admin_domain!r}."
         status = KeystoneProjectStatus(project_id=live.status.id, project_name=name, domain_name=plane.admin_domain)
         verdict = Verdict(type=reasons.PROJECT_READY, status=True, reason=reasons.PROVISIONED, message=message)
         return Decision(verdict=verdict, do=found.do, fields=status.model_dump(by_alias=True))
-    waits = found.standing in (Standing.PROBING, Standing.WAITING)
-    outage = found.standing is Standing.FAILED and korc.temporary(found.child)
+    waits = found.phase in (Phase.PROBING, Phase.WAITING)
+    outage = found.phase is Phase.FAILED and korc.temporary(found.child)
     classified = korc.classify_wait(plane, [found.child]) if (waits or outage) and found.child else None
-    verdict = false(reasons.PROJECT_READY, *(classified or (_REASONS[found.standing], found.message)))
+    verdict = false(reasons.PROJECT_READY, *(classified or (_REASONS[found.phase], found.message)))
     return Decision(verdict=verdict, do=found.do, stays=waits and classified is None)
 
 
@@ -87,7 +87,7 @@ def _project(order: OrderRef, name: str, plane: ControlPlane) -> gated.Gated:
         where=f"domain {plane.admin_domain!r}",
         remedy="It is never taken over: order under another projectName, or delete that project in Keystone if nobody"
         " needs it.",
-        anew="Delete this order and create it anew.",
+        recreate="Delete this order and create it anew.",
     )
 
 

@@ -3,7 +3,7 @@
 from workflows.api.keystoneproject import KeystoneProjectSpec
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 from workflows.keystoneproject import manifests, reasons
-from workflows.keystoneproject.decide import judge_step, reads
+from workflows.keystoneproject.decide import decide_step, reads
 from workflows.reconcile.kind import RELEASE_CLAIMS, Children, ConditionType, Delete, OrderKind, Step
 
 _READY = ConditionType(reasons.PROJECT_READY, metric="KeystoneProjectProvision", error=reasons.ERROR)
@@ -13,7 +13,7 @@ KIND = OrderKind(
     resource=KEYSTONE_PROJECT,
     spec=KeystoneProjectSpec,
     reasons=reasons,
-    steps=(Step("provision_project", "provision project for {order}", _READY, reads=reads, decide=judge_step),),
+    steps=(Step("provision_project", "provision project for {order}", _READY, reads=reads, decide=decide_step),),
     children=_CHILDREN,
     marks=lambda ref, _uid: manifests.marks(ref),
     ids=lambda status: {"Project": status.get("projectID") or ""},

@@ -8,7 +8,7 @@ from workflows.reconcile.phases import Serving
 
 with workflow.unsafe.imports_passed_through():
     from workflows.keystoneproject.kind import KIND
-    from workflows.reconcile.run_state import Carry
+    from workflows.reconcile.run_state import RunState
 
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
@@ -16,5 +16,5 @@ class KeystoneProject(Serving):
     kind = KIND
 
     @workflow.run
-    async def run(self, carry: Carry | None = None) -> None:
-        await self.passes()
+    async def run(self, run_state: RunState | None = None) -> None:
+        await self.reconcile_loop()

@@ -16,26 +16,26 @@ from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.blocks import applies, blocking, held, left_out, replaced, said, writes
 from workflows.keystoneservice.identity import bound_to, resource_of
 from workflows.keystoneservice.manifests import Registration
-from workflows.keystoneservice.roles import judge_roles
+from workflows.keystoneservice.roles import decide_roles
 from workflows.reconcile import gated, korc, resource
-from workflows.reconcile.child import Body, Found, Seen, Standing, judge_child, key, the, write
+from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child, key, the, write
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import Act, Decision, Verdict, Write, false
 
 _REASONS = {
-    Standing.REFUSED: reasons.ACCOUNT_ERROR,
-    Standing.COLLISION: reasons.ACCOUNT_COLLISION,
-    Standing.PROBING: reasons.PROBING,
-    Standing.FAILED: reasons.ACCOUNT_FAILED,
-    Standing.WAITING: reasons.WAITING_FOR_ACCOUNT,
+    Phase.REFUSED: reasons.ACCOUNT_ERROR,
+    Phase.COLLISION: reasons.ACCOUNT_COLLISION,
+    Phase.PROBING: reasons.PROBING,
+    Phase.FAILED: reasons.ACCOUNT_FAILED,
+    Phase.WAITING: reasons.WAITING_FOR_ACCOUNT,
 }
 _DELAYED = (
     " A new password is due. It is made after that, because it could not be delivered now; the old one stays valid."
 )
-_ANEW = "Take spec.account out of the order, wait until it reads AccountNotDeclared, and put it back."
-_GATED = (Standing.REFUSED, Standing.COLLISION, Standing.PROBING)
+_RECREATE = "Take spec.account out of the order, wait until it reads AccountNotDeclared, and put it back."
+_GATED = (Phase.REFUSED, Phase.COLLISION, Phase.PROBING)
 
 
 class Password(Model):
@@ -65,7 +65,7 @@ def refusal(reg: Registration, account: Account, user: KorcObject | None, *, unk
         f"User {name!r} in domain {domain!r} is the admin of ControlPlane {plane.key} (userName and domainName of its"
         f" spec.korc.adminCredential): its password would be changed, and the plane locked out. {remedy}"
     )
-    return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_COLLISION, message, again=None))
+    return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_COLLISION, message, requeue_after=None))
 
 
 def password(user: KorcObject | None, seen: Seen, reg: Registration, *, held: bool = False) -> Password:
@@ -108,7 +108,7 @@ def applied_password(user: KorcObject) -> str:
     return str(user.status.resource.get("appliedPasswordRef") or "")
 
 
-def judge_account(
+def decide_account(
     reg: Registration, account: Account | None, live: AccountStatus, seen: Seen, swept: Removing, was: str = ""
 ) -> Decision:
     """How the block stands, up to a user that can log in.
@@ -123,8 +123,8 @@ def judge_account(
         fields = {"account": _shown(AccountStatus(secret_name=delivery.consumer_name(reg.order)))}
         return replaced(swept, was, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, fields)
     reg = bound(reg, account, seen)
-    domain = _judge_domain(reg, account, seen)
-    if domain.standing is Standing.REFUSED:
+    domain = _decide_domain(reg, account, seen)
+    if domain.phase is Phase.REFUSED:
         # Project and user would be created in the foreign domain.
         return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message), do=swept.do)
     wanted = _wanted_password(reg, account, seen, sweeping=bool(swept.left))
@@ -143,31 +143,31 @@ def judge_account(
 class _States(NamedTuple):
     """The states of an account's children. `applied` is ready once Keystone has the wanted password."""
 
-    domain: Found
-    project: Found
-    user: Found
-    secret: Found
-    applied: Found
-    roles: list[Found]
+    domain: ChildState
+    project: ChildState
+    user: ChildState
+    secret: ChildState
+    applied: ChildState
+    roles: list[ChildState]
 
 
-def _states(reg: Registration, account: Account, wanted: Password, domain: Found, seen: Seen) -> _States:
-    project = _once(domain, _judge_project(reg, account, seen), manifests.project(reg, account), seen)
-    user = _claims_after(project, _judge_user(reg, account, wanted, seen))
+def _states(reg: Registration, account: Account, wanted: Password, domain: ChildState, seen: Seen) -> _States:
+    project = _once(domain, _decide_project(reg, account, seen), manifests.project(reg, account), seen)
+    user = _claims_after(project, _decide_user(reg, account, wanted, seen))
     ours = _own_user(reg, account, seen)
-    applied = _judge_applied(reg, wanted, ours, seen.now)
-    secret = Found(standing=Standing.READY)
+    applied = _decide_applied(reg, wanted, ours, seen.now)
+    secret = ChildState(phase=Phase.READY)
     if not _gate([project]) and (applies(user) or (ours is not None and not applied.ready)):
-        secret = _judge_secret(reg, account, wanted, ours, seen)
+        secret = _decide_secret(reg, account, wanted, ours, seen)
     user = _once(project, _written_after(project, secret, user), manifests.user(reg, account, 1, None), seen)
     # No role is bound until user and project are known to be the order's.
     undecided = _claims(project) or _claims(user) or _gate([project, user])
-    return _States(domain, project, user, secret, applied, [] if undecided else judge_roles(reg, account, seen))
+    return _States(domain, project, user, secret, applied, [] if undecided else decide_roles(reg, account, seen))
 
 
-def _judge_domain(reg: Registration, account: Account, seen: Seen) -> Found:
+def _decide_domain(reg: Registration, account: Account, seen: Seen) -> ChildState:
     wanted = manifests.domain(reg, account)
-    return judge_child(wanted, manifests.marks(reg.order, reg.uid), seen) if wanted else Found(standing=Standing.READY)
+    return decide_child(wanted, manifests.marks(reg.order, reg.uid), seen) if wanted else ChildState(phase=Phase.READY)
 
 
 def _wanted_password(reg: Registration, account: Account, seen: Seen, *, sweeping: bool) -> Password:
@@ -175,18 +175,18 @@ def _wanted_password(reg: Registration, account: Account, seen: Seen, *, sweepin
     user = _own_user(reg, account, seen)
     wanted = password(user, seen, reg)
     rotates = user is not None and wanted.generation > generation_of(user)
-    if rotates and (sweeping or blocking(judge_roles(reg, account, seen))):
+    if rotates and (sweeping or blocking(decide_roles(reg, account, seen))):
         return password(user, seen, reg, held=True).model_copy(update={"delayed": True})
     return wanted
 
 
-def _claims_after(project: Found, user: Found) -> Found:
+def _claims_after(project: ChildState, user: ChildState) -> ChildState:
     """The user is claimed after the project. Otherwise two orders that want both could each get one."""
     waits = _claims(user) and (_claims(project) or _gate([project]))
     return user.model_copy(update={"do": ()}) if waits else user
 
 
-def _written_after(project: Found, secret: Found, user: Found) -> Found:
+def _written_after(project: ChildState, secret: ChildState, user: ChildState) -> ChildState:
     """The User is written after its project has passed the probe and its password exists."""
     waits = applies(user) and (_gate([project]) or not secret.ready)
     return user.model_copy(update={"do": ()}) if waits else user
@@ -198,7 +198,7 @@ def _blocked(reg: Registration, states: _States, wanted: Password, now: datetime
     if blocker is None:
         return None
     waited_on = [states.project, states.user] if blocker in chain else [each for each in states.roles if not each.ready]
-    waited_on = [blocker] if blocker.standing is Standing.PROBING else waited_on
+    waited_on = [blocker] if blocker.phase is Phase.PROBING else waited_on
     reason, message, stays = said(reg.plane, blocker, _REASONS, waited_on)
     message += _DELAYED if wanted.delayed else ""
     return Decision(verdict=false(reasons.ACCOUNT_READY, reason, message), stays=stays)
@@ -229,7 +229,7 @@ def _own(live: KorcObject | None, marks: Marks) -> KorcObject | None:
     return live if live is not None and marks.own(live.metadata) else None
 
 
-def _once(other: Found, found: Found, body: Body, seen: Seen) -> Found:
+def _once(other: ChildState, found: ChildState, body: Body, seen: Seen) -> ChildState:
     """What refers to another child is made once that is Available. K-ORC would wait by itself, and could come to make
     it at the very moment in which it is taken back as something that K-ORC never made.
     """
@@ -239,27 +239,27 @@ def _once(other: Found, found: Found, body: Body, seen: Seen) -> Found:
     return found.model_copy(update={"do": (), "message": message, "child": other.child})
 
 
-def _claims(found: Found) -> bool:
+def _claims(found: ChildState) -> bool:
     return any(each.act is Act.CLAIM for each in found.do)
 
 
-def _gate(chain: list[Found]) -> bool:
-    return any(found.standing in _GATED for found in chain)
+def _gate(chain: list[ChildState]) -> bool:
+    return any(found.phase in _GATED for found in chain)
 
 
-def _first(chain: list[Found]) -> Found | None:
+def _first(chain: list[ChildState]) -> ChildState | None:
     """The chain's blocker: its gates in order, then what K-ORC has given up on, then what is waited for."""
-    for standings in (_GATED, (Standing.FAILED,), (Standing.WAITING,)):
+    for phases in (_GATED, (Phase.FAILED,), (Phase.WAITING,)):
         for found in chain:
-            if found.standing in standings:
+            if found.phase in phases:
                 return found
     return None
 
 
-def _judge_project(reg: Registration, account: Account, seen: Seen) -> Found:
+def _decide_project(reg: Registration, account: Account, seen: Seen) -> ChildState:
     wanted, marks = manifests.project(reg, account), manifests.marks(reg.order, reg.uid)
     if not account.project.create:
-        return judge_child(wanted, marks, seen)
+        return decide_child(wanted, marks, seen)
     domain = account.effective_domain(reg.plane)
     gate = gated.Gated(
         child=wanted,
@@ -269,12 +269,12 @@ def _judge_project(reg: Registration, account: Account, seen: Seen) -> Found:
         named=f"project {account.project.name!r}",
         where=f"domain {domain!r}",
         remedy="It is never taken over: set project.create to false to work in it, in an order made anew.",
-        anew=_ANEW,
+        recreate=_RECREATE,
     )
-    return gated.judge_gated(reg.order, gate, seen)
+    return gated.decide_gated(reg.order, gate, seen)
 
 
-def _judge_user(reg: Registration, account: Account, wanted: Password, seen: Seen) -> Found:
+def _decide_user(reg: Registration, account: Account, wanted: Password, seen: Seen) -> ChildState:
     name, domain = account.effective_user(reg.order.name), account.effective_domain(reg.plane)
 
     def same(other: str, fields: Body) -> bool:
@@ -289,13 +289,13 @@ def _judge_user(reg: Registration, account: Account, wanted: Password, seen: See
         named=f"user {name!r}",
         where=f"domain {domain!r}",
         remedy="It is not taken over silently: set spec.account.adopt to true to take it over, or remove the block.",
-        anew=_ANEW,
+        recreate=_RECREATE,
         adopt=account.adopt,
         same=same,
         blind=True,
         exact=True,
     )
-    return gated.judge_gated(reg.order, gate, seen)
+    return gated.decide_gated(reg.order, gate, seen)
 
 
 def _domain_called(reg: Registration, handle: str, seen: Seen) -> str:
@@ -306,7 +306,9 @@ def _domain_called(reg: Registration, handle: str, seen: Seen) -> str:
     return keystone_name_key(str(resource_of(live.spec).get("name") or "")) if live else ""
 
 
-def _judge_secret(reg: Registration, account: Account, wanted: Password, user: KorcObject | None, seen: Seen) -> Found:
+def _decide_secret(
+    reg: Registration, account: Account, wanted: Password, user: KorcObject | None, seen: Seen
+) -> ChildState:
     """The wanted generation's Secret has to be there before a User refers to it. Its value is made as it is written."""
     # A User that waits for its first password may have come out of a backup, without its Secrets and its status.
     taken_over = account.adopt if user is None else not applied_password(user)
@@ -314,41 +316,41 @@ def _judge_secret(reg: Registration, account: Account, wanted: Password, user: K
     live = seen.of(body)
     if live is None:
         message = f"Generation {wanted.generation} of the password is about to be made."
-        return Found(standing=Standing.WAITING, message=message, do=(write(Act.CREATE, body),))
+        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.CREATE, body),))
     if not manifests.marks(reg.order, reg.uid).own(live.metadata):
         name = f"Secret {live.metadata.namespace}/{live.metadata.name}"
         message = f"{name} exists and was not created by this order, so it is left alone; delete or rename it."
-        return Found(standing=Standing.REFUSED, message=message)
+        return ChildState(phase=Phase.REFUSED, message=message)
     if user is None and taken_over and delivery.MAYBE_RECORDED not in live.metadata.annotations and not live.deleting:
         # It was made before the order was to adopt, and K-ORC will only record it.
         message = f"{the(body)} is about to be made anew, for a user that is taken over."
-        return Found(standing=Standing.WAITING, message=message, do=(write(Act.APPLY, body, exact=True),), child=live)
+        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, body, exact=True),), child=live)
     if not _told(live) and not live.deleting:
         # Nobody has applied what is not there, so it is filled; one that is there is never written again.
         message = f"{the(body)} has no password in it; one is about to be made."
-        return Found(standing=Standing.WAITING, message=message, do=(write(Act.APPLY, body, exact=True),), child=live)
-    return Found(standing=Standing.READY)
+        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, body, exact=True),), child=live)
+    return ChildState(phase=Phase.READY)
 
 
-def _expired(expiry: datetime, user: KorcObject) -> Found:
+def _expired(expiry: datetime, user: KorcObject) -> ChildState:
     message = (
         f"Keystone refuses the user's password, which expired at {expiry:%Y-%m-%dT%H:%M:%SZ}, by a rule under"
         " [security_compliance]. Exempt the user (openstack user set --ignore-password-expiry"
         f" --ignore-change-password-upon-first-use {user.status.id}), and then ask for a new password"
         " (c5c3-orders rotate)."
     )
-    return Found(standing=Standing.FAILED, message=message, child=user)
+    return ChildState(phase=Phase.FAILED, message=message, child=user)
 
 
-def _judge_applied(reg: Registration, wanted: Password, live: KorcObject | None, now: datetime) -> Found:
+def _decide_applied(reg: Registration, wanted: Password, live: KorcObject | None, now: datetime) -> ChildState:
     """K-ORC sends a password when the reference changes, and says so (row A12). `live` is the managed User, if ours."""
     name = delivery.password_name(reg.order, wanted.generation)
     if live is not None and applied_password(live) == name:
         expiry = korc.password_expiry(live)
-        return _expired(expiry, live) if expiry is not None and expiry <= now else Found(standing=Standing.READY)
+        return _expired(expiry, live) if expiry is not None and expiry <= now else ChildState(phase=Phase.READY)
     words = f": {korc.words(live)}" if live else "."
     message = f"Generation {wanted.generation} of the password is not applied to the user yet (Secret {name}){words}"
-    return Found(standing=Standing.WAITING, message=message, child=live)
+    return ChildState(phase=Phase.WAITING, message=message, child=live)
 
 
 def _superseded(reg: Registration, wanted: Password, seen: Seen) -> tuple[Write, ...]:
@@ -369,11 +371,11 @@ def _superseded(reg: Registration, wanted: Password, seen: Seen) -> tuple[Write,
     )
 
 
-def _with_domain(chain: list[Found], domain: Found, now: datetime) -> list[Found]:
+def _with_domain(chain: list[ChildState], domain: ChildState, now: datetime) -> list[ChildState]:
     """The chain names project, user, password; a domain that nobody finds is said along (doubt 12.17)."""
     if domain.ready:
         return chain
-    stuck = domain.standing in (Standing.REFUSED, Standing.FAILED) or (
+    stuck = domain.phase in (Phase.REFUSED, Phase.FAILED) or (
         domain.child is not None and korc.stalled(domain.child, now)
     )
     if not stuck:

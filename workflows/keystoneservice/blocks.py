@@ -8,35 +8,35 @@ from typing import Any
 from workflows.api.controlplane import ControlPlane
 from workflows.keystoneservice.gates import undeclared
 from workflows.reconcile import korc
-from workflows.reconcile.child import Found, Standing
+from workflows.reconcile.child import ChildState, Phase
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import Act, Decision, Write, false
 
 
-def blocking(found: Sequence[Found]) -> Found | None:
+def blocking(found: Sequence[ChildState]) -> ChildState | None:
     """What a block reports: the first of what stands worst, so that a terminal error comes before a wait."""
-    worst_first = list(Standing)
+    worst_first = list(Phase)
     unready = [each for each in found if not each.ready]
-    return min(unready, key=lambda each: worst_first.index(each.standing), default=None)
+    return min(unready, key=lambda each: worst_first.index(each.phase), default=None)
 
 
 def said(
-    plane: ControlPlane, blocker: Found, reasons: Mapping[Standing, str], waited_on: Sequence[Found]
+    plane: ControlPlane, blocker: ChildState, reasons: Mapping[Phase, str], waited_on: Sequence[ChildState]
 ) -> tuple[str, str, bool]:
     """Reason and message of what blocks a block, and whether K-ORC may end it within seconds.
 
     On an External plane a wait, and a failure that ends by itself, reads as the cause that K-ORC names (contracts 5).
     """
-    outage = blocker.standing is Standing.FAILED and korc.temporary(blocker.child)
-    if blocker.standing not in (Standing.PROBING, Standing.WAITING) and not outage:
-        return reasons[blocker.standing], blocker.message, False
+    outage = blocker.phase is Phase.FAILED and korc.temporary(blocker.child)
+    if blocker.phase not in (Phase.PROBING, Phase.WAITING) and not outage:
+        return reasons[blocker.phase], blocker.message, False
     classified = korc.classify_wait(plane, [each.child for each in waited_on if each.child is not None])
     if classified is not None:
         return (*classified, False)
-    return reasons[blocker.standing], blocker.message, not outage
+    return reasons[blocker.phase], blocker.message, not outage
 
 
-def writes(found: Sequence[Found]) -> tuple[Write, ...]:
+def writes(found: Sequence[ChildState]) -> tuple[Write, ...]:
     return tuple(write for each in found for write in each.do)
 
 
@@ -59,5 +59,5 @@ def left_out(block: str, sweeping: Decision | None) -> Decision:
     return (sweeping or Decision(verdict=undeclared(block))).model_copy(update={"fields": {block: None}})
 
 
-def applies(found: Found) -> bool:
+def applies(found: ChildState) -> bool:
     return any(each.act is Act.APPLY for each in found.do)

@@ -7,20 +7,20 @@ from workflows.keystoneservice import manifests, reasons
 from workflows.keystoneservice.blocks import applies, blocking, held, left_out, replaced, said, writes
 from workflows.keystoneservice.manifests import Registration
 from workflows.reconcile import gated, resource
-from workflows.reconcile.child import Body, Found, Seen, Standing, judge_child
+from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import Decision, Verdict, false
 
 _REASONS = {
-    Standing.REFUSED: reasons.CATALOG_ERROR,
-    Standing.COLLISION: reasons.SERVICE_COLLISION,
-    Standing.PROBING: reasons.PROBING,
-    Standing.FAILED: reasons.CATALOG_FAILED,
-    Standing.WAITING: reasons.WAITING_FOR_CATALOG,
+    Phase.REFUSED: reasons.CATALOG_ERROR,
+    Phase.COLLISION: reasons.SERVICE_COLLISION,
+    Phase.PROBING: reasons.PROBING,
+    Phase.FAILED: reasons.CATALOG_FAILED,
+    Phase.WAITING: reasons.WAITING_FOR_CATALOG,
 }
 
 
-def judge_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept: Removing, was: str = "") -> Decision:
+def decide_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept: Removing, was: str = "") -> Decision:
     """How the block stands.
 
     swept  what the spec does not declare any more
@@ -32,14 +32,14 @@ def judge_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept:
     if was:
         fields = {"catalog": _status(reg, catalog, seen, ours=False)}
         return replaced(swept, was, reasons.CATALOG_READY, reasons.WAITING_FOR_CATALOG, fields)
-    service = _judge_service(reg, catalog, seen)
+    service = _decide_service(reg, catalog, seen)
     live, marks = seen.of(manifests.service(reg, catalog)), manifests.marks(reg.order, reg.uid)
-    ours = live is not None and service.standing is not Standing.REFUSED
+    ours = live is not None and service.phase is not Phase.REFUSED
     # Clients find a service by its type. So it gets endpoints once it is known that the name is free.
     named = live is not None and (not resource.only_ours("Service", live) or applies(service))
-    wanted = catalog.endpoints if named and service.standing not in (Standing.REFUSED, Standing.COLLISION) else ()
+    wanted = catalog.endpoints if named and service.phase not in (Phase.REFUSED, Phase.COLLISION) else ()
     joins = {"serviceID": manifests.service(reg, catalog)}
-    endpoints = [judge_child(manifests.endpoint(reg, each), marks, seen, joins) for each in wanted]
+    endpoints = [decide_child(manifests.endpoint(reg, each), marks, seen, joins) for each in wanted]
     do = (*writes([service, *endpoints]), *swept.do)
     fields = {"catalog": _status(reg, catalog, seen, ours=ours)}
     blocker = blocking([service, *endpoints])
@@ -55,7 +55,7 @@ def judge_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept:
     return Decision(verdict=verdict, do=do, fields=fields)
 
 
-def _judge_service(reg: Registration, catalog: Catalog, seen: Seen) -> Found:
+def _decide_service(reg: Registration, catalog: Catalog, seen: Seen) -> ChildState:
     name = catalog.effective_name(reg.order.name)
 
     def same(other: str, fields: Body) -> bool:
@@ -71,11 +71,11 @@ def _judge_service(reg: Registration, catalog: Catalog, seen: Seen) -> Found:
         where="the catalog",
         remedy="It is not taken over silently: set spec.catalog.adopt to true to take it over, or order under another"
         " serviceName.",
-        anew="Take spec.catalog out of the order, wait until it reads CatalogNotDeclared, and put it back.",
+        recreate="Take spec.catalog out of the order, wait until it reads CatalogNotDeclared, and put it back.",
         adopt=catalog.adopt,
         same=same,
     )
-    return gated.judge_gated(reg.order, gate, seen)
+    return gated.decide_gated(reg.order, gate, seen)
 
 
 def _status(reg: Registration, catalog: Catalog, seen: Seen, *, ours: bool) -> dict[str, object]:

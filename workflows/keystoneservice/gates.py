@@ -28,7 +28,7 @@ def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gate
         reason=reasons.NAMESPACE_NOT_ALLOWED,
         message=f"ControlPlane {plane_key} lets no services of namespace {order.namespace!r} register; the order is"
         " frozen until the namespace is on its spec.korc.serviceRegistrations.allowedNamespaces.",
-        again=WAIT_SECONDS,
+        requeue_after=WAIT_SECONDS,
     )
 
 

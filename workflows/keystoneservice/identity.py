@@ -16,7 +16,7 @@ from workflows.keystoneservice import manifests
 from workflows.keystoneservice.manifests import Registration
 from workflows.reconcile.child import Body, Seen
 from workflows.reconcile.naming import claim_name, keystone_name_key
-from workflows.reconcile.steps import Task
+from workflows.reconcile.steps import StepInput
 
 Claims = frozenset[str] | None
 """Which the order holds of the claims that tell. None before they were read: what may stand for another identity does.
@@ -47,7 +47,7 @@ def claimed(block: str, reg: Registration, spec: KeystoneServiceSpec) -> tuple[s
     return _claimed(reg, spec.account) if spec.account else ()
 
 
-def telling(block: str, reg: Registration, spec: KeystoneServiceSpec, seen: Seen) -> tuple[str, ...]:
+def deciding_claims(block: str, reg: Registration, spec: KeystoneServiceSpec, seen: Seen) -> tuple[str, ...]:
     """The claims that tell whether what differs is another."""
     if block == "catalog":
         former = _former_service_claim(reg, spec.catalog, seen) if spec.catalog else ()
@@ -63,14 +63,14 @@ def reported_ids(status: Mapping[str, Any]) -> dict[str, str]:
     return {"Service": catalog.service_id, "User": account.user_id, "Project": account.project_id}
 
 
-def may_have_domain(task: Task, seen: Seen) -> bool:
+def may_have_domain(inputs: StepInput, seen: Seen) -> bool:
     """True if a deleted order may ever have named a domain, or a child refers to the order's own Domain import.
 
     The API server counts the deletion as a generation, so an order that was never edited is at generation 2.
     """
-    if task.order.generation > 2 or (task.order.spec.get("account") or {}).get("domainName"):
+    if inputs.order.generation > 2 or (inputs.order.spec.get("account") or {}).get("domainName"):
         return True
-    own = manifests.domain_name(task.ref)
+    own = manifests.domain_name(inputs.ref)
     return any(resource_of(each.spec).get("domainRef") == own for each in seen.children.values())
 
 

@@ -11,7 +11,7 @@ from workflows.api.korc import KorcObject
 from workflows.api.meta import Model, find
 from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile.child import Body, Seen, Standing, annotate, as_declared, standing_before_spec, the, write
+from workflows.reconcile.child import Body, Phase, Seen, annotate, as_declared, state_before_spec, the, write
 from workflows.reconcile.inherited import Inherited, outdated
 from workflows.reconcile.ownership import includes, refusal
 from workflows.reconcile.verdict import Act, Decision, Verdict, Write, false
@@ -38,7 +38,7 @@ class Content(Model):
     expires: str | None = None
 
 
-def judge_publish(reg: Registration, generation: int, content: Content | None, seen: Seen) -> Decision:
+def decide_publish(reg: Registration, generation: int, content: Content | None, seen: Seen) -> Decision:
     """How the delivery stands: ready once the service's Secret holds the current password (row A19).
 
     content  None when the generation's password cannot be read
@@ -153,8 +153,8 @@ def _unless_declared(
     """
     live = seen.of(wanted)
     if live is not None:
-        early = standing_before_spec(live, wanted, manifests.marks(reg.order, reg.uid), seen)
-        if early is not None and early.standing is Standing.REFUSED:
+        early = state_before_spec(live, wanted, manifests.marks(reg.order, reg.uid), seen)
+        if early is not None and early.phase is Phase.REFUSED:
             return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, early.message))
         if early is not None:
             return _wait(early.message)

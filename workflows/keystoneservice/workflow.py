@@ -16,7 +16,7 @@ with workflow.unsafe.imports_passed_through():
     from workflows.keystoneservice.kind import KIND
     from workflows.reconcile import steps
     from workflows.reconcile.kind import Step
-    from workflows.reconcile.run_state import Carry
+    from workflows.reconcile.run_state import RunState
     from workflows.reconcile.verdict import Outcome
 
 
@@ -40,15 +40,15 @@ class KeystoneService(Serving):
     kind = KIND
 
     @workflow.init
-    def __init__(self, carry: Carry | None = None) -> None:
-        super().__init__(carry)
+    def __init__(self, run_state: RunState | None = None) -> None:
+        super().__init__(run_state)
         self._plane: Any = None
         self._generation = 0
         self._refused = ""
 
     @workflow.run
-    async def run(self, carry: Carry | None = None) -> None:
-        await self.passes()
+    async def run(self, run_state: RunState | None = None) -> None:
+        await self.reconcile_loop()
 
     async def outcome(self, admitted: steps.Admitted) -> Outcome:
         """Also keeps the plane, the refusal and the password generation for `rotate`."""
@@ -59,35 +59,35 @@ class KeystoneService(Serving):
         self._generation = known.get("passwordGeneration") or 0
         return outcome
 
-    async def execute(self, step: Step, task: steps.Task) -> Outcome:
+    async def execute(self, step: Step, inputs: steps.StepInput) -> Outcome:
         """Histories without the patch have no activity for an undeclared block whose children are gone."""
-        order = task.order
+        order = inputs.order
         undeclared = step.condition.undeclared(order.spec)
         swept = undeclared and all(gates.swept(order.status, order.generation, block) for block in undeclared.fields)
         if undeclared and swept and not workflow.patched("every-block-is-looked-at"):
             return undeclared
-        return await super().execute(step, task)
+        return await super().execute(step, inputs)
 
     # -- rotation -----------------------------------------------------------------------------------------------
 
     @workflow.update(description="Give the account a new password. Answers with its generation, and what it waits on.")
     async def rotate(self) -> Rotated:
         # A run begins with a pass, and knows nothing of the account before.
-        await workflow.wait_condition(lambda: self._passes_ended > 0 or self._closing)
+        await workflow.wait_condition(lambda: self._reconciles_ended > 0 or self._closing)
         if (reason := self._why_not()) is not None:
             raise ApplicationError(reason, type="NotRotated")
-        self.hold_for_next_pass()
+        self.hold_for_next_reconcile()
         before = self._generation
-        task = steps.Task(ref=self.ref, order=self.order, plane=self._plane)
+        inputs = steps.StepInput(ref=self.ref, order=self.order, plane=self._plane)
         try:
             await self.step(
                 steps.Activity(KIND.rotation, type(None)),
-                steps.Nudge(task=task, generation=before),
+                steps.RotationRequest(inputs=inputs, generation=before),
                 f"rotate {self.ref.key}",
             )
         except (Trouble, Moved) as error:
             raise ApplicationError(f"not rotated: {error}", type="NotRotated") from None
-        await self.next_pass()
+        await self.next_reconcile()
         verdict = next((each for each in self.verdicts if each.type == reasons.ACCOUNT_READY), None)
         rotated = self._generation > before
         if verdict is None or (verdict.status and not rotated):
@@ -98,7 +98,7 @@ class KeystoneService(Serving):
 
     @rotate.validator
     def _may_rotate(self) -> None:
-        if self._passes_ended and (reason := self._why_not()) is not None:
+        if self._reconciles_ended and (reason := self._why_not()) is not None:
             raise ApplicationError(reason, type="NotRotated")
 
     def _why_not(self) -> str | None:

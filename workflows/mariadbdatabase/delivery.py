@@ -47,7 +47,7 @@ class Ca(Model):
     value: str = ""
 
 
-class Parcel(Model):
+class DeliveryState(Model):
     """What was read for a delivery.
 
     credential  the Secret that External Secrets wrote, by what stands for its values
@@ -115,58 +115,60 @@ def ca_secret(plane: ControlPlane) -> str | None:
     return tls.ca_bundle_secret_ref.name if tls is not None and tls.enabled else None
 
 
-def keys(parcel: Parcel) -> tuple[str, ...]:
-    return KEYS if parcel.ca is None else (*KEYS, CA)
+def keys(state: DeliveryState) -> tuple[str, ...]:
+    return KEYS if state.ca is None else (*KEYS, CA)
 
 
-def judge_delivery(want: Ordered, to: Address, parcel: Parcel) -> Decision:
+def decide_delivery(want: Ordered, to: Address, state: DeliveryState) -> Decision:
     """How the delivery stands: a chain of early returns, in the order of contracts 4.12."""
     order, body = want.order, manifests.delivered(want)
-    if parcel.ca is not None and not parcel.ca.value:
-        message = f"The database speaks TLS, and {parcel.ca.where} has no {CA} to deliver."
+    if state.ca is not None and not state.ca.value:
+        message = f"The database speaks TLS, and {state.ca.where} has no {CA} to deliver."
         return _wait(reasons.WAITING_FOR_CA, message)
-    if not _complete(parcel.credential):
+    if not _complete(state.credential):
         message = f"{the(manifests.credentials(want))} has no user name and password to deliver."
         return _wait(reasons.WAITING_FOR_CREDENTIALS, message)
-    live, owned = parcel.live, manifests.marks(order, want.uid)
+    live, owned = state.live, manifests.marks(order, want.uid)
     if live is not None and not owned.delivered(live.metadata):
         return _refuse(
             reasons.REFUSED,
             f"{the(body)} exists and was not made by this order, so it is left alone: delete it, or order under"
             " another name.",
         )
-    if live is None or not _as_wanted(live, parcel, body):
+    if live is None or not _as_wanted(live, state, body):
         decision = _wait(reasons.WAITING_FOR_CREDENTIALS, f"{the(body)} does not hold the current credential yet.")
         return decision.model_copy(update={"do": (write(Act.APPLY, body),)})
-    delivered = keys(parcel)
+    delivered = keys(state)
     status = MariaDBDatabaseStatus(
         host=to.host,
         port=to.port,
-        credentials_refreshed_at=parcel.refreshed,
+        credentials_refreshed_at=state.refreshed,
         secret_name=live.metadata.name,
         secret_keys=delivered,
     )
     fields = {key: value for key, value in status.model_dump(mode="json", by_alias=True).items() if value}
     message = f"{the(body)} holds {', '.join(delivered)}; the database is reached at {to.host}:{to.port} from there."
-    again = AUTHORITY_SECONDS if parcel.ca is not None else None
-    verdict = Verdict(type=reasons.DELIVERY_READY, status=True, reason=reasons.DELIVERED, message=message, again=again)
+    requeue_after = AUTHORITY_SECONDS if state.ca is not None else None
+    verdict = Verdict(
+        type=reasons.DELIVERY_READY, status=True, reason=reasons.DELIVERED, message=message, requeue_after=requeue_after
+    )
     return Decision(verdict=verdict, fields=fields)
 
 
 def skipped(provision: Verdict) -> Verdict:
     """What the delivery reads while there is nothing to deliver yet."""
     message = f"There is no credential to deliver while DatabaseReady reads {provision.reason}."
-    return false(reasons.DELIVERY_READY, reasons.WAITING_FOR_CREDENTIALS, message, provision.again)
+    return false(reasons.DELIVERY_READY, reasons.WAITING_FOR_CREDENTIALS, message, provision.requeue_after)
 
 
 def _complete(credential: KorcObject | None) -> bool:
     return credential is not None and all(credential.data.get(key) for key in ("username", "password"))
 
 
-def _as_wanted(live: KorcObject, parcel: Parcel, body: Body) -> bool:
+def _as_wanted(live: KorcObject, state: DeliveryState, body: Body) -> bool:
     """Whether it says all that is wanted, and nothing of ours beyond it: an authority no longer used goes."""
-    stale = parcel.ours - parcel.wanted.keys() or outdated(live.metadata, body)
-    return includes(live.data, parcel.wanted) and not stale and as_declared(live, body)
+    stale = state.ours - state.wanted.keys() or outdated(live.metadata, body)
+    return includes(live.data, state.wanted) and not stale and as_declared(live, body)
 
 
 def _refuse(reason: str, message: str) -> Decision:

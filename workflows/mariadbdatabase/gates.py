@@ -16,14 +16,14 @@ def dynamic(plane: ControlPlane) -> gates.Gate | None:
         return gates.Gate(
             reason=reasons.DYNAMIC_UNAVAILABLE,
             message=f"ControlPlane {plane.key} issues no database credentials to orders: {_why(plane)}.",
-            again=REFRESH_SECONDS,
+            requeue_after=REFRESH_SECONDS,
         )
     if not plane.db_credentials_ready:
         return gates.Gate(
             reason=reasons.WAITING_FOR_DB_CREDENTIALS,
             message=f"DBCredentialsReady of ControlPlane {plane.key} is not True yet; its database has to be onboarded"
             f" with {ONBOARDING}.",
-            again=WAIT_SECONDS,
+            requeue_after=WAIT_SECONDS,
         )
     return None
 

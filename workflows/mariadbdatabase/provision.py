@@ -13,7 +13,7 @@ from workflows.api.meta import find, is_true
 from workflows.mariadbdatabase import manifests, reasons, schema
 from workflows.mariadbdatabase.gates import ONBOARDING
 from workflows.mariadbdatabase.manifests import SCHEMA_KEY, Body, Ordered
-from workflows.reconcile.child import Found, Seen, Standing, annotate, judge_declared, the, write
+from workflows.reconcile.child import ChildState, Phase, Seen, annotate, decide_declared, the, write
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Act, Decision, Verdict, Write, false
 
@@ -22,9 +22,9 @@ OVERDUE_SECONDS = 26 * 3600.0
 condition between refreshes, and reports nothing while it does not run; so the order is looked at after that time."""
 
 
-def judge_ground(want: Ordered, seen: Seen) -> Decision:
+def decide_ground(want: Ordered, seen: Seen) -> Decision:
     """Whether there is a server, the schema is free, and OpenBao can be reached. True means: go on to the role."""
-    refusal = judge_name(want, seen)
+    refusal = decide_name(want, seen)
     if refusal is not None:
         return refusal
     if seen.of(manifests.database(want)) is None and (taken := _claimed(want, seen)) is not None:
@@ -32,7 +32,7 @@ def judge_ground(want: Ordered, seen: Seen) -> Decision:
     return _client(want, seen)
 
 
-def judge_name(want: Ordered, seen: Seen) -> Decision | None:
+def decide_name(want: Ordered, seen: Seen) -> Decision | None:
     """What refuses the order before anything is written for it: no server is ready, or the schema is not for it.
 
     A server is not Ready either while one of its replicas is away. A schema that is there can be used all the same.
@@ -81,7 +81,7 @@ def taken_by(want: Ordered, seen: Seen) -> str | None:
     return holder if holder not in (None, want.order.workflow_id) else None
 
 
-def judge_credential(want: Ordered, seen: Seen, revoked: str = "") -> Decision:
+def decide_credential(want: Ordered, seen: Seen, revoked: str = "") -> Decision:
     """How schema and credential stand, now that the role is there. True means provisioned.
 
     revoked  fingerprint of a user that has no access on the server
@@ -92,7 +92,7 @@ def judge_credential(want: Ordered, seen: Seen, revoked: str = "") -> Decision:
         (manifests.generator(want), reasons.WAITING_FOR_CREDENTIALS),
         (manifests.external_secret(want), reasons.WAITING_FOR_CREDENTIALS),
     ):
-        found = judge_declared(body, manifests.marks(want.order, want.uid), seen)
+        found = decide_declared(body, manifests.marks(want.order, want.uid), seen)
         if not found.ready or not _reported(body["kind"], found.child):
             overdue = _overdue(want, seen) if found.ready else None
             unready = overdue or _unready(want, body, reason, found)
@@ -184,11 +184,11 @@ def _reported(kind: str, child: KorcObject | None) -> bool:
     return kind == "VaultDynamicSecret" or (child is not None and is_true(child.status.conditions, "Ready"))
 
 
-def _unready(want: Ordered, body: Body, reason: str, found: Found) -> Decision:
-    if found.standing is Standing.REFUSED and body["kind"] == "Database":
+def _unready(want: Ordered, body: Body, reason: str, found: ChildState) -> Decision:
+    if found.phase is Phase.REFUSED and body["kind"] == "Database":
         return _refuse(reasons.COLLISION, found.message)
     if not found.ready:
-        stays = found.standing is Standing.WAITING
+        stays = found.phase is Phase.WAITING
         return _wait(reason, found.message).model_copy(update={"do": found.do, "stays": stays})
     said = f"{the(body)} is not Ready{_words(found.child)}"
     if body["kind"] == "ExternalSecret":

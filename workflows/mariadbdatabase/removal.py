@@ -15,7 +15,7 @@ from workflows.api.meta import find
 from workflows.mariadbdatabase import manifests
 from workflows.reconcile.child import Seen
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.removal import Removing, judge_removal
+from workflows.reconcile.removal import Removing, decide_removal
 from workflows.reconcile.verdict import Act, Write
 
 GENERATOR = "VaultDynamicSecret"
@@ -33,7 +33,7 @@ class Schema(Enum):
     UNKNOWN = "it stays, and stays claimed"
 
 
-def judge_teardown(
+def decide_teardown(
     spec: MariaDBDatabaseSpec,
     marks: Marks,
     plane: ControlPlane | None,
@@ -45,7 +45,7 @@ def judge_teardown(
 
     schema  None if the server was not asked; a Database's policy is not changed to Delete then
     """
-    removing = judge_removal(kinds, marks, plane, seen)
+    removing = decide_removal(kinds, marks, plane, seen)
     policies = [
         write
         for name, child in seen.children.items()

@@ -57,7 +57,7 @@ class Seen(Model):
         return self.of(body) is not None or key(body["kind"], meta["namespace"], meta["name"]) in self.absent
 
 
-class Standing(Enum):
+class Phase(Enum):
     """How a child stands, the worst first."""
 
     REFUSED = "an object that is not ours has its name"
@@ -68,17 +68,17 @@ class Standing(Enum):
     READY = "it is there, as declared"
 
 
-class Found(Model):
+class ChildState(Model):
     """A child's standing in words, what to write now, and the object that is waited for."""
 
-    standing: Standing
+    phase: Phase
     message: str = ""
     do: tuple[Write, ...] = ()
     child: KorcObject | None = None
 
     @property
     def ready(self) -> bool:
-        return self.standing is Standing.READY
+        return self.phase is Phase.READY
 
 
 def key(kind: str, namespace: str, name: str) -> str:
@@ -86,48 +86,48 @@ def key(kind: str, namespace: str, name: str) -> str:
     return f"{kind}/{namespace}/{name}"
 
 
-def judge_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Body] | None = None) -> Found:
+def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Body] | None = None) -> ChildState:
     """How a child stands that can only ever be our own: an import, or what hangs on another child of the order.
 
     joins  fields of `status.resource` that hold an id in Keystone, and the order's child whose id it has to be
     """
-    found, joins = judge_declared(wanted, marks, seen), joins or {}
+    found, joins = decide_declared(wanted, marks, seen), joins or {}
     if found.child is None and found.do:
         return _too_early(wanted, seen, joins) or found
     if not found.ready or found.child is None:
         return found
     if korc.transport_latched(found.child):
         return cleared(found.child, wanted, seen.now)
-    standing = standing_of(found.child, wanted)
-    outlived = _outlived(found.child, wanted, marks, seen, joins) if standing.ready else None
-    return outlived or standing
+    phase = state_of(found.child, wanted)
+    outlived = _outlived(found.child, wanted, marks, seen, joins) if phase.ready else None
+    return outlived or phase
 
 
-def judge_declared(wanted: Body, marks: Marks, seen: Seen) -> Found:
+def decide_declared(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
     """Whether a child of any controller's is there as declared; what its controller says of it is not asked."""
     child = seen.of(wanted)
     if child is None:
-        return going(wanted, marks, seen) or Found(
-            standing=Standing.WAITING, message=f"{the(wanted)} has yet to be created.", do=(write(Act.APPLY, wanted),)
+        return going(wanted, marks, seen) or ChildState(
+            phase=Phase.WAITING, message=f"{the(wanted)} has yet to be created.", do=(write(Act.APPLY, wanted),)
         )
-    if (early := standing_before_spec(child, wanted, marks, seen)) is not None:
+    if (early := state_before_spec(child, wanted, marks, seen)) is not None:
         return early
     if not as_declared(child, wanted):
         message = f"{the(wanted)} has yet to be brought up to date."
-        return Found(standing=Standing.WAITING, message=message, do=(write(Act.APPLY, wanted),), child=child)
-    return Found(standing=Standing.READY, child=child)
+        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, wanted),), child=child)
+    return ChildState(phase=Phase.READY, child=child)
 
 
-def standing_before_spec(child: KorcObject, wanted: Body, marks: Marks, seen: Seen) -> Found | None:
+def state_before_spec(child: KorcObject, wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
     """Whose it is and whether it is going: what decides before its spec may be looked at."""
     meta = child.metadata
     if not marks.own(meta):
-        return Found(standing=Standing.REFUSED, message=refusal(wanted["kind"], meta.namespace, meta.name))
+        return ChildState(phase=Phase.REFUSED, message=refusal(wanted["kind"], meta.namespace, meta.name))
     if child.deleting:
         held = f" (held by {', '.join(meta.finalizers)})" if meta.finalizers else ""
         message = f"{the(wanted)} is being deleted{held}; it is made anew once it is gone."
         do = tuple(write(Act.DELETE, each) for each in _held_by(child, wanted["kind"], marks, seen))
-        return Found(standing=Standing.WAITING, message=message, do=(*do, *credited(child, wanted)), child=child)
+        return ChildState(phase=Phase.WAITING, message=message, do=(*do, *credited(child, wanted)), child=child)
     return None
 
 
@@ -171,7 +171,7 @@ def _held_by(child: KorcObject, kind: str, marks: Marks, seen: Seen) -> list[Bod
     ]
 
 
-def going(wanted: Body, marks: Marks, seen: Seen) -> Found | None:
+def going(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
     """Nothing is made that refers to what is being deleted: K-ORC would hold that for its sake."""
     for each, other in seen.children.items():
         kind = each.partition("/")[0]
@@ -181,11 +181,11 @@ def going(wanted: Body, marks: Marks, seen: Seen) -> Found | None:
             and marks.own(other.metadata)
         ):
             message = f"{the(wanted)} has yet to be created, once {kind} {other.metadata.name} is gone and made anew."
-            return Found(standing=Standing.WAITING, message=message, child=other)
+            return ChildState(phase=Phase.WAITING, message=message, child=other)
     return None
 
 
-def _too_early(wanted: Body, seen: Seen, joins: Mapping[str, Body]) -> Found | None:
+def _too_early(wanted: Body, seen: Seen, joins: Mapping[str, Body]) -> ChildState | None:
     """Nothing is made of what is not there yet. K-ORC would wait by itself, but look at it, and write to it, with every
     move of what it waits for.
     """
@@ -193,7 +193,7 @@ def _too_early(wanted: Body, seen: Seen, joins: Mapping[str, Body]) -> Found | N
         live = seen.of(other)
         if live is None or not korc.up_to_date(live):
             message = f"{the(wanted)} has yet to be created, once {the(other)} is Available."
-            return Found(standing=Standing.WAITING, message=message)
+            return ChildState(phase=Phase.WAITING, message=message)
     return None
 
 
@@ -203,7 +203,7 @@ def _refers(spec: Mapping[str, Any], kind: str, name: str) -> bool:
     return any(field.lower().endswith(f"{kind.lower()}ref") and value == name for field, value in resource.items())
 
 
-def standing_of(child: KorcObject, wanted: Body, *, there: bool | None = None) -> Found:
+def state_of(child: KorcObject, wanted: Body, *, there: bool | None = None) -> ChildState:
     """What K-ORC says of a child that is as declared.
 
     there  whether it counts as available; by default it has to be, for the generation that is declared now
@@ -211,14 +211,16 @@ def standing_of(child: KorcObject, wanted: Body, *, there: bool | None = None) -
     stopped = korc.terminal(child)
     if stopped is not None:
         message = f"K-ORC has given up on {the(wanted)}: {stopped}"
-        return Found(standing=Standing.FAILED, message=message, child=child)
+        return ChildState(phase=Phase.FAILED, message=message, child=child)
     if not (korc.up_to_date(child) if there is None else there):
         message = f"{the(wanted)} is not Available yet: {korc.words(child)}"
-        return Found(standing=Standing.WAITING, message=message, child=child)
-    return Found(standing=Standing.READY, child=child)
+        return ChildState(phase=Phase.WAITING, message=message, child=child)
+    return ChildState(phase=Phase.READY, child=child)
 
 
-def _outlived(child: KorcObject, wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Body]) -> Found | None:
+def _outlived(
+    child: KorcObject, wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Body]
+) -> ChildState | None:
     """A newer K-ORC makes anew what vanished from Keystone, under another id, and does not look at what refers to it:
     that goes on reading Available for something that is no more. What either side does not say yet is no difference.
     """
@@ -230,15 +232,15 @@ def _outlived(child: KorcObject, wanted: Body, marks: Marks, seen: Seen, joins: 
                 f"{the(wanted)} is of a {other['kind']} that is no more in Keystone ({field} {was}), for"
                 f" {the(other)} is {now} by now; it is deleted, and made anew once it is gone."
             )
-            return Found(standing=Standing.WAITING, message=message, do=(write(Act.DELETE, wanted),), child=child)
+            return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, wanted),), child=child)
     return None
 
 
-def cleared(child: KorcObject, wanted: Body, now: datetime) -> Found:
+def cleared(child: KorcObject, wanted: Body, now: datetime) -> ChildState:
     """K-ORC has stopped, and another attempt can succeed: its latch is cleared after a pause (contracts 4.14)."""
     due = korc.unlatch_due(child, now)
-    return Found(
-        standing=Standing.FAILED,
+    return ChildState(
+        phase=Phase.FAILED,
         message=f"K-ORC has stopped on {the(wanted)}: {korc.terminal(child)}"
         f" (tried again {'now' if due else 'after a pause'})",
         do=(write(Act.UNLATCH, wanted),) if due else (),

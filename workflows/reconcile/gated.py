@@ -1,6 +1,6 @@
 """A managed child that K-ORC could make of something that exists already: probe first, claim, and only then create.
 
-A child is created so that K-ORC cannot take over anything for it (`workflows.reconcile.resource`). The probe is there to
+A child is created so that K-ORC cannot adopt anything for it (`workflows.reconcile.resource`). The probe is there to
 report a collision before anything is created. A child that has its name is written only after an import has proven that
 its resource still exists: a write wakes K-ORC, and some versions look for the name again if the resource is gone. A
 child of an earlier release that has no id is woken or deleted only after a probe for its name.
@@ -17,16 +17,16 @@ from workflows.api.meta import Model
 from workflows.reconcile import korc, resource
 from workflows.reconcile.child import (
     Body,
-    Found,
+    ChildState,
+    Phase,
     Seen,
-    Standing,
     as_declared,
     cleared,
     credited,
     going,
     let_go,
-    standing_before_spec,
-    standing_of,
+    state_before_spec,
+    state_of,
     the,
     write,
 )
@@ -63,7 +63,7 @@ class Gated(Model):
     named: str
     where: str
     remedy: str
-    anew: str = ""
+    recreate: str = ""
     folded_claim: str = ""
     adopt: bool = False
     same: Callable[[str, dict[str, Any]], bool] = lambda _name, _resource: False
@@ -71,7 +71,7 @@ class Gated(Model):
     exact: bool = False
 
 
-def judge_gated(order: OrderRef, gated: Gated, seen: Seen) -> Found:
+def decide_gated(order: OrderRef, gated: Gated, seen: Seen) -> ChildState:
     """How the child stands: a chain of early returns, in the order of contracts 4.2, 4.13 and 4.14."""
     child = seen.of(gated.child)
     wanted = resource.declared(gated.child, child, seen.uid, adopt=gated.adopt)
@@ -79,7 +79,7 @@ def judge_gated(order: OrderRef, gated: Gated, seen: Seen) -> Found:
         rival = _rival(gated, seen) if gated.adopt else None
         return rival or going(wanted, gated.marks, seen) or _before_creation(order, gated, wanted, seen)
     return (
-        standing_before_spec(child, wanted, gated.marks, seen)
+        state_before_spec(child, wanted, gated.marks, seen)
         or _name_lost(gated, child, seen)
         or _outdated(gated, child, wanted, seen)
         or _stopped(gated, child, wanted, seen)
@@ -87,7 +87,7 @@ def judge_gated(order: OrderRef, gated: Gated, seen: Seen) -> Found:
     )
 
 
-def _name_lost(gated: Gated, child: KorcObject, seen: Seen) -> Found | None:
+def _name_lost(gated: Gated, child: KorcObject, seen: Seen) -> ChildState | None:
     """A foreign resource has the name in Keystone."""
     kind = gated.child["kind"]
     if not gated.adopt and resource.is_anothers(kind, child, seen.ids):
@@ -97,17 +97,17 @@ def _name_lost(gated: Gated, child: KorcObject, seen: Seen) -> Found | None:
     return None
 
 
-def _outdated(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Found | None:
+def _outdated(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> ChildState | None:
     if not as_declared(child, wanted):
         message = f"{the(wanted)} has yet to be brought up to date."
         do = (write(Act.APPLY, wanted, exact=gated.exact),)
-        update = Found(standing=Standing.WAITING, message=message, do=do, child=child)
+        update = ChildState(phase=Phase.WAITING, message=message, do=do, child=child)
         # K-ORC looks at nothing but the spec.
         return update if includes(child.spec, wanted["spec"]) else _if_ours(gated, child, seen, update)
     return None
 
 
-def _stopped(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Found | None:
+def _stopped(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> ChildState | None:
     """K-ORC has stopped although another attempt can succeed."""
     if korc.transport_latched(child) or (gated.adopt and korc.conflicts(child) and not child.status.id):
         clear = cleared(child, wanted, seen.now)
@@ -116,46 +116,46 @@ def _stopped(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Found
         # Somebody has taken the id away, and K-ORC would not look for it.
         message = f"{the(wanted)} has lost the id of its resource, which K-ORC is to find again."
         do = (write(Act.UNLATCH, wanted),)
-        return _if_ours(gated, child, seen, Found(standing=Standing.WAITING, message=message, do=do, child=child))
+        return _if_ours(gated, child, seen, ChildState(phase=Phase.WAITING, message=message, do=do, child=child))
     return None
 
 
-def _reported(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Found:
+def _reported(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> ChildState:
     """The state that K-ORC reports. The probe is no longer needed."""
     name = wanted["spec"]["resource"].get("name")
     named = child.status.resource.get("name", name) == name
     there = korc.available(child) and named if gated.blind else korc.up_to_date(child)
-    found = standing_of(child, wanted, there=there and bool(child.status.id))
+    found = state_of(child, wanted, there=there and bool(child.status.id))
     if (probe := seen.of(gated.probe)) and not probe.deleting and gated.marks.own(probe.metadata):
         return found.model_copy(update={"do": (write(Act.DELETE, gated.probe),)})
     return found
 
 
-def _taken_over(gated: Gated, child: KorcObject, seen: Seen) -> Found:
+def _taken_over(gated: Gated, child: KorcObject, seen: Seen) -> ChildState:
     """K-ORC let go of a resource that had vanished, and took over what has its name. That is left alone; the child
     goes, and what is declared begins anew behind its probe.
     """
     made = resource.known_id(gated.child["kind"], child, seen.ids)
     detached = (child.spec.get("managedOptions") or {}).get("onDelete") == "detach"
-    return Found(
-        standing=Standing.COLLISION,
+    return ChildState(
+        phase=Phase.COLLISION,
         message=f"What this order made as {gated.named}, {made}, is gone from Keystone."
         f" Another one has the name in {gated.where}: {child.status.id}. {gated.remedy}",
         do=(write(Act.DELETE, gated.child) if detached else let_go(gated.child),),
     )
 
 
-def _refused_name(gated: Gated, child: KorcObject, seen: Seen) -> Found:
+def _refused_name(gated: Gated, child: KorcObject, seen: Seen) -> ChildState:
     """Keystone has the name already, so what K-ORC has made is of no use. Once a probe has found whose the name is, the
     child goes, and the collision is reported as that of any order that comes too late.
     """
     if gated.adopt and child.status.id:
         message = f"{the(gated.child)} is made anew, to take over {gated.named}."
-        return Found(standing=Standing.WAITING, message=message, do=(write(Act.DELETE, gated.child),), child=child)
+        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, gated.child),), child=child)
     return _unless_taken(gated, child, seen, cleared(child, gated.child, seen.now))
 
 
-def _if_ours(gated: Gated, child: KorcObject, seen: Seen, found: Found) -> Found:
+def _if_ours(gated: Gated, child: KorcObject, seen: Seen, found: ChildState) -> ChildState:
     """`found`, whose write wakes K-ORC, as soon as K-ORC can find nothing but the order's resource then."""
     kind = gated.child["kind"]
     if gated.adopt:
@@ -169,58 +169,58 @@ def _if_ours(gated: Gated, child: KorcObject, seen: Seen, found: Found) -> Found
     return ask(gated, child, seen, found) if korc.idle(child) else found
 
 
-def _unless_taken(gated: Gated, child: KorcObject, seen: Seen, free: Found) -> Found:
+def _unless_taken(gated: Gated, child: KorcObject, seen: Seen, free: ChildState) -> ChildState:
     """`free`, if nothing has the name. Otherwise a child that never got it goes."""
     found = ask(gated, child, seen, free)
-    taken = found.standing is Standing.COLLISION and not found.do
+    taken = found.phase is Phase.COLLISION and not found.do
     return found.model_copy(update={"do": (write(Act.DELETE, gated.child),)}) if taken else found
 
 
-def _if_there(gated: Gated, child: KorcObject, seen: Seen, found: Found) -> Found:
+def _if_there(gated: Gated, child: KorcObject, seen: Seen, found: ChildState) -> ChildState:
     """`found`, if an import by the child's id proves that its resource still exists."""
     id_ = child.status.id
     if len(id_) <= _LONGEST_IMPORT:
         by_id = {**gated.probe, "spec": {**gated.probe["spec"], "import": {"id": id_}}}
         gated = gated.model_copy(update={"probe": by_id})
     answer = _answer(gated, child, seen)
-    if isinstance(answer, Found):
+    if isinstance(answer, ChildState):
         return answer
     drop = (write(Act.DELETE, gated.probe),) if _stale(answer, seen) else ()
     if korc.read_probe(answer) is korc.Probe.RESOLVED and answer.status.id == id_:
         message = f"Whether {gated.named} still exists is asked anew."
-        return Found(standing=Standing.WAITING, message=message, do=drop) if drop else found
+        return ChildState(phase=Phase.WAITING, message=message, do=drop) if drop else found
     message = (
         f"{_first(gated.named)} is gone from Keystone, where it was {id_}. {the(gated.child)} is left as it is, because"
-        f" K-ORC could take over what has the name by now. {gated.anew}"
+        f" K-ORC could take over what has the name by now. {gated.recreate}"
     )
-    return Found(standing=Standing.FAILED, message=message, do=drop)
+    return ChildState(phase=Phase.FAILED, message=message, do=drop)
 
 
-def _before_creation(order: OrderRef, gated: Gated, wanted: Body, seen: Seen) -> Found:
+def _before_creation(order: OrderRef, gated: Gated, wanted: Body, seen: Seen) -> ChildState:
     probe, drop = seen.of(gated.probe), (write(Act.DELETE, gated.probe),)
     if gated.adopt:
         return _claimed(order, gated, wanted, seen, drop if probe is not None and not probe.deleting else ())
     if probe is None:
         message = f"Whether {gated.named} exists already is being asked."
-        return Found(standing=Standing.PROBING, message=message, do=(write(Act.CREATE, gated.probe),))
+        return ChildState(phase=Phase.PROBING, message=message, do=(write(Act.CREATE, gated.probe),))
     if not gated.marks.own(probe.metadata):
-        return Found(standing=Standing.REFUSED, message=_refusal(gated))
+        return ChildState(phase=Phase.REFUSED, message=_refusal(gated))
     if probe.deleting:
         message = f"An earlier probe for {gated.named} is still being deleted."
-        return Found(standing=Standing.PROBING, message=message, child=probe, do=credited(probe, gated.probe))
+        return ChildState(phase=Phase.PROBING, message=message, child=probe, do=credited(probe, gated.probe))
     if not as_declared(probe, gated.probe):
         message = f"The probe for {gated.named} is out of date."
-        return Found(standing=Standing.PROBING, message=message, do=drop)
+        return ChildState(phase=Phase.PROBING, message=message, do=drop)
     reading = korc.read_probe(probe)
     if reading is korc.Probe.PENDING:
         message = f"Whether {gated.named} exists already is not known yet: {korc.words(probe)}"
-        return Found(standing=Standing.PROBING, message=message, child=probe, do=drop if _spent(probe) else ())
+        return ChildState(phase=Phase.PROBING, message=message, child=probe, do=drop if _spent(probe) else ())
     if reading is korc.Probe.RESOLVED:
         return _collision(gated, probe, seen)
     return _claimed(order, gated, wanted, seen, drop)
 
 
-def _claimed(order: OrderRef, gated: Gated, wanted: Body, seen: Seen, drop: tuple[Write, ...]) -> Found:
+def _claimed(order: OrderRef, gated: Gated, wanted: Body, seen: Seen, drop: tuple[Write, ...]) -> ChildState:
     """Nothing is in the way but another order, perhaps: the claim decides, and then the child is created."""
     holder = seen.claims.get(gated.claim)
     if holder is None:
@@ -228,19 +228,19 @@ def _claimed(order: OrderRef, gated: Gated, wanted: Body, seen: Seen, drop: tupl
         place = {"namespace": gated.child["metadata"]["namespace"], "labels": labels}
         body = {"metadata": place, **({"folded": gated.folded_claim} if gated.folded_claim else {})}
         claim = Write(act=Act.CLAIM, kind="Lease", name=gated.claim, body=body)
-        return Found(standing=Standing.WAITING, message=f"{_first(gated.named)} is about to be claimed.", do=(claim,))
+        return ChildState(phase=Phase.WAITING, message=f"{_first(gated.named)} is about to be claimed.", do=(claim,))
     if holder != order.workflow_id:
         namespace = gated.child["metadata"]["namespace"]
-        return Found(
-            standing=Standing.COLLISION,
+        return ChildState(
+            phase=Phase.COLLISION,
             message=f"Another order claims {gated.named} in {gated.where} (Lease {namespace}/{gated.claim})."
             f" {gated.remedy}",
         )
     message = f"{_first(gated.named)} is about to be created."
-    return Found(standing=Standing.WAITING, message=message, do=(write(Act.APPLY, wanted), *drop))
+    return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, wanted), *drop))
 
 
-def _rival(gated: Gated, seen: Seen) -> Found | None:
+def _rival(gated: Gated, seen: Seen) -> ChildState | None:
     """A managed object of somebody else's for the very resource. One that is adopted is not asked about, and an order
     that was taken over holds no claim of what it has (contracts 12.15).
     """
@@ -255,47 +255,47 @@ def _rival(gated: Gated, seen: Seen) -> Found | None:
                 f"{_first(gated.named)} in {gated.where} is kept by {kind} {namespace}/{meta.name}, which is not this"
                 " order's: what somebody else keeps is not taken over."
             )
-            return Found(standing=Standing.COLLISION, message=message)
+            return ChildState(phase=Phase.COLLISION, message=message)
     return None
 
 
-def ask(gated: Gated, child: KorcObject, seen: Seen, absent: Found, after: datetime | None = None) -> Found:
+def ask(gated: Gated, child: KorcObject, seen: Seen, absent: ChildState, after: datetime | None = None) -> ChildState:
     """Asks by a probe younger than the trouble whether a resource of the name exists; if not, or if it is the one that
     the order made, `absent`.
 
     after  the probe has to be younger than this, too
     """
     answer = _answer(gated, child, seen)
-    if isinstance(answer, Found):
+    if isinstance(answer, ChildState):
         return answer
     since = max(filter(None, (korc.latched_since(child), after)), default=None)
     made = answer.metadata.creation_timestamp
     if since is not None and made is not None and made < since:
         message = f"The probe for {gated.named} is older than what happened to {the(gated.child)}."
-        return Found(standing=Standing.WAITING, message=message, do=(write(Act.DELETE, gated.probe),))
+        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, gated.probe),))
     known = resource.known_id(gated.child["kind"], child, seen.ids)
     if korc.read_probe(answer) is korc.Probe.ABSENT or (known and answer.status.id == known):
         return absent
     return _collision(gated, answer, seen)
 
 
-def _answer(gated: Gated, child: KorcObject, seen: Seen) -> KorcObject | Found:
+def _answer(gated: Gated, child: KorcObject, seen: Seen) -> KorcObject | ChildState:
     """The probe once K-ORC has answered it, or what is to be done and waited for until then."""
     probe = seen.of(gated.probe)
     if probe is not None and not gated.marks.own(probe.metadata):
-        return Found(standing=Standing.REFUSED, message=_refusal(gated))
+        return ChildState(phase=Phase.REFUSED, message=_refusal(gated))
     if probe is None:
         message = f"Whether {gated.named} exists in Keystone is being asked."
-        return Found(standing=Standing.WAITING, message=message, do=(write(Act.CREATE, gated.probe),))
+        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.CREATE, gated.probe),))
     if not probe.deleting and not as_declared(probe, gated.probe):
         # Left from when something else was asked, it says nothing of what K-ORC would take or delete now.
         message = f"The probe for {gated.named} is out of date."
-        return Found(standing=Standing.WAITING, message=message, do=(write(Act.DELETE, gated.probe),))
+        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, gated.probe),))
     if probe.deleting or korc.read_probe(probe) is korc.Probe.PENDING:
         message = f"Whether {gated.named} exists in Keystone is not known yet: {korc.words(probe)}"
         drop = (write(Act.DELETE, gated.probe),) if _spent(probe) else ()
         do = credited(probe, gated.probe) if probe.deleting else drop
-        return Found(standing=Standing.WAITING, message=message, child=probe, do=do)
+        return ChildState(phase=Phase.WAITING, message=message, child=probe, do=do)
     return probe
 
 
@@ -310,7 +310,7 @@ def _spent(probe: KorcObject) -> bool:
     return bool(probe.status.id) and korc.terminal(probe) is not None
 
 
-def _collision(gated: Gated, probe: KorcObject, seen: Seen) -> Found:
+def _collision(gated: Gated, probe: KorcObject, seen: Seen) -> ChildState:
     made = seen.ids.get(gated.child["kind"])
     cause = (
         f"What it had made, {made}, is gone from Keystone."
@@ -318,8 +318,8 @@ def _collision(gated: Gated, probe: KorcObject, seen: Seen) -> Found:
         else "(An attempt of this order that failed midway can have left it.)"
     )
     exists = f"{_first(gated.named)} exists in {gated.where} and this order did not create it."
-    return Found(
-        standing=Standing.COLLISION,
+    return ChildState(
+        phase=Phase.COLLISION,
         message=f"{exists} {gated.remedy} {cause}",
         do=(write(Act.DELETE, gated.probe),) if _stale(probe, seen) else (),
     )

@@ -39,7 +39,7 @@ def plane_not_found(plane_key: str) -> Gate:
     return Gate(
         reason=CONTROL_PLANE_NOT_FOUND,
         message=f"ControlPlane {plane_key} does not exist; the order is served once it does.",
-        again=WAIT_SECONDS,
+        requeue_after=WAIT_SECONDS,
     )
 
 
@@ -58,7 +58,7 @@ def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> G
         reason=NAMESPACE_NOT_ASSIGNED,
         message=f"No entry of spec.namespaceAssignments on ControlPlane {plane_key} assigns namespace"
         f" {order.namespace!r} on {where}; the order is frozen until one does.",
-        again=FROZEN_SECONDS,
+        requeue_after=FROZEN_SECONDS,
     )
 
 
@@ -69,7 +69,7 @@ def admin_credential(plane: ControlPlane) -> Gate | None:
     return Gate(
         reason=WAITING_FOR_ADMIN_CREDENTIAL,
         message=f"AdminCredentialReady of ControlPlane {plane.key} is not True yet.",
-        again=WAIT_SECONDS,
+        requeue_after=WAIT_SECONDS,
     )
 
 

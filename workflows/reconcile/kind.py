@@ -19,7 +19,7 @@ from workflows.reconcile.child import Body, Seen
 from workflows.reconcile.gates import Gate, admin_credential, assignment
 from workflows.reconcile.order import OrderRef, finalizer
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.steps import OrderSeen, Task
+from workflows.reconcile.steps import OrderSeen, StepInput
 from workflows.reconcile.verdict import Decision, Outcome, Verdict
 
 Spec = Mapping[str, Any]
@@ -48,7 +48,7 @@ class Children:
     beside: Beside = Beside.PLANE
     name: Callable[[OrderRef], str] | None = None
     optional: bool = False
-    possible: Callable[[Task, Seen], bool] = lambda _task, _seen: True
+    possible: Callable[[StepInput, Seen], bool] = lambda _task, _seen: True
 
 
 @dataclass(frozen=True)
@@ -87,8 +87,8 @@ class Step:
     after: Step | None = None
     skipped: Callable[[Verdict], Verdict] | None = None
     errors: tuple[str, ...] | None = None
-    reads: Callable[[Task, Seen], Iterable[Body | Children]] = lambda _task, _seen: ()
-    decide: Callable[[Task, Seen], Decision] | None = None
+    reads: Callable[[StepInput, Seen], Iterable[Body | Children]] = lambda _task, _seen: ()
+    decide: Callable[[StepInput, Seen], Decision] | None = None
 
 
 @dataclass(frozen=True)
@@ -165,7 +165,7 @@ class OrderKind:
     steps: tuple[Step, ...]
     children: tuple[Children, ...]
     marks: Callable[[OrderRef, str], Marks]
-    keeps: Callable[[Task, Seen], Keeps] | None = None
+    keeps: Callable[[StepInput, Seen], Keeps] | None = None
     ids: Callable[[Mapping[str, Any]], Mapping[str, str]] = lambda _status: {}
     claim: Callable[[OrderRef, OrderSeen, ControlPlane | None], str] = lambda _ref, _order, _plane: ""
     removal: str

@@ -65,7 +65,7 @@ def plane_of(order: Mapping[str, Any]) -> tuple[str, str]:
     return str(ref.get("namespace") or order["metadata"].get("namespace") or ""), str(ref.get("name") or "")
 
 
-RING = "changed"
+CHANGED = "changed"
 """The signal by which the watcher rings an order. It carries nothing."""
 
 RESYNC = "resync"

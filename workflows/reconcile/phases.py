@@ -21,7 +21,7 @@ class Serving(Run):
 
     phase = "serving"
 
-    async def one_pass(self) -> None:
+    async def reconcile(self) -> None:
         outcome = await self.outcome(await self._admit())
         await self.report(outcome, note=self.order.paused)
 
@@ -32,13 +32,13 @@ class Serving(Run):
         if admitted.found is not None:
             return admitted.found
         return await run_steps(
-            self.kind, steps.Task(ref=self.ref, order=self.order, plane=admitted.plane), self.execute
+            self.kind, steps.StepInput(ref=self.ref, order=self.order, plane=admitted.plane), self.execute
         )
 
-    async def execute(self, step: Step, task: steps.Task) -> Outcome:
+    async def execute(self, step: Step, inputs: steps.StepInput) -> Outcome:
         """Runs one step as an activity. A failure becomes a verdict, so that the other steps continue."""
         try:
-            return await self.step(steps.Activity(step.name, Outcome), task, step.summary.format(order=self.ref.key))
+            return await self.step(steps.Activity(step.name, Outcome), inputs, step.summary.format(order=self.ref.key))
         except Trouble as trouble:
             if step.errors is not None and trouble.type not in step.errors:
                 raise
@@ -50,12 +50,12 @@ class Serving(Run):
         found = await self.step(steps.ADMIT, self.ref, f"admit {self.ref.key}")
         self.order, self.ref = found.order, self.ref.under(found.made_on or self.ref.cluster)
         if found.state is steps.State.GONE:
-            if self.bereft is None or found.unknown:
+            if self.orphaned is None or found.unknown:
                 raise Over
             # The API server deletes an order at once if it had no finalizer when the request arrived.
             await self.hand_over(teardown)
-        begun = steps.Task(ref=self.ref, order=found.order, plane=found.plane, gone=True)
-        self.bereft = begun if found.begun else None
+        begun = steps.StepInput(ref=self.ref, order=found.order, plane=found.plane, gone=True)
+        self.orphaned = begun if found.begun else None
         if found.state is steps.State.DELETING:
             if not found.order.finalized:
                 raise Over
@@ -72,19 +72,19 @@ class Teardown(Run):
 
     phase = "being torn down"
 
-    async def passes(self) -> None:
+    async def reconcile_loop(self) -> None:
         await self.outlive_late_writes()
-        await super().passes()
+        await super().reconcile_loop()
 
-    async def one_pass(self) -> None:
+    async def reconcile(self) -> None:
         examined = await self.step(steps.EXAMINE, self.ref, f"examine {self.ref.key}")
         self.order, self.ref = examined.order, self.ref.under(examined.made_on or self.ref.cluster)
         if examined.state is steps.State.PRESENT:
             await self.hand_over(self.kind.name)
-        if examined.state is steps.State.GONE and self.bereft is not None and not examined.unknown:
-            await self._remove_orphans(self.bereft)
+        if examined.state is steps.State.GONE and self.orphaned is not None and not examined.unknown:
+            await self._remove_orphans(self.orphaned)
             return
-        self.bereft = None
+        self.orphaned = None
         if examined.state is steps.State.GONE or not self.order.finalized:
             raise Over
         if examined.trouble:
@@ -96,12 +96,12 @@ class Teardown(Run):
             await self._remove_and_release(examined)
 
     async def _remove_and_release(self, examined: steps.Admitted) -> None:
-        task = steps.Task(ref=self.ref, order=self.order, plane=examined.plane)
-        removal = await self._remove(task, f"remove the children of {self.ref.key}")
+        inputs = steps.StepInput(ref=self.ref, order=self.order, plane=examined.plane)
+        removal = await self._remove(inputs, f"remove the children of {self.ref.key}")
         for name in examined.names:
             if removal.held or removal.left:
                 break
-            named = task.model_copy(update={"ref": self.ref.under(name)})
+            named = inputs.model_copy(update={"ref": self.ref.under(name)})
             removal = await self._remove(named, f"remove what {self.ref.key} made on {name}")
         if removal.held:
             await self.report(Outcome(verdicts=removal.held))
@@ -109,15 +109,15 @@ class Teardown(Run):
             self.leave(removal.left)
             await self.report(Outcome(verdicts=()), note=f"Deletion waits for {'; '.join(removal.left)}")
         else:
-            await self.step(steps.RELEASE, task, f"release {self.ref.key}")
+            await self.step(steps.RELEASE, inputs, f"release {self.ref.key}")
             raise Over
 
-    async def _remove_orphans(self, task: steps.Task) -> None:
+    async def _remove_orphans(self, inputs: steps.StepInput) -> None:
         """Removes the children of an order that vanished before its finalizer took effect."""
-        removal = await self._remove(task, f"remove the children of {self.ref.key}, which is gone")
+        removal = await self._remove(inputs, f"remove the children of {self.ref.key}, which is gone")
         self.leave(removal.left or tuple(verdict.message for verdict in removal.held))
         if not (removal.left or removal.held):
             raise Over
 
-    async def _remove(self, task: steps.Task, summary: str) -> steps.Removal:
-        return await self.step(steps.Activity(self.kind.removal, steps.Removal), task, summary)
+    async def _remove(self, inputs: steps.StepInput, summary: str) -> steps.Removal:
+        return await self.step(steps.Activity(self.kind.removal, steps.Removal), inputs, summary)

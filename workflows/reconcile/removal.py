@@ -15,7 +15,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import GROUP, KorcObject
 from workflows.api.meta import Model, find
 from workflows.reconcile import korc, resource
-from workflows.reconcile.child import Found, Seen, Standing, credited, judge_declared, let_go, the, write
+from workflows.reconcile.child import ChildState, Phase, Seen, credited, decide_declared, let_go, the, write
 from workflows.reconcile.gated import Gated, ask
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.verdict import Act, Write
@@ -51,7 +51,7 @@ class Removing(Model):
     stays: bool = False
 
 
-def judge_removal(
+def decide_removal(
     kinds: Sequence[str],
     marks: Marks,
     plane: ControlPlane | None,
@@ -115,7 +115,7 @@ def held_pushes(marks: Marks, seen: Seen, grace: timedelta | None = None) -> tup
     )
 
 
-def judge_pushed(marks: Marks, seen: Seen, lost: Collection[str]) -> Removing:
+def decide_pushed(marks: Marks, seen: Seen, lost: Collection[str]) -> Removing:
     """Lets go of the PushSecrets that nobody can take back any more."""
     bound = [_body(PUSHED, child) for child in held_pushes(marks, seen, timedelta()) if child.metadata.name in lost]
     return Removing(do=tuple(write(Act.DETACH, body) for body in bound), left=tuple(the(body) for body in bound))
@@ -171,46 +171,48 @@ def _may_go(
     plane: ControlPlane | None,
     seen: Seen,
     since: datetime | None,
-) -> Found:
+) -> ChildState:
     """READY when deleting it touches nothing but what is known to be the order's, and takes all of that along."""
     if not _kept(child) and resource.is_anothers(kind, child, seen.ids):
         message = f"{the(body)} stands for another's resource in Keystone, {child.status.id}, which is left alone."
-        return Found(standing=Standing.WAITING, message=message, do=(let_go(body),))
+        return ChildState(phase=Phase.WAITING, message=message, do=(let_go(body),))
     if freed := _freed(kind, child, body):
         message = f"{the(body)} came out of a backup with K-ORC's finalizers, which K-ORC cannot take off again."
-        return Found(standing=Standing.WAITING, message=message, do=tuple(freed), child=child)
-    if plane is not None and _forsaken(kind, child):
+        return ChildState(phase=Phase.WAITING, message=message, do=tuple(freed), child=child)
+    if plane is not None and _lost_finalizer(kind, child):
         # Without a word on progress K-ORC looks at it again, and its finalizer is the first that it writes then.
         wake = (write(Act.UNLATCH, body),) if find(child.status.conditions, "Progressing") else ()
         message = (
             f"{the(body)} lost K-ORC's finalizer, and what was made of it would stay; K-ORC is to put it on again."
         )
-        return Found(standing=Standing.WAITING, message=message, do=wake, child=child)
+        return ChildState(phase=Phase.WAITING, message=message, do=wake, child=child)
     if kind not in resource.BY_NAME or _harmless(kind, child):
-        return Found(standing=Standing.READY)
+        return ChildState(phase=Phase.READY)
     if plane is None:
         return _let_go(body, write(Act.DETACH, body))
     if early := _before_keystone(child, body, seen):
         return early
-    found = ask(_gate(kind, child, body, marks, plane), child, seen, Found(standing=Standing.READY), since)
-    return _let_go(body, let_go(body)) if found.standing is Standing.COLLISION else found
+    found = ask(_gate(kind, child, body, marks, plane), child, seen, ChildState(phase=Phase.READY), since)
+    return _let_go(body, let_go(body)) if found.phase is Phase.COLLISION else found
 
 
-def _before_keystone(child: KorcObject, body: dict[str, Any], seen: Seen) -> Found | None:
+def _before_keystone(child: KorcObject, body: dict[str, Any], seen: Seen) -> ChildState | None:
     """The state of a child without an id that K-ORC has not sent to Keystone, or is creating now."""
     progressing = find(child.status.conditions, "Progressing")
     if korc.terminal(child) is None and (progressing is None or progressing.reason != "TransientError"):
         if progressing is not None and progressing.message.startswith("Waiting for "):
             message = f"{the(body)} never reached Keystone."
-            return Found(standing=Standing.WAITING, message=message, do=(let_go(body),))
+            return ChildState(phase=Phase.WAITING, message=message, do=(let_go(body),))
         made = child.metadata.creation_timestamp
         if made is None or seen.now - made < CREATE_GRACE:
             message = f"{the(body)} is being created at this moment: {korc.words(child)}"
-            return Found(standing=Standing.WAITING, message=message, child=child)
+            return ChildState(phase=Phase.WAITING, message=message, child=child)
     return None
 
 
-def _keystone_responds(child: KorcObject, body: dict[str, Any], marks: Marks, plane: ControlPlane, seen: Seen) -> Found:
+def _keystone_responds(
+    child: KorcObject, body: dict[str, Any], marks: Marks, plane: ControlPlane, seen: Seen
+) -> ChildState:
     """READY once a fresh import of the assignment's role has reached Keystone.
 
     K-ORC lists an assignment before deleting it and takes a failed list for an empty one. A RoleAssignment that is
@@ -218,26 +220,26 @@ def _keystone_responds(child: KorcObject, body: dict[str, Any], marks: Marks, pl
     """
     role = child.status.resource.get("roleID")
     if not role:
-        return Found(standing=Standing.READY)
+        return ChildState(phase=Phase.READY)
     wanted = {
         "kind": "Role",
         "metadata": {**body["metadata"], "name": probe_name(child), "labels": marks.labels},
         "spec": {"cloudCredentialsRef": plane.cred_ref, "managementPolicy": "unmanaged", "import": {"id": role}},
     }
     message = "the role stays granted until Keystone responds"
-    found = judge_declared(wanted, marks, seen)
+    found = decide_declared(wanted, marks, seen)
     if not found.ready or found.child is None:
         return found.model_copy(update={"message": f"{message}: {found.message}"})
     if korc.read_probe(found.child) is korc.Probe.PENDING:
-        return Found(standing=Standing.WAITING, message=f"{message} (K-ORC: {korc.words(found.child)})")
+        return ChildState(phase=Phase.WAITING, message=f"{message} (K-ORC: {korc.words(found.child)})")
     if seen.now - (korc.latched_since(found.child) or seen.now) > RESPONSE_TRUST:
-        return Found(standing=Standing.WAITING, message=message, do=(write(Act.DELETE, wanted),))
+        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, wanted),))
     return found
 
 
 def _freed(kind: str, child: KorcObject, body: dict[str, Any]) -> list[Write]:
     """Takes off K-ORC's finalizers that somebody else has set, as a restore does. K-ORC gives up what it has set itself
-    and nothing else, so the object would never go. What K-ORC has made gets its finalizer back (`_forsaken`).
+    and nothing else, so the object would never go. What K-ORC has made gets its finalizer back (`_lost_finalizer`).
     """
     borrowed = _borrowed(kind, child)
     if not borrowed or not (child.status.id or korc.available(child) or _kept(child) or child.deleting):
@@ -258,7 +260,7 @@ def _borrowed(kind: str, child: KorcObject) -> dict[str, str]:
     return found
 
 
-def _forsaken(kind: str, child: KorcObject) -> bool:
+def _lost_finalizer(kind: str, child: KorcObject) -> bool:
     """Whether K-ORC has made something of it and would not hear of its deletion: it came back out of a backup with its
     status and without its finalizers, and K-ORC does not look at what its status calls done.
     """
@@ -282,9 +284,9 @@ def _unmanaged(child: KorcObject) -> bool:
     return child.spec.get("managementPolicy") == "unmanaged"
 
 
-def _let_go(body: dict[str, Any], do: Write) -> Found:
+def _let_go(body: dict[str, Any], do: Write) -> ChildState:
     message = f"{the(body)} never got an id; a resource of its name in Keystone may be a stranger's and is left alone."
-    return Found(standing=Standing.WAITING, message=message, do=(do,))
+    return ChildState(phase=Phase.WAITING, message=message, do=(do,))
 
 
 def _gate(kind: str, child: KorcObject, body: dict[str, Any], marks: Marks, plane: ControlPlane) -> Gated:

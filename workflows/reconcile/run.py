@@ -23,13 +23,13 @@ with workflow.unsafe.imports_passed_through():
     from workflows.reconcile.kind import OrderKind
     from workflows.reconcile.naming import fairness_key, shortened
     from workflows.reconcile.order import OrderRef
-    from workflows.reconcile.run_state import Carry, Described
+    from workflows.reconcile.run_state import Described, RunState
     from workflows.reconcile.times import doubled
     from workflows.reconcile.verdict import FROZEN_SECONDS, REFRESH_SECONDS, UNREADY_REFRESH_SECONDS, Outcome, Verdict
 
 LONG_HISTORY = 500
 CONVERGED_HISTORY = 100
-MANY_RINGS = 200
+MANY_SIGNALS = 200
 FIRST_PAUSE = 10.0
 LONGEST_PAUSE = 60.0
 
@@ -63,43 +63,43 @@ class Run:
     phase: ClassVar[str]
 
     @workflow.init
-    def __init__(self, carry: Carry | None = None) -> None:
-        before = carry or Carry()
+    def __init__(self, run_state: RunState | None = None) -> None:
+        before = run_state or RunState()
         self.ref = OrderRef.parse(workflow.info().workflow_id)
         self.order = steps.OrderSeen()
         self._verdicts = before.verdicts
         self._left: tuple[str, ...] = ()
         self._note = ""
-        self._next_look: float | None = None
+        self._requeue_after: float | None = None
         self._due_at: datetime | None = None
-        self._rung = False
-        self._rings = 0
-        self._passes_begun = 0
-        self._passes_ended = 0
-        self._pass_wanted = 0
+        self._signalled = False
+        self._signals = 0
+        self._reconciles_begun = 0
+        self._reconciles_ended = 0
+        self._reconcile_wanted = 0
         self._closing = False
         self._troubles = before.troubles
         self._paused_in = 0
         self._troubled_since = before.troubled_since
         self._late_until = before.late_until
-        self.bereft = before.bereft
-        self._newcomer = carry is None or workflow.info().attempt > 1
+        self.orphaned = before.orphaned
+        self._first_run = run_state is None or workflow.info().attempt > 1
         self._moves = 0
 
     # -- what others may ask ------------------------------------------------------------------------------------
 
     @workflow.signal(description="Something this order depends on has changed. Carries nothing; rung by the watcher.")
     def changed(self) -> None:
-        self._ring()
+        self._request_reconcile()
 
     @workflow.signal(description="Make a full pass now and clear any pause. Carries nothing; rung by people.")
     def resync(self) -> None:
         self._troubles = 0
-        self._ring()
+        self._request_reconcile()
 
     @workflow.update(description="Make a full pass now, and answer with what it found.")
     async def resync_now(self) -> Described:
-        await self.next_pass()
+        await self.next_reconcile()
         return self.describe()
 
     @workflow.query(description="What the last pass found, and what is waited for.")
@@ -112,40 +112,40 @@ class Run:
             ready=ready,
             note=self._note,
             left=self._left,
-            next_look_seconds=self._next_look,
+            next_look_seconds=self._requeue_after,
         )
 
-    async def next_pass(self) -> None:
+    async def next_reconcile(self) -> None:
         """Asks for a whole pass that begins after this, and returns when it has ended, or the run does."""
         self.resync()
-        wanted = self.hold_for_next_pass()
-        await workflow.wait_condition(lambda: self._passes_ended >= wanted or self._closing)
+        wanted = self.hold_for_next_reconcile()
+        await workflow.wait_condition(lambda: self._reconciles_ended >= wanted or self._closing)
 
-    def hold_for_next_pass(self) -> int:
+    def hold_for_next_reconcile(self) -> int:
         """The number of the next pass; the run does not start anew of itself before it has ended."""
-        self._pass_wanted = self._passes_begun + 1
-        return self._pass_wanted
+        self._reconcile_wanted = self._reconciles_begun + 1
+        return self._reconcile_wanted
 
     @property
     def verdicts(self) -> tuple[Verdict, ...]:
         """What the last pass found."""
         return self._verdicts
 
-    def _ring(self) -> None:
-        self._rung = True
-        self._rings += 1
+    def _request_reconcile(self) -> None:
+        self._signalled = True
+        self._signals += 1
 
     # -- the loop -----------------------------------------------------------------------------------------------
 
-    async def one_pass(self) -> None:
+    async def reconcile(self) -> None:
         """One reconciliation. It hands its result to `report` and `leave`."""
         raise NotImplementedError
 
-    async def passes(self) -> None:
-        """Passes and waits until the order is over. `one_pass` says by `report` and `leave` what it found."""
+    async def reconcile_loop(self) -> None:
+        """Passes and waits until the order is over. `reconcile` says by `report` and `leave` what it found."""
         while True:
-            self._rung = False
-            self._passes_begun += 1
+            self._signalled = False
+            self._reconciles_begun += 1
             self._note, self._left, self._due_at = "", (), None
             begun = workflow.now()
             try:
@@ -156,17 +156,17 @@ class Run:
                 continue
             self._measure(begun, "moved" if self._moves else "error" if wait is not None else self._result())
             if not self._moves:
-                self._passes_ended = self._passes_begun
+                self._reconciles_ended = self._reconciles_begun
             self._plan(wait)
             self._show()
-            if self._should_start_anew():
+            if self._should_continue_as_new():
                 await self.hand_over(workflow.info().workflow_type)
             await self._wait(wait)
 
     async def _attempt(self) -> float | None:
         """Reconciles once. Returns the back-off in seconds if the order changed meanwhile or a step failed."""
         try:
-            await self.one_pass()
+            await self.reconcile()
         except Moved:
             self._moves += 1
             # A client that writes the order continuously must not cause continuous reads.
@@ -174,7 +174,7 @@ class Run:
         except Trouble as trouble:
             self._moves = 0
             pause = self._pause()
-            await self._say_trouble(trouble)
+            await self._report_trouble(trouble)
             return pause
         self._moves = 0
         if not any(verdict.trouble for verdict in self._verdicts):
@@ -183,12 +183,12 @@ class Run:
 
     async def _ends(self, begun: datetime) -> bool:
         """Prepares the end of the run. False if a signal has arrived, also while the last update was answered."""
-        if self._rung:
+        if self._signalled:
             return False
         self._note = "Nothing is left to do for this order."
         self._measure(begun, "over")
         await self._close()
-        self._closing = not self._rung
+        self._closing = not self._signalled
         return self._closing
 
     async def step(self, activity: steps.Activity[Answer], argument: object, summary: str) -> Answer:
@@ -236,14 +236,14 @@ class Run:
             workflow.now(),
         )
         if patch is None:
-            self.bereft = None  # its admission has said it
+            self.orphaned = None  # its admission has said it
             return
         report = steps.Report(
             ref=self.ref, uid=self.order.uid, resource_version=self.order.resource_version, status=patch
         )
         if not await self.step(steps.REPORT, report, f"report {_headline(outcome.verdicts, note)}"):
             raise Moved
-        self.bereft = None
+        self.orphaned = None
 
     def trouble_verdict(self, type_: str, reason: str, trouble: Trouble) -> Outcome:
         """The `…Error` verdict of a step that could not be done; a whole pass follows after a growing pause.
@@ -252,7 +252,9 @@ class Run:
         """
         reason = trouble.type if trouble.type == steps.TRANSPORT_RETRY_FAILED else reason
         text = f"{trouble} (tried again after a pause)"
-        verdict = Verdict(type=type_, status=False, reason=reason, message=text, again=self._pause(), trouble=True)
+        verdict = Verdict(
+            type=type_, status=False, reason=reason, message=text, requeue_after=self._pause(), trouble=True
+        )
         return Outcome(verdicts=(verdict,), fields=dict(trouble.known))
 
     def leave(self, left: Sequence[str]) -> None:
@@ -264,14 +266,14 @@ class Run:
         if workflow_type != workflow.info().workflow_type:
             self._note = f"The order goes on as {workflow_type}."
         await self._close()
-        carry = Carry(
+        run_state = RunState(
             verdicts=self._verdicts,
             troubles=self._troubles,
             troubled_since=self._troubled_since,
             late_until=self._late_until,
-            bereft=self.bereft,
+            orphaned=self.orphaned,
         )
-        workflow.continue_as_new(args=[carry], workflow=workflow_type)
+        workflow.continue_as_new(args=[run_state], workflow=workflow_type)
 
     def finds_served(self, *, begun: bool) -> None:
         """The order is there: what is deleted from now on is deleted under this run, which knows of its steps.
@@ -280,12 +282,12 @@ class Run:
         """
         if not begun:
             self.finds_deleted()
-        self._newcomer = False
+        self._first_run = False
 
     def finds_deleted(self) -> None:
         """A run that has never seen the order otherwise may follow one that was terminated or failed. Steps of that one
         live on, and nobody hears whether they time out."""
-        if self._newcomer:
+        if self._first_run:
             self._late_until = workflow.now() + steps.START_TO_CLOSE
 
     async def outlive_late_writes(self) -> None:
@@ -306,13 +308,13 @@ class Run:
         return Priority(fairness_key=fairness_key(self.order.plane_key or self.ref.namespace))
 
     def _pause(self) -> float:
-        if self._paused_in != self._passes_begun:  # several blocks of one pass fail together
-            self._paused_in = self._passes_begun
+        if self._paused_in != self._reconciles_begun:  # several blocks of one pass fail together
+            self._paused_in = self._reconciles_begun
             self._troubles += 1
         self._troubled_since = self._troubled_since or workflow.now()
         return doubled(FIRST_PAUSE, self._troubles - 1, LONGEST_PAUSE)
 
-    async def _say_trouble(self, trouble: Trouble) -> None:
+    async def _report_trouble(self, trouble: Trouble) -> None:
         """Puts a trouble that no condition is for into `Ready`, if the order can be written at all."""
         since = self._troubled_since.strftime("%Y-%m-%dT%H:%M:%SZ") if self._troubled_since else ""
         self._note = f"{trouble} (since {since}; tried again after a pause)"
@@ -341,20 +343,20 @@ class Run:
     def _plan(self, pause: float | None) -> None:
         """When the order is looked at again if nobody rings; None means never."""
         refresh = self._refresh()
-        looks = [verdict.again for verdict in self._verdicts if verdict.again is not None]
-        looks += [FIRST_PAUSE] if self._left else []
-        looks += [FROZEN_SECONDS] if self.order.paused else []
-        looks += [refresh] if refresh is not None else []
-        self._next_look = pause if pause is not None else min(looks, default=None)
+        delays = [verdict.requeue_after for verdict in self._verdicts if verdict.requeue_after is not None]
+        delays += [FIRST_PAUSE] if self._left else []
+        delays += [FROZEN_SECONDS] if self.order.paused else []
+        delays += [refresh] if refresh is not None else []
+        self._requeue_after = pause if pause is not None else min(delays, default=None)
 
     async def _wait(self, pause: float | None) -> None:
-        if self._rung:
+        if self._signalled:
             return
-        if self._next_look is None:
+        if self._requeue_after is None:
             await self._signal_or_date()
             return
         blind = pause is not None or any(verdict.trouble for verdict in self._verdicts)
-        await self._settle(self._next_look, self._refresh(), blind)
+        await self._poll(self._requeue_after, self._refresh(), blind)
 
     async def _signal_or_date(self) -> None:
         """Waits for a signal. If a step has returned a date, one durable timer ends the wait then."""
@@ -363,7 +365,7 @@ class Run:
             left = (self._due_at - workflow.now()).total_seconds()
             left = left if left > 0 else FIRST_PAUSE  # a worker whose clock is slow returns the same date again
         with contextlib.suppress(TimeoutError):
-            await workflow.wait_condition(lambda: self._rung, timeout=left, timeout_summary="until the next date")
+            await workflow.wait_condition(lambda: self._signalled, timeout=left, timeout_summary="until the next date")
 
     def _refresh(self) -> float | None:
         """Seconds until a whole pass is due in any case: no plane event need reach an order on a target cluster, and
@@ -372,13 +374,13 @@ class Run:
         A refusal that asks for no look at all is left alone.
         """
         unready = [verdict for verdict in self._verdicts if not verdict.status]
-        if any(verdict.again is None for verdict in unready):
+        if any(verdict.requeue_after is None for verdict in unready):
             return None
         if self.ref.cluster:
             return REFRESH_SECONDS
         return UNREADY_REFRESH_SECONDS if unready and self.phase == "serving" else None
 
-    async def _settle(self, every: float, refresh: float | None, blind: bool) -> None:
+    async def _poll(self, every: float, refresh: float | None, blind: bool) -> None:
         wait = steps.Wait(
             ref=self.ref,
             tearing_down=self.phase != "serving",
@@ -391,34 +393,34 @@ class Run:
             blind=blind,
             words=self._waiting_for(),
         )
-        looking: workflow.ActivityHandle[None] = workflow.start_activity(
+        polling: workflow.ActivityHandle[None] = workflow.start_activity(
             steps.POLL.name,
             wait,
-            start_to_close_timeout=steps.LOOK_START_TO_CLOSE,
-            retry_policy=steps.LOOK_RETRY,
+            start_to_close_timeout=steps.POLL_START_TO_CLOSE,
+            retry_policy=steps.POLL_RETRY,
             cancellation_type=ActivityCancellationType.TRY_CANCEL,
             summary=shortened(wait.words),
             priority=self._fair(),
         )
-        bell = asyncio.create_task(self._signal_or_date())
-        await workflow.wait([looking, bell], return_when=asyncio.FIRST_COMPLETED)
-        due = bell.done()
-        for task in (looking, bell):
+        wakeup = asyncio.create_task(self._signal_or_date())
+        await workflow.wait([polling, wakeup], return_when=asyncio.FIRST_COMPLETED)
+        due = wakeup.done()
+        for task in (polling, wakeup):
             task.cancel()
-        looked, _ = await asyncio.gather(looking, bell, return_exceptions=True)
-        if isinstance(looked, ActivityError) and not (self._rung or due):
+        result, _ = await asyncio.gather(polling, wakeup, return_exceptions=True)
+        if isinstance(result, ActivityError) and not (self._signalled or due):
             # A look is tried for ever; one that failed for good must not make us pass at full speed.
-            workflow.logger.warning("the looks ended: %s", looked.cause or looked)
+            workflow.logger.warning("the looks ended: %s", result.cause or result)
             with contextlib.suppress(asyncio.TimeoutError):
-                await workflow.wait_condition(lambda: self._rung, timeout=every)
+                await workflow.wait_condition(lambda: self._signalled, timeout=every)
 
-    def _should_start_anew(self) -> bool:
+    def _should_continue_as_new(self) -> bool:
         length = workflow.info().get_current_history_length()
-        if self._pass_wanted > self._passes_ended and length < 2 * LONG_HISTORY:
+        if self._reconcile_wanted > self._reconciles_ended and length < 2 * LONG_HISTORY:
             return False  # an accepted update has still to hear of its own pass
         return (
             length > LONG_HISTORY
-            or self._rings > MANY_RINGS
+            or self._signals > MANY_SIGNALS
             or (self.describe().ready and not self._moves and length > CONVERGED_HISTORY)
             or workflow.info().is_continue_as_new_suggested()
         )
@@ -454,7 +456,9 @@ class Run:
         lines += [f"- waits for {shortened(each, 500)}" for each in self._left]
         if self._note:
             lines.append(f"- **Ready** False: {shortened(self._note, 500)}")
-        lines.append(f"- next look {f'in {self._next_look:g} s' if self._next_look is not None else 'when it is rung'}")
+        lines.append(
+            f"- next look {f'in {self._requeue_after:g} s' if self._requeue_after is not None else 'when it is rung'}"
+        )
         if self._due_at is not None:
             lines.append(f"- next date {self._due_at:%Y-%m-%dT%H:%M:%SZ}")
         workflow.set_current_details("\n".join([f"`{self.ref.key}` is {self.phase}", "", *lines]))

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from datetime import datetime
 
+from pydantic import Field
+
 from workflows.api.meta import Model
-from workflows.reconcile.steps import Task
+from workflows.reconcile.steps import StepInput
 from workflows.reconcile.verdict import Verdict
 
 
-class Carry(Model):
+class RunState(Model):
     """What one run tells the next.
 
     late_until  until when a step that timed out, or was left behind, might still be writing
@@ -20,7 +22,7 @@ class Carry(Model):
     troubles: int = 0
     troubled_since: datetime | None = None
     late_until: datetime | None = None
-    bereft: Task | None = None
+    orphaned: StepInput | None = Field(None, alias="bereft")
 
 
 class Described(Model):

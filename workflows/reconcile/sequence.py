@@ -6,26 +6,26 @@ from collections.abc import Awaitable, Callable, Iterator
 
 from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.kind import OrderKind, Step
-from workflows.reconcile.steps import Task
+from workflows.reconcile.steps import StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
-Execute = Callable[[Step, Task], Awaitable[Outcome]]
+Execute = Callable[[Step, StepInput], Awaitable[Outcome]]
 
 
-async def run_steps(kind: OrderKind, task: Task, execute: Execute, after: Step | None = None) -> Outcome:
+async def run_steps(kind: OrderKind, inputs: StepInput, execute: Execute, after: Step | None = None) -> Outcome:
     """Runs the steps that follow `after` side by side, and then the steps that follow each of them.
 
     A step receives the status fields of the steps before it. Of two verdicts on one condition the later one counts.
     """
 
     async def branch(step: Step) -> Outcome:
-        outcome = await execute(step, task)
+        outcome = await execute(step, inputs)
         (verdict,) = outcome.verdicts
-        if step.condition.undeclared(task.order.spec):
+        if step.condition.undeclared(inputs.order.spec):
             return outcome
         if not verdict.status:
             return Outcome.merged([outcome, Outcome(verdicts=tuple(_skipped(kind, step, verdict)))])
-        return Outcome.merged([outcome, await run_steps(kind, task.knowing(outcome.fields), execute, step)])
+        return Outcome.merged([outcome, await run_steps(kind, inputs.with_status(outcome.fields), execute, step)])
 
     branches = [branch(step) for step in kind.steps if step.after is after]
     if len(branches) > 1:

@@ -29,8 +29,8 @@ RETRY = RetryPolicy(
 )
 """About 20 seconds of trying; then the workflow says what failed and comes back after a pause."""
 
-LOOK_START_TO_CLOSE = timedelta(seconds=30)
-LOOK_RETRY = RetryPolicy(
+POLL_START_TO_CLOSE = timedelta(seconds=30)
+POLL_RETRY = RetryPolicy(
     initial_interval=timedelta(seconds=10), backoff_coefficient=1.0, maximum_interval=timedelta(hours=1)
 )
 """A look repeats until something moved; each says when the next is due (`next_retry_delay`), up to the maximum."""
@@ -117,7 +117,7 @@ class Admitted(Model):
     names: tuple[str, ...] = ()
 
 
-class Task(Model):
+class StepInput(Model):
     """What a step of a kind works on.
 
     gone  the order is no more, and nobody had a chance to take down what was made for it
@@ -135,16 +135,16 @@ class Task(Model):
             raise ValueError("a step runs only after the gate that reads the plane")
         return self.plane
 
-    def knowing(self, fields: Mapping[str, Any]) -> Self:
+    def with_status(self, fields: Mapping[str, Any]) -> Self:
         """The same of an order whose status says this as well: what a step found, for the next one."""
         order = self.order.model_copy(update={"status": {**self.order.status, **fields}})
         return self.model_copy(update={"order": order})
 
 
-class Nudge(Model):
+class RotationRequest(Model):
     """Asks for the next password of an account that is at this generation."""
 
-    task: Task
+    inputs: StepInput = Field(alias="task")
     generation: int
 
 

@@ -38,9 +38,14 @@ class Verdict(Model):
     status: bool
     reason: str
     message: str
-    again: float | None = None
+    requeue_after: float | None = Field(None, alias="again")
     trouble: bool = False
     until: datetime | None = None
+
+    @property
+    def again(self) -> float | None:
+        """`requeue_after` under the name that histories and clients of `describe` use."""
+        return self.requeue_after
 
 
 class Outcome(Model):
@@ -105,9 +110,9 @@ class Decision(Model):
         return Outcome(verdicts=(self.verdict,), fields=self.fields)
 
 
-def false(type_: str, reason: str, message: str, again: float | None = WAIT_SECONDS) -> Verdict:
+def false(type_: str, reason: str, message: str, requeue_after: float | None = WAIT_SECONDS) -> Verdict:
     """A condition that does not hold, and when it is looked at again."""
-    return Verdict(type=type_, status=False, reason=reason, message=message, again=again)
+    return Verdict(type=type_, status=False, reason=reason, message=message, requeue_after=requeue_after)
 
 
 def cut(message: str) -> str:

@@ -32,21 +32,21 @@ async def children(clusters: Clusters, registry: Registry) -> list[Check]:
     """Children, in all namespaces of the management cluster and beside a Keystone elsewhere, whose order is gone."""
     places: list[Place] = [(clusters.management, None, (*resources(registry, *Beside), LEASE))]
     places += await _beside_keystones(clusters, resources(registry, Beside.KEYSTONE))
-    looks = [
+    queries = [
         (cluster, kind, order, namespace)
         for cluster, namespace, kinds in places
         for kind in kinds
         for order in registry
     ]
-    listed = await asyncio.gather(*(_labelled(*look) for look in looks))
+    listed = await asyncio.gather(*(_labelled(*query) for query in queries))
     hidden: dict[str, dict[str, None]] = {}
-    for (cluster, kind, _, namespace), items in zip(looks, listed, strict=True):
+    for (cluster, kind, _, namespace), items in zip(queries, listed, strict=True):
         if items is None:
             place = (namespace or "all namespaces") + (f" on cluster {cluster.name}" if cluster.name else "")
             hidden.setdefault(place, {})[kind.plural] = None
     suspects = [
         (cluster, kind, item, ref)
-        for (cluster, kind, order, _), items in zip(looks, listed, strict=True)
+        for (cluster, kind, order, _), items in zip(queries, listed, strict=True)
         for item in items or ()
         if (ref := _order_of(order, item)) is not None
     ]

@@ -32,7 +32,7 @@ _INSTALL = {
     "cert-manager.io": "install cert-manager, which MariaDBDatabases need",
 }
 _OTHERS = (*(kind for kind in KINDS.values() if kind.group in _INSTALL), SECRET_STORE)
-_NOBODY = "c5c3-orders-doctor"
+_UNUSED_NAME = "c5c3-orders-doctor"
 """A name that no object has: the question is whether it may be asked for."""
 
 
@@ -63,11 +63,11 @@ async def _is_served(cluster: Cluster, kind: Kind, namespace: str) -> bool | Non
     """None when we may neither list nor get objects of the kind: rights are asked about before kinds."""
     try:
         try:
-            await cluster.list(kind, namespace, name=_NOBODY, metadata_only=True)
+            await cluster.list(kind, namespace, name=_UNUSED_NAME, metadata_only=True)
         except ClusterError as error:
             if error.status != 403:
                 raise
-            await cluster.get(kind, namespace, _NOBODY)
+            await cluster.get(kind, namespace, _UNUSED_NAME)
     except NotServed:
         return False
     except ClusterError as error:

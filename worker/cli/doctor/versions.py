@@ -71,7 +71,7 @@ SYSTEMS = (
 
 async def of_kubernetes(cluster: Cluster) -> list[Check]:
     with suppress(ClusterError):
-        return KUBERNETES.checks(await cluster.version(), f"cluster {cluster.name or 'management'}")
+        return KUBERNETES.checks(await cluster.server_version(), f"cluster {cluster.name or 'management'}")
     return []
 
 
