@@ -1,1 +1,1 @@
-"""KeystoneService, what it consists of: reasons, children, delivery, sweep."""
+"""KeystoneService: a catalog entry, a service account, and the delivery of its password."""

@@ -1,7 +1,6 @@
-"""The judge of the account block, up to the user that may log in: project, user, password, roles (contracts 4.5-4.7).
+"""Decides on the account block up to a user that can log in: project, user, password and roles.
 
-What does not depend on each other is asked and made side by side; what is reported is the first that blocks, in the
-order in which things depend on each other.
+Independent children are probed and created side by side. The condition reports the first blocker in dependency order.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ _GATED = (Phase.REFUSED, Phase.COLLISION, Phase.PROBING)
 
 
 class Password(Model):
-    """Which generation of the password is wanted, and what the managed User's annotation should say."""
+    """The wanted password generation, and the value for the managed User's annotation (`mark`)."""
 
     generation: int
     mark: str
@@ -47,9 +46,9 @@ class Password(Model):
 
 
 def refusal(reg: Registration, account: Account, user: KorcObject | None, *, unknown: bool) -> Decision | None:
-    """The plane's own admin identity is never registered, whatever `adopt` says (row A03).
+    """Refuses an account that names the plane's admin, even with `adopt`.
 
-    unknown  the managed User could not be read, which counts as owned: deleting the order might delete the admin
+    unknown  the managed User could not be read. It counts as owned, because deleting the order might delete the admin
     """
     name, domain, plane = account.effective_user(reg.order.name), account.effective_domain(reg.plane), reg.plane
     same_user = keystone_name_key(name) == keystone_name_key(plane.admin_user)
@@ -69,13 +68,13 @@ def refusal(reg: Registration, account: Account, user: KorcObject | None, *, unk
 
 
 def password(user: KorcObject | None, seen: Seen, reg: Registration, *, held: bool = False) -> Password:
-    """The wanted generation (contracts 4.7): the one referred to, or the next if a new one is due.
+    """The generation that the User refers to, or the next one if a rotation is due.
 
-    A new one is due when somebody emptied the annotation; when the password that K-ORC applied is nowhere any more, for
-    it cannot be told again; and once after a user was taken over, or may have been, whose first password K-ORC only
-    records (doubt 12.3).
-    None is due before K-ORC has reported a password at all: whatever it reports first may only be recorded. Nor while
-    it is held, for it could not be published.
+    A rotation is due if the annotation was emptied, or if the applied password is lost. It is also due once after a
+    possible adoption, because K-ORC records an adopted user's first password without setting it.
+
+    No rotation is due before K-ORC has reported its first password, which it may only record, or while `held`, because
+    the new password could not be delivered.
     """
     if user is None:
         return Password(generation=1, mark="1")
@@ -86,20 +85,20 @@ def password(user: KorcObject | None, seen: Seen, reg: Registration, *, held: bo
         return kept
     current = seen.of(delivery.password_secret(reg, now))
     applied = applied_password(user) == delivery.password_name(reg.order, now)
-    lost = applied and not _told(current)
+    lost = applied and not _has_password(current)
     recorded_only = applied and current is not None and delivery.MAYBE_RECORDED in current.metadata.annotations
     if mark == "" or lost or recorded_only:
         return Password(generation=now + 1, mark=str(now + 1))
     return kept
 
 
-def _told(secret: KorcObject | None) -> bool:
-    """Whether it can be told which password it is: the Secret is there, and has one as far as it was read."""
+def _has_password(secret: KorcObject | None) -> bool:
+    """True if the Secret has a password. A Secret that was read without its data is assumed to have one."""
     return secret is not None and (secret.partial or bool(secret.data.get("password")))
 
 
 def generation_of(user: KorcObject) -> int:
-    """The generation that the managed User refers to; one that cannot be read is the first."""
+    """The generation in the managed User's `passwordRef`; 1 if it cannot be parsed."""
     return delivery.generation_of((user.spec.get("resource") or {}).get("passwordRef") or "") or 1
 
 
@@ -111,16 +110,16 @@ def applied_password(user: KorcObject) -> str:
 def decide_account(
     reg: Registration, account: Account | None, live: AccountStatus, seen: Seen, swept: Removing, was: str = ""
 ) -> Decision:
-    """How the block stands, up to a user that can log in.
+    """The account's condition, status and next writes.
 
-    live   `status.account` as the order has it
-    swept  what the spec does not declare any more
-    was    what children stand for that are swept because it is declared no more, in words
+    live   the order's current `status.account`
+    swept  the removal of undeclared children
+    was    describes a former identity whose children are still being removed
     """
     if account is None:
         return left_out("account", held(swept, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT))
     if was:
-        fields = {"account": _shown(AccountStatus(secret_name=delivery.consumer_name(reg.order)))}
+        fields = {"account": _serialized(AccountStatus(secret_name=delivery.consumer_name(reg.order)))}
         return replaced(swept, was, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, fields)
     reg = bound(reg, account, seen)
     domain = _decide_domain(reg, account, seen)
@@ -152,14 +151,14 @@ class _States(NamedTuple):
 
 
 def _states(reg: Registration, account: Account, wanted: Password, domain: ChildState, seen: Seen) -> _States:
-    project = _once(domain, _decide_project(reg, account, seen), manifests.project(reg, account), seen)
+    project = _created_after(domain, _decide_project(reg, account, seen), manifests.project(reg, account), seen)
     user = _claims_after(project, _decide_user(reg, account, wanted, seen))
     ours = _own_user(reg, account, seen)
     applied = _decide_applied(reg, wanted, ours, seen.now)
     secret = ChildState(phase=Phase.READY)
     if not _gate([project]) and (applies(user) or (ours is not None and not applied.ready)):
         secret = _decide_secret(reg, account, wanted, ours, seen)
-    user = _once(project, _written_after(project, secret, user), manifests.user(reg, account, 1, None), seen)
+    user = _created_after(project, _written_after(project, secret, user), manifests.user(reg, account, 1, None), seen)
     # No role is bound until user and project are known to be the order's.
     undecided = _claims(project) or _claims(user) or _gate([project, user])
     return _States(domain, project, user, secret, applied, [] if undecided else decide_roles(reg, account, seen))
@@ -217,10 +216,9 @@ def _own_user(reg: Registration, account: Account, seen: Seen) -> KorcObject | N
 
 
 def bound(reg: Registration, account: Account, seen: Seen) -> Registration:
-    """The registration as its user and project are made already: K-ORC never changes which domain they refer to.
+    """Pins the registration to the Domain that its user and project refer to. K-ORC never changes a reference.
 
-    The plane may rename its admin domain in place, and its import of it would then be the one to refer to, or be it no
-    more.
+    Otherwise renaming the plane's admin domain could switch them between the plane's import and the order's own.
     """
     return reg.model_copy(update={"bound": bound_to(reg, account, seen)})
 
@@ -229,30 +227,32 @@ def _own(live: KorcObject | None, marks: Marks) -> KorcObject | None:
     return live if live is not None and marks.own(live.metadata) else None
 
 
-def _once(other: ChildState, found: ChildState, body: Body, seen: Seen) -> ChildState:
-    """What refers to another child is made once that is Available. K-ORC would wait by itself, and could come to make
-    it at the very moment in which it is taken back as something that K-ORC never made.
+def _created_after(other: ChildState, state: ChildState, body: Body, seen: Seen) -> ChildState:
+    """Delays the creation of a child until the child that it refers to is Available.
+
+    K-ORC would wait by itself, but could then create the resource just as a removal detaches the child as never
+    created.
     """
-    if other.ready or seen.of(body) is not None or not applies(found):
-        return found
+    if other.ready or seen.of(body) is not None or not applies(state):
+        return state
     message = f"{the(body)} has yet to be created: {other.message}"
-    return found.model_copy(update={"do": (), "message": message, "child": other.child})
+    return state.model_copy(update={"do": (), "message": message, "child": other.child})
 
 
-def _claims(found: ChildState) -> bool:
-    return any(each.act is Act.CLAIM for each in found.do)
+def _claims(state: ChildState) -> bool:
+    return any(each.act is Act.CLAIM for each in state.do)
 
 
 def _gate(chain: list[ChildState]) -> bool:
-    return any(found.phase in _GATED for found in chain)
+    return any(state.phase in _GATED for state in chain)
 
 
 def _first(chain: list[ChildState]) -> ChildState | None:
-    """The chain's blocker: its gates in order, then what K-ORC has given up on, then what is waited for."""
+    """The chain's blocker: refusals, collisions and probes first, then failures, then waits."""
     for phases in (_GATED, (Phase.FAILED,), (Phase.WAITING,)):
-        for found in chain:
-            if found.phase in phases:
-                return found
+        for state in chain:
+            if state.phase in phases:
+                return state
     return None
 
 
@@ -299,7 +299,7 @@ def _decide_user(reg: Registration, account: Account, wanted: Password, seen: Se
 
 
 def _domain_called(reg: Registration, handle: str, seen: Seen) -> str:
-    """A Domain object's name in Keystone, folded; empty where it is not known."""
+    """A Domain object's folded name in Keystone; empty if unknown."""
     if handle == reg.plane.domain_handle:
         return keystone_name_key(reg.plane.admin_domain)
     live = seen.children.get(key("Domain", reg.plane.namespace, handle))
@@ -309,7 +309,7 @@ def _domain_called(reg: Registration, handle: str, seen: Seen) -> str:
 def _decide_secret(
     reg: Registration, account: Account, wanted: Password, user: KorcObject | None, seen: Seen
 ) -> ChildState:
-    """The wanted generation's Secret has to be there before a User refers to it. Its value is made as it is written."""
+    """The wanted generation's Secret must exist before a User refers to it. The write generates the password."""
     # A User that waits for its first password may have come out of a backup, without its Secrets and its status.
     taken_over = account.adopt if user is None else not applied_password(user)
     body = delivery.password_secret(reg, wanted.generation, taken_over=taken_over)
@@ -322,11 +322,11 @@ def _decide_secret(
         message = f"{name} exists and was not created by this order, so it is left alone; delete or rename it."
         return ChildState(phase=Phase.REFUSED, message=message)
     if user is None and taken_over and delivery.MAYBE_RECORDED not in live.metadata.annotations and not live.deleting:
-        # It was made before the order was to adopt, and K-ORC will only record it.
+        # The Secret predates `adopt`, and K-ORC will only record its password.
         message = f"{the(body)} is about to be made anew, for a user that is taken over."
         return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, body, exact=True),), child=live)
-    if not _told(live) and not live.deleting:
-        # Nobody has applied what is not there, so it is filled; one that is there is never written again.
+    if not _has_password(live) and not live.deleting:
+        # A missing password cannot have been applied, so it is safe to fill in. An existing one is never overwritten.
         message = f"{the(body)} has no password in it; one is about to be made."
         return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, body, exact=True),), child=live)
     return ChildState(phase=Phase.READY)
@@ -343,20 +343,20 @@ def _expired(expiry: datetime, user: KorcObject) -> ChildState:
 
 
 def _decide_applied(reg: Registration, wanted: Password, live: KorcObject | None, now: datetime) -> ChildState:
-    """K-ORC sends a password when the reference changes, and says so (row A12). `live` is the managed User, if ours."""
+    """K-ORC sends a password when the reference changes, and reports that. `live` is the order's managed User."""
     name = delivery.password_name(reg.order, wanted.generation)
     if live is not None and applied_password(live) == name:
         expiry = korc.password_expiry(live)
         return _expired(expiry, live) if expiry is not None and expiry <= now else ChildState(phase=Phase.READY)
-    words = f": {korc.words(live)}" if live else "."
-    message = f"Generation {wanted.generation} of the password is not applied to the user yet (Secret {name}){words}"
+    detail = f": {korc.words(live)}" if live else "."
+    message = f"Generation {wanted.generation} of the password is not applied to the user yet (Secret {name}){detail}"
     return ChildState(phase=Phase.WAITING, message=message, child=live)
 
 
 def _superseded(reg: Registration, wanted: Password, seen: Seen) -> tuple[Write, ...]:
-    """The Secrets of all generations but the wanted one, once that is applied, or while there is no User.
+    """Deletes the Secrets of all other generations. Called once the wanted one is applied, or while there is no User.
 
-    Later ones are of a User that is no more, say: the rotations to come must not find their passwords made already.
+    This includes later generations, which a former User may have left. Future rotations must not reuse their passwords.
     """
     marks = manifests.marks(reg.order, reg.uid)
     start = key("Secret", reg.plane.namespace, manifests.password_prefix(reg.order))
@@ -372,7 +372,7 @@ def _superseded(reg: Registration, wanted: Password, seen: Seen) -> tuple[Write,
 
 
 def _with_domain(chain: list[ChildState], domain: ChildState, now: datetime) -> list[ChildState]:
-    """The chain names project, user, password; a domain that nobody finds is said along (doubt 12.17)."""
+    """Appends the message of a failed or stalled domain import to every unready child of the chain."""
     if domain.ready:
         return chain
     stuck = domain.phase in (Phase.REFUSED, Phase.FAILED) or (
@@ -387,7 +387,7 @@ def _with_domain(chain: list[ChildState], domain: ChildState, now: datetime) -> 
 
 
 def _status(reg: Registration, account: Account, wanted: Password, live: AccountStatus, seen: Seen) -> dict[str, Any]:
-    """Rebuilt each time. The time of a rotation is its Secret's, so that it is the same whoever writes it down."""
+    """Builds `status.account`. The rotation time is the Secret's creation time, so every attempt reports the same."""
     marks = manifests.marks(reg.order, reg.uid)
     user = _own_user(reg, account, seen)
     project = _own(seen.of(manifests.project(reg, account)), marks)
@@ -405,8 +405,8 @@ def _status(reg: Registration, account: Account, wanted: Password, live: Account
         last_password_rotation=rotated,
         password_expires_at=f"{expiry.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" if expiry else None,
     )
-    return _shown(status)
+    return _serialized(status)
 
 
-def _shown(status: AccountStatus) -> dict[str, Any]:
+def _serialized(status: AccountStatus) -> dict[str, Any]:
     return status.model_dump(mode="json", by_alias=True, exclude_none=True)

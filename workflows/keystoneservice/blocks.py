@@ -1,4 +1,4 @@
-"""What both blocks of a registration share: which finding a block reports, and in which words."""
+"""Selects and formats the condition of a block. Shared by catalog and account."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import Act, Decision, Write, false
 
 
-def blocking(found: Sequence[ChildState]) -> ChildState | None:
-    """What a block reports: the first of what stands worst, so that a terminal error comes before a wait."""
+def blocking(states: Sequence[ChildState]) -> ChildState | None:
+    """The first child in the worst phase, so that a terminal error is reported before a wait."""
     worst_first = list(Phase)
-    unready = [each for each in found if not each.ready]
+    unready = [each for each in states if not each.ready]
     return min(unready, key=lambda each: worst_first.index(each.phase), default=None)
 
 
 def said(
     plane: ControlPlane, blocker: ChildState, reasons: Mapping[Phase, str], waited_on: Sequence[ChildState]
 ) -> tuple[str, str, bool]:
-    """Reason and message of what blocks a block, and whether K-ORC may end it within seconds.
+    """The blocker's reason and message, and whether K-ORC may resolve it within seconds.
 
-    On an External plane a wait, and a failure that ends by itself, reads as the cause that K-ORC names (contracts 5).
+    On an External plane, a wait or a temporary failure is classified by the cause that K-ORC reports.
     """
     outage = blocker.phase is Phase.FAILED and korc.temporary(blocker.child)
     if blocker.phase not in (Phase.PROBING, Phase.WAITING) and not outage:
@@ -36,12 +36,12 @@ def said(
     return reasons[blocker.phase], blocker.message, not outage
 
 
-def writes(found: Sequence[ChildState]) -> tuple[Write, ...]:
-    return tuple(write for each in found for write in each.do)
+def writes(states: Sequence[ChildState]) -> tuple[Write, ...]:
+    return tuple(write for each in states for write in each.do)
 
 
 def held(swept: Removing, type_: str, reason: str) -> Decision | None:
-    """The block waits while what was declared once is still being removed (contracts 4.3, 4.8)."""
+    """The block waits while undeclared children are being removed."""
     if not swept.left:
         return None
     message = f"{len(swept.left)} children that are not declared any more are being removed: {swept.left[0]}"
@@ -49,7 +49,7 @@ def held(swept: Removing, type_: str, reason: str) -> Decision | None:
 
 
 def replaced(swept: Removing, was: str, type_: str, reason: str, fields: dict[str, Any]) -> Decision:
-    """The block waits until the children are gone that stand for what it declared before."""
+    """The block waits until the children of its former identity are gone."""
     message = f"The order declared {was} before, which goes first: {'; '.join(swept.left) or 'it is being looked at'}"
     return Decision(verdict=false(type_, reason, message), do=swept.do, fields=fields, stays=swept.stays)
 
@@ -59,5 +59,5 @@ def left_out(block: str, sweeping: Decision | None) -> Decision:
     return (sweeping or Decision(verdict=undeclared(block))).model_copy(update={"fields": {block: None}})
 
 
-def applies(found: ChildState) -> bool:
-    return any(each.act is Act.APPLY for each in found.do)
+def applies(state: ChildState) -> bool:
+    return any(each.act is Act.APPLY for each in state.do)

@@ -1,4 +1,4 @@
-"""The judge of the catalog block: the service behind its probe, its endpoints, what a sweep takes (contracts 4.4)."""
+"""Decides on the catalog block: the service behind its probe, its endpoints, and undeclared children."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ _REASONS = {
 
 
 def decide_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept: Removing, was: str = "") -> Decision:
-    """How the block stands.
+    """The catalog's condition, status and next writes.
 
-    swept  what the spec does not declare any more
-    was    what children stand for that are swept because it is declared no more, in words
+    swept  the removal of undeclared children
+    was    describes a former identity whose children are still being removed
     """
     sweeping = held(swept, reasons.CATALOG_READY, reasons.WAITING_FOR_CATALOG)
     if catalog is None:
@@ -35,7 +35,7 @@ def decide_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept
     service = _decide_service(reg, catalog, seen)
     live, marks = seen.of(manifests.service(reg, catalog)), manifests.marks(reg.order, reg.uid)
     ours = live is not None and service.phase is not Phase.REFUSED
-    # Clients find a service by its type. So it gets endpoints once it is known that the name is free.
+    # Clients find a service by its type, so it gets endpoints only after its name has proved free.
     named = live is not None and (not resource.only_ours("Service", live) or applies(service))
     wanted = catalog.endpoints if named and service.phase not in (Phase.REFUSED, Phase.COLLISION) else ()
     joins = {"serviceID": manifests.service(reg, catalog)}
@@ -79,7 +79,7 @@ def _decide_service(reg: Registration, catalog: Catalog, seen: Seen) -> ChildSta
 
 
 def _status(reg: Registration, catalog: Catalog, seen: Seen, *, ours: bool) -> dict[str, object]:
-    """Rebuilt each time: one row per declared interface, ids as far as they are known."""
+    """Builds `status.catalog`, with one row per declared interface. Unknown ids are empty."""
     service = seen.of(manifests.service(reg, catalog)) if ours else None
     rows = []
     for declared in catalog.endpoints:

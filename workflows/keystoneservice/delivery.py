@@ -1,7 +1,7 @@
-"""An account's password and its way to the service: the Secret of each generation, the round trip through OpenBao.
+"""Manifests for an account's password Secrets and for their delivery through OpenBao.
 
-Source Secret, PushSecret, ExternalSecret live beside the order; External Secrets alone writes what the service reads.
-Bytes are compared on this way, so equal input makes equal bytes (contracts 3.2).
+Source Secret, PushSecret and ExternalSecret live beside the order. Only External Secrets writes the consumer Secret.
+Content is compared byte by byte, so equal input must produce equal bytes.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from workflows.keystoneservice.manifests import Body, Registration, metadata, pa
 from workflows.reconcile.order import OrderRef
 
 PUSH_HASH = "c5c3.io/keystoneservice-push-hash"
-"""Annotation of the PushSecret: the content's digest. No one watches the source Secret; a change of this is a push."""
+"""Annotation of the PushSecret: the content's digest. A change triggers a push; the source Secret is not watched."""
 
 FORCE_SYNC = "external-secrets.io/force-sync"
 """Annotation of the ExternalSecret: the digest and the push that carried it. A change makes it fetch."""
@@ -30,7 +30,7 @@ DEFERRED = "c5c3.io/deferred-metadata"
 ExternalSecret is not written for that metadata alone, because an upgrade must not cause a fetch."""
 
 CACERT = "cacert"
-"""Key of the authority that signs Keystone's certificate, in the plane's credentials and in what is delivered."""
+"""Key of Keystone's CA certificate, in the plane's credentials and in the delivered Secret."""
 
 MAYBE_RECORDED = "c5c3.io/maybe-recorded-only"
 """Annotation of a password's Secret that was made for a user who may be in Keystone already."""
@@ -42,9 +42,9 @@ def password_name(order: OrderRef, generation: int) -> str:
 
 
 def password_secret(reg: Registration, generation: int, *, taken_over: bool = False) -> Body:
-    """Beside the User that refers to it. What is in it is made as it is created, and never written again.
+    """One generation's Secret beside the User. Its password is generated on creation and never overwritten.
 
-    taken_over  K-ORC may find the user in Keystone, and then only records the first password that it is told
+    taken_over  K-ORC may find the user in Keystone, and then records the first password without setting it
     """
     marks = {MAYBE_RECORDED: "true"} if taken_over else None
     return {
@@ -58,7 +58,7 @@ def password_data(password: str) -> dict[str, str]:
 
 
 def generation_of(name: str) -> int | None:
-    """The generation that a password Secret's name ends in, or None; a User whose reference has none is at 1."""
+    """The generation at the end of a password Secret's name, or None."""
     _, marker, number = name.rpartition("-password-v")
     return int(number) if marker and re.fullmatch("0*[1-9][0-9]{0,9}", number) else None
 
@@ -73,27 +73,27 @@ def backup_name(order: OrderRef) -> str:
 
 
 def consumer_name(order: OrderRef) -> str:
-    """The ExternalSecret and the Secret it makes: what services are told to read, so it carries no hash."""
+    """The ExternalSecret and its Secret. Services refer to this name, so it has no hash."""
     return f"{order.name}-credentials"
 
 
 def consumer(order: OrderRef) -> Body:
-    """The Secret that External Secrets makes, by name: it is never written here."""
+    """A reference to the consumer Secret, which only External Secrets writes."""
     return {"kind": "Secret", "metadata": {"name": consumer_name(order), "namespace": order.namespace}}
 
 
 def source_secret(reg: Registration) -> Body:
-    """The source Secret without what is in it."""
+    """The source Secret without its data."""
     return {"kind": "Secret", "metadata": metadata(reg, source_name(reg.order), reg.order.namespace)}
 
 
 def remote_key(order: OrderRef) -> str:
-    """Where OpenBao keeps it, below the store's own path. The namespace is what its policy holds a tenant to."""
+    """The key in OpenBao, below the store's path. OpenBao's policy restricts a tenant to its namespace."""
     return f"openstack/keystone/{order.namespace}/{order.name}/service-accounts/credentials"
 
 
 def clouds_yaml(reg: Registration, account: Account, password: str) -> bytes:
-    """The document that clients log in with: fixed layout, every free text quoted (contracts 3.2)."""
+    """The clients' `clouds.yaml`, with a fixed layout and all free text quoted."""
     plane, domain = reg.plane, account.effective_domain(reg.plane)
     lines = (
         "clouds:",
@@ -114,14 +114,14 @@ def clouds_yaml(reg: Registration, account: Account, password: str) -> bytes:
 
 
 def digest(document: bytes, authority: bytes = b"") -> str:
-    """What stands for the delivered content in annotations."""
+    """Identifies the delivered content in annotations."""
     return hashlib.sha256(document + authority).hexdigest()
 
 
 def source(reg: Registration, account: Account, password: str, authority: str = "") -> Body:
-    """All that is known of the account, as it is pushed whole.
+    """The source Secret with all login details. It is pushed as a whole.
 
-    authority  PEM, of a Keystone that has one of its own. No path in `clouds.yaml` could be right for every client
+    authority  PEM of Keystone's private CA, if any. `clouds.yaml` omits it, because no path would fit every client
     """
     plane, domain = reg.plane, account.effective_domain(reg.plane)
     texts = {
@@ -139,9 +139,9 @@ def source(reg: Registration, account: Account, password: str, authority: str = 
 
 
 def push_secret(reg: Registration, content: str) -> Body:
-    """Mirrors the source Secret to OpenBao, and takes it back there when it is deleted.
+    """Mirrors the source Secret to OpenBao. Deleting the PushSecret deletes that copy.
 
-    content  the digest of the document that is pushed
+    content  the digest of the pushed document
     """
     spec = {
         "deletionPolicy": "Delete",
@@ -154,11 +154,11 @@ def push_secret(reg: Registration, content: str) -> Body:
 
 
 def external_secret(reg: Registration, content: str, synced: str, *, authority: bool = False) -> Body:
-    """Makes the Secret that the service reads, of what OpenBao holds.
+    """Fetches the consumer Secret from OpenBao.
 
-    content    the digest of the document that was pushed
-    synced     `status.syncedResourceVersion` of the PushSecret, which moves with each push
-    authority  whether there is one to deliver
+    content    the digest of the pushed document
+    synced     `status.syncedResourceVersion` of the PushSecret, which changes with each push
+    authority  a CA certificate is delivered too
     """
     key = remote_key(reg.order)
     spec = {
@@ -175,7 +175,7 @@ def external_secret(reg: Registration, content: str, synced: str, *, authority: 
 
 
 def _interface(plane: ControlPlane) -> str:
-    """A plain word where it is one of the plane's words; a plane that admission has not seen may say anything."""
+    """Quotes an unknown interface, because a plane that has bypassed admission can contain any text."""
     word = plane.service_interface
     return word if word in ("public", "internal", "admin") else _quoted(word)
 
@@ -185,7 +185,7 @@ def _data(texts: dict[str, str]) -> dict[str, str]:
 
 
 def _quoted(text: str) -> str:
-    """A JSON string, which is a YAML one but for the characters that YAML wants escaped."""
+    """A YAML string: JSON, with the additional escapes that YAML requires."""
     return _UNPRINTABLE.sub(lambda found: f"\\u{ord(found[0]):04x}", json.dumps(text, ensure_ascii=False))
 
 

@@ -1,4 +1,4 @@
-"""May this registration be served at all, and what a gate's answer reads on its two blocks (contracts 4.3)."""
+"""The consent gate of a KeystoneService, and the verdicts of undeclared blocks."""
 
 from __future__ import annotations
 
@@ -41,10 +41,10 @@ _GATED = frozenset({gates.CONTROL_PLANE_NOT_FOUND, gates.WAITING_FOR_ADMIN_CREDE
 
 
 def swept(status: dict[str, Any], generation: int, block: str) -> bool:
-    """Whether a pass has found, of the order as it is now, that nothing is left that the block does not declare.
+    """True if a reconciliation of this generation has found no undeclared children of the block.
 
-    It has if the condition is True. A gate says True of a block that is not declared without a look, and then the other
-    block's condition shows that it was a gate that spoke.
+    A True condition proves that, unless a gate has set it: a gate reports an undeclared block as True without reading
+    its children. The other block's reason reveals that case.
     """
     conditions = status.get("conditions") or []
     if any(each.get("reason") in _GATED for each in conditions):

@@ -1,7 +1,7 @@
-"""Which children stand for another identity than the order declares: a block was taken out and put back in meanwhile.
+"""Finds the children of a former identity, left when a block was removed and added again with other names.
 
-K-ORC never changes a reference, and renames a row in Keystone without asking who has the new name. So such children go
-as a swept block's do, and what is declared now is made after them, behind its own probe and claim.
+K-ORC never changes a reference, and renames a resource in Keystone without checking that the new name is free. So these
+children are removed like undeclared ones. The new identity is created afterwards, behind its own probe and claim.
 """
 
 from __future__ import annotations
@@ -19,36 +19,37 @@ from workflows.reconcile.naming import claim_name, keystone_name_key
 from workflows.reconcile.steps import StepInput
 
 Claims = frozenset[str] | None
-"""Which the order holds of the claims that tell. None before they were read: what may stand for another identity does.
+"""The `deciding_claims` that the order holds. None before they are read; every candidate counts as replaced then.
 
-A child goes only if the order holds the claim of what it stands for: then the order made it under that name. One that
-differs otherwise was edited by somebody, or comes from the reference operator, which claims nothing: it is put right.
+A child is replaced only if the order holds the claim of the child's identity, which proves that the order created it
+under that name. Any other differing child is corrected in place. It was edited, or comes from the reference operator,
+which makes no claims.
 """
 
 
 class Replaced(Model):
-    """What has to go before what is declared can be made: the children's names, and in words what they stand for."""
+    """The names of the children to remove first, and a description of their identity."""
 
     names: frozenset[str] = frozenset()
     was: str = ""
 
 
 def replaced(block: str, reg: Registration, spec: KeystoneServiceSpec, seen: Seen, claims: Claims) -> Replaced:
-    """What of a declared block's children stands for another identity."""
+    """The children of a declared block that belong to a former identity."""
     if block == "catalog":
         return _replaced_catalog(reg, spec.catalog, seen, claims) if spec.catalog else Replaced()
     return _replaced_account(reg, spec.account, seen, claims) if spec.account else Replaced()
 
 
 def claimed(block: str, reg: Registration, spec: KeystoneServiceSpec) -> tuple[str, ...]:
-    """The claims of what the block declares."""
+    """The claims of the block's declared identity."""
     if block == "catalog":
         return _service_claims(reg, spec.catalog) if spec.catalog else ()
     return _claimed(reg, spec.account) if spec.account else ()
 
 
 def deciding_claims(block: str, reg: Registration, spec: KeystoneServiceSpec, seen: Seen) -> tuple[str, ...]:
-    """The claims that tell whether what differs is another."""
+    """The claims that distinguish a former identity from an edited child."""
     if block == "catalog":
         former = _former_service_claim(reg, spec.catalog, seen) if spec.catalog else ()
     else:
@@ -81,7 +82,7 @@ def _replaced_catalog(reg: Registration, catalog: Catalog, seen: Seen, claims: C
     if live is None or all(live.get(field) == declared[field] for field in ("type", "name")):
         return Replaced()
     if "name" not in live:
-        # It gets the name that is declared, if that is the one it was claimed for.
+        # An unnamed service gets the declared name if the order has claimed that name.
         if claims is not None and not claims.isdisjoint(_service_claims(reg, catalog)):
             return Replaced()
     elif claims is not None and claims.isdisjoint(_former_service_claim(reg, catalog, seen)):
@@ -91,23 +92,23 @@ def _replaced_catalog(reg: Registration, catalog: Catalog, seen: Seen, claims: C
 
 
 def _replaced_account(reg: Registration, account: Account, seen: Seen, claims: Claims) -> Replaced:
-    """Domain, project or user, each with what refers to it; with the user the passwords that it had."""
+    """A former domain, project or user with its dependents, including the user's passwords."""
     project, user = manifests.project(reg, account), manifests.user(reg, account, 1, None)
     same_user, same_project = (claim in (claims or ()) for claim in _claimed(reg, account))
-    same_project = same_project and account.project.create  # nobody holds one for a project that is only referred to
+    same_project = same_project and account.project.create  # a referenced project is never claimed
     known = claims is None or not claims.isdisjoint(_former_claims(reg, account, seen))
     was = [] if same_project or same_user or not known else _domain(reg, account, seen, claims)
     names = ["domain"] if was else []
-    was += _another(_own(reg, project, seen), project, same=same_project, known=known, whatever=bool(was))
+    was += _another(_own(reg, project, seen), project, same=same_project, known=known, cascade=bool(was))
     names += ["project"] if was else []
-    was += _another(_own(reg, user, seen), user, same=same_user, known=known, whatever=bool(was))
+    was += _another(_own(reg, user, seen), user, same=same_user, known=known, cascade=bool(was))
     if not was:
         return Replaced()
     return Replaced(names=_names(reg, seen, *names, "user", "password-v", "assign-"), was=", ".join(was))
 
 
 def bound_to(reg: Registration, account: Account, seen: Seen) -> str:
-    """The Domain object that user or project refer to already, empty if there are none."""
+    """The Domain object that the existing user or project refers to, or empty."""
     handles = (manifests.domain_name(reg.order), reg.plane.domain_handle)
     for body in (manifests.user(reg, account, 1, None), manifests.project(reg, account)):
         refers = (_resource(_own(reg, body, seen)) or {}).get("domainRef")
@@ -117,7 +118,7 @@ def bound_to(reg: Registration, account: Account, seen: Seen) -> str:
 
 
 def _domain(reg: Registration, account: Account, seen: Seen, claims: Claims) -> list[str]:
-    """The domain that user or project are in, if it is another than the declared one, in words."""
+    """Describes the domain of the existing user or project, if it differs from the declared domain."""
     own, plane = manifests.domain_name(reg.order), reg.plane
     wanted = manifests.domain(reg.model_copy(update={"bound": own}), account)
     if wanted and account.domain_name and (was := _another(_own(reg, wanted, seen), wanted)):
@@ -125,7 +126,7 @@ def _domain(reg: Registration, account: Account, seen: Seen, claims: Claims) -> 
     bound = bound_to(reg, account, seen)
     if bound == own and not account.domain_name:
         return ["the domain of an import of its own"]
-    # The plane's admin domain may have been the declared one when they were made, and renamed since: a claim tells.
+    # The admin domain may have been renamed since they were created in it. The claims decide.
     if bound == plane.domain_handle and account.domain_name not in ("", plane.admin_domain):
         former = claims is None or not claims.isdisjoint(_former_claims(reg, account, seen))
         return [f"domain {plane.admin_domain!r}"] if former else []
@@ -133,31 +134,34 @@ def _domain(reg: Registration, account: Account, seen: Seen, claims: Claims) -> 
 
 
 def _claimed(reg: Registration, account: Account) -> tuple[str, str]:
-    """Of the user and of the project."""
+    """The claims of the user and of the project."""
     return manifests.user_claim(reg, account), manifests.project_claim(reg, account)
 
 
 def _former_service_claim(reg: Registration, catalog: Catalog, seen: Seen) -> tuple[str, ...]:
-    """What the live service would be claimed by."""
+    """The claim names of the live service."""
     live = _resource(_own(reg, manifests.service(reg, catalog), seen))
     if live is None:
         return ()
-    there = catalog.model_copy(update={"service_type": str(live.get("type")), "service_name": str(live.get("name"))})
-    return _service_claims(reg, there)
+    former = catalog.model_copy(update={"service_type": str(live.get("type")), "service_name": str(live.get("name"))})
+    return _service_claims(reg, former)
 
 
 def _service_claims(reg: Registration, catalog: Catalog) -> tuple[str, ...]:
-    """As the service's claim is called now, and was called by earlier releases."""
+    """The service's claim name in this release and in earlier ones."""
     return manifests.service_claim(reg, catalog), manifests.folded_service_claim(reg, catalog)
 
 
 def _former_claims(reg: Registration, account: Account, seen: Seen) -> tuple[str, ...]:
-    """What the live user and project are claimed by: in the domain of the account's own import if they refer to it,
-    else in the plane's admin domain, as it is called now."""
+    """The claim names of the live user and project.
+
+    Their domain is that of the account's own import if they refer to it, and otherwise the plane's current admin
+    domain.
+    """
     own = manifests.domain_name(reg.order)
     imported = {"kind": "Domain", "metadata": {"name": own, "namespace": reg.plane.namespace}}
-    asked = (_resource(_own(reg, imported, seen)) or {}).get("name")
-    domain = str(asked) if asked and bound_to(reg, account, seen) == own else reg.plane.admin_domain
+    imported_name = (_resource(_own(reg, imported, seen)) or {}).get("name")
+    domain = str(imported_name) if imported_name and bound_to(reg, account, seen) == own else reg.plane.admin_domain
     bodies = (manifests.user(reg, account, 1, None), manifests.project(reg, account))
     live = [(body["kind"], _resource(_own(reg, body, seen))) for body in bodies]
     return tuple(
@@ -168,15 +172,16 @@ def _former_claims(reg: Registration, account: Account, seen: Seen) -> tuple[str
 
 
 def _another(
-    live: KorcObject | None, wanted: Body, *, same: bool = False, known: bool = True, whatever: bool = False
+    live: KorcObject | None, wanted: Body, *, same: bool = False, known: bool = True, cascade: bool = False
 ) -> list[str]:
-    """Whether the child stands for something else than what is wanted, in words. Keystone's names are compared as it
-    compares them. An import stands for another only if it asked for that and found it: what it found may have been
-    renamed since, and what it asks may have been edited.
+    """Describes the child if it belongs to another identity than `wanted`. Names are compared as in Keystone.
 
-    same      the order holds the claim of what is wanted, so another name on it is somebody's edit
-    known     the order holds a claim of what is there; one without a name yet has none
-    whatever  it goes in any case, for what it refers to goes
+    An import differs only if both its filter and its result differ, because the resource may have been renamed or the
+    filter edited.
+
+    same     the order holds the wanted identity's claim, so a different name is an edit
+    known    the order holds the live identity's claim; an unnamed child has no such claim
+    cascade  the child refers to a replaced child, and so is replaced too
     """
     resource = _resource(live)
     if live is None or resource is None:
@@ -188,7 +193,7 @@ def _another(
     wants = keystone_name_key(declared["name"])
     differs = not same and keystone_name_key(name) != wants and (not found or keystone_name_key(found) != wants)
     differs = differs and ((imported and bool(live.status.id)) or (not imported and (known or not name)))
-    return [f"{wanted['kind'].lower()} {name!r}"] if whatever or policy or differs else []
+    return [f"{wanted['kind'].lower()} {name!r}"] if cascade or policy or differs else []
 
 
 def _own(reg: Registration, body: Body, seen: Seen) -> KorcObject | None:
@@ -201,12 +206,12 @@ def _resource(live: KorcObject | None) -> dict[str, Any] | None:
 
 
 def resource_of(spec: dict[str, Any]) -> dict[str, Any]:
-    """What a child is to be, or to find."""
+    """The resource of a managed child, or the filter of an import."""
     return spec.get("resource") or (spec.get("import") or {}).get("filter") or {}
 
 
 def _names(reg: Registration, seen: Seen, *suffixes: str) -> frozenset[str]:
-    """The order's children of these names; a suffix that ends in a dash, or in a generation's `v`, begins several."""
+    """The names of the order's children with these suffixes. A suffix that ends in `-` or `-v` matches as a prefix."""
     start, marks = manifests.prefix(reg.order), manifests.marks(reg.order, reg.uid)
     exact = {f"{start}{each}" for each in suffixes}
     several = tuple(each for each in exact if each.endswith(("-", "-v")))

@@ -54,7 +54,7 @@ KIND = OrderKind(
     ),
     children=_CHILDREN,
     marks=manifests.marks,
-    keeps=lambda task, _seen: sweep.keeps(task.ref, KeystoneServiceSpec.model_validate(task.order.spec)),
+    keeps=lambda inputs, _seen: sweep.keeps(inputs.ref, KeystoneServiceSpec.model_validate(inputs.order.spec)),
     ids=identity.reported_ids,
     removal="remove_registration",
     stages=(Delete(_CHILDREN), RELEASE_CLAIMS),

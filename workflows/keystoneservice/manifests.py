@@ -1,7 +1,7 @@
-"""What a KeystoneService's children in the plane's namespace should be: names and bodies, nothing else (contracts 3.1).
+"""Names and manifests of a KeystoneService's children in the plane's namespace.
 
-A body is complete and deterministic: applying it twice changes nothing. Passwords and their delivery are in `delivery`,
-what of all this a sweep leaves in `sweep`.
+A manifest is complete and deterministic, so applying it twice changes nothing. `delivery` has the manifests for
+passwords, and `sweep` lists the declared children.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ from workflows.reconcile.ownership import Marks, owners
 
 FINALIZER = finalizer("KeystoneService")
 GENERATION = "cobaltcore.c5c3.io/password-generation"
-"""Annotation of the managed User. Emptied by whoever wants a new password (contracts 4.7)."""
+"""Annotation of the managed User. Emptying it requests a new password."""
 
 Body = dict[str, Any]
 
 
 class Registration(Model):
-    """What every child is made of: the order, the uids that owner references need, and the plane.
+    """The input of every manifest: the order, the uids for owner references, and the plane.
 
-    bound  the Domain object that user or project refer to already, for K-ORC never changes a reference
+    bound  the Domain object that user or project refer to already; K-ORC never changes a reference
     """
 
     order: OrderRef
@@ -41,39 +41,39 @@ class Registration(Model):
 
 
 def prefix(order: OrderRef) -> str:
-    """`<name>-<8 hex>-registration-`; the hash is over `<namespace>/<name>`, for the kind lives on no other cluster."""
-    return f"{order.name}-{_eight(order.key)}-registration-"
+    """`<name>-<8 hex>-registration-`. The hash covers `<namespace>/<name>`, because the kind lives on one cluster."""
+    return f"{order.name}-{_short_hash(order.key)}-registration-"
 
 
-@lru_cache(maxsize=4096)  # asked for every child at every judgement
-def _eight(text: str) -> str:
+@lru_cache(maxsize=4096)  # called for every child in every decision
+def _short_hash(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:8]
 
 
 def labels(order: OrderRef) -> dict[str, str]:
-    """Both labels of every child, by which it is known as this order's in any namespace."""
+    """The two labels that identify the order's children in any namespace."""
     stem = "c5c3.io/keystoneservice"
     return {f"{stem}-name": order.name, f"{stem}-namespace": order.namespace}
 
 
 @lru_cache(maxsize=1024)
 def marks(order: OrderRef, uid: str) -> Marks:
-    """By what the order's children are known.
+    """The marks of the order's children.
 
-    What services read does not carry the prefix. Of the two that bear its name only the ExternalSecret is the order's:
-    External Secrets copies that one's labels onto the Secret, and takes the Secret back itself.
+    The consumer name has no prefix, and only the ExternalSecret of that name counts as a child. External Secrets copies
+    its labels to the Secret and removes the Secret itself.
     """
     also = (f"ExternalSecret/{order.name}-credentials",)
     return Marks(labels=labels(order), prefix=prefix(order), also=also, owner=uid)
 
 
 def password_prefix(order: OrderRef) -> str:
-    """How every generation's password Secret is called, but for the number."""
+    """The name of a password Secret without its generation."""
     return f"{prefix(order)}password-v"
 
 
 def metadata(reg: Registration, name: str, namespace: str, annotations: dict[str, str] | None = None) -> Body:
-    """Labels always; an owner reference only beside the order, for Kubernetes knows none across namespaces."""
+    """A child's metadata. Only children beside the order have owner references, which cannot cross namespaces."""
     meta: Body = {"name": name, "namespace": namespace, "labels": labels(reg.order)}
     if annotations:
         meta["annotations"] = annotations
@@ -99,18 +99,18 @@ def endpoint(reg: Registration, declared: Endpoint) -> Body:
 
 
 def service_claim(reg: Registration, catalog: Catalog) -> str:
-    """The Lease that stands for this entry of the plane's catalog (contracts 14.3)."""
+    """The Lease that claims this entry of the plane's catalog."""
     name = catalog.effective_name(reg.order.name)
     return claim_name(reg.plane.key, "Service", catalog.service_type, name, exact=True)
 
 
 def folded_service_claim(reg: Registration, catalog: Catalog) -> str:
-    """What earlier releases called that Lease, for all spellings of the name."""
+    """The Lease by which earlier releases claimed all spellings of the name."""
     return claim_name(reg.plane.key, "Service", catalog.service_type, catalog.effective_name(reg.order.name))
 
 
 def domain(reg: Registration, account: Account) -> Body | None:
-    """The import of the account's domain; None where the plane's own import of its admin domain serves."""
+    """The import of the account's domain; None if the plane's import of its admin domain is used."""
     own = domain_name(reg.order)
     if domain_handle(reg, account) != own:
         return None
@@ -118,16 +118,16 @@ def domain(reg: Registration, account: Account) -> Body | None:
 
 
 def domain_handle(reg: Registration, account: Account) -> str:
-    """The Domain object that project and user refer to: the one they are bound to, or the one that serves now.
+    """The Domain object for project and user. An existing reference takes precedence.
 
-    The names are compared exactly: Keystone may take two spellings for one domain, and an import too many is harmless.
+    Names are compared exactly. Keystone may treat two spellings as one domain, but a redundant import is harmless.
     """
     same = account.effective_domain(reg.plane) == reg.plane.admin_domain
     return reg.bound or (reg.plane.domain_handle if same else domain_name(reg.order))
 
 
 def domain_name(order: OrderRef) -> str:
-    """The Domain import that is the order's own."""
+    """The order's own Domain import."""
     return f"{prefix(order)}domain"
 
 
@@ -137,7 +137,7 @@ def project_probe(reg: Registration, account: Account) -> Body:
 
 
 def project(reg: Registration, account: Account) -> Body:
-    """The project to create, or the import of one that is referenced and never deleted."""
+    """The managed Project, or the import of a referenced project, which is never deleted."""
     if account.project.create:
         return _managed(reg, "Project", "project", _project(reg, account))
     return _import(reg, "Project", "project", _project(reg, account))
@@ -150,7 +150,7 @@ def user_probe(reg: Registration, account: Account) -> Body:
 def user(reg: Registration, account: Account, generation: int, mark: str | None) -> Body:
     """The managed User with this generation's password.
 
-    mark  what the annotation should say; None leaves it out, and so to whoever wrote it
+    mark  the value of the generation annotation; None leaves the annotation to its last writer
     """
     resource = {
         **_user(reg, account),
@@ -161,18 +161,18 @@ def user(reg: Registration, account: Account, generation: int, mark: str | None)
 
 
 def user_claim(reg: Registration, account: Account) -> str:
-    """The Lease that stands for this user."""
+    """The Lease that claims this user."""
     name = account.effective_user(reg.order.name)
     return claim_name(reg.plane.key, "User", account.effective_domain(reg.plane), name)
 
 
 def project_claim(reg: Registration, account: Account) -> str:
-    """The Lease that stands for this project, if it is to be created: a KeystoneProject of its name wants the same."""
+    """The Lease that claims a created project. A KeystoneProject of the same name competes for it."""
     return claim_name(reg.plane.key, "Project", account.effective_domain(reg.plane), account.project.name)
 
 
 def roles(account: Account) -> tuple[str, ...]:
-    """The roles to bind. Keystone takes some spellings for one role, which is bound once, as first spelled (14.10)."""
+    """The roles to bind. Of several spellings that Keystone treats as one role, the first is used."""
     first: dict[str, str] = {}
     for role in account.roles:
         first.setdefault(keystone_name_key(role), role)
@@ -181,13 +181,13 @@ def roles(account: Account) -> tuple[str, ...]:
 
 @lru_cache(maxsize=1024)
 def role_slug(role: str) -> str:
-    """At most 25 bytes that may stand in an object's name and differ for different roles (contracts 4.6)."""
+    """Identifies the role in object names, in at most 25 bytes."""
     base = re.sub("[^a-z0-9]+", "-", role.lower()).strip("-")[:16]
-    return f"{base}-{_eight(role)}"
+    return f"{base}-{_short_hash(role)}"
 
 
 def role_import(reg: Registration, role: str) -> Body:
-    """Roles are global, so no domain is named; each order imports for itself, so that none deletes another's."""
+    """Roles are global, so the filter has no domain. Imports are not shared, so no order deletes another's."""
     return _import(reg, "Role", f"role-{role_slug(role)}", {"name": role})
 
 

@@ -1,6 +1,6 @@
-"""The judge of the way to the service: source Secret, PushSecret, OpenBao, ExternalSecret, consumer Secret (4.7).
+"""Decides on the delivery: source Secret, PushSecret, OpenBao, ExternalSecret, consumer Secret.
 
-Secrets are compared by what stands for their values; no value is seen here.
+Secrets are compared by fingerprints. Their values never reach this module.
 """
 
 from __future__ import annotations
@@ -17,19 +17,19 @@ from workflows.reconcile.ownership import includes, refusal
 from workflows.reconcile.verdict import Act, Decision, Verdict, Write, false
 
 SOURCE_DELETED = "SourceDeleted"
-"""External Secrets' word, since its chart 2.3, for a PushSecret that has stopped because its source was missing."""
+"""The reason of a PushSecret that stopped because its source was missing (External Secrets chart 2.3 and later)."""
 
 _STALE_PAUSE = timedelta(seconds=10)
 
 _FETCHED = ("password", "clouds.yaml", delivery.CACERT)
-"""The delivered keys that tell whether the Secret is current. An authority may be renewed alone."""
+"""The keys that show whether the consumer Secret is current. The CA certificate can change on its own."""
 
 
 class Content(Model):
-    """What is to be delivered, by what stands for it.
+    """Fingerprints of the content to deliver.
 
-    digest  of the clouds.yaml document, as the annotations say it
-    source  each key of the source Secret to its value's fingerprint
+    digest   of `clouds.yaml` and the CA certificate, as in the annotations
+    source   the fingerprint of each value of the source Secret
     expires  when Keystone stops accepting the password
     """
 
@@ -39,9 +39,9 @@ class Content(Model):
 
 
 def decide_publish(reg: Registration, generation: int, content: Content | None, seen: Seen) -> Decision:
-    """How the delivery stands: ready once the service's Secret holds the current password (row A19).
+    """The delivery is ready once the consumer Secret holds the current password.
 
-    content  None when the generation's password cannot be read
+    content  None if the generation's password cannot be read
     """
     if content is None:
         name = f"Secret {reg.plane.namespace}/{delivery.password_name(reg.order, generation)}"
@@ -68,20 +68,22 @@ def _push(reg: Registration, content: Content, seen: Seen) -> Decision | None:
         return decision
     pushed, external = seen.of(push), seen.of(delivery.external_secret(reg, "", ""))
     assert pushed is not None
-    if _taken_back(pushed):
-        # It does not look at its source again. It has nothing in OpenBao now, which its deletion would take along.
-        message = f"{the(push)} is deleted and made anew, for its source Secret was gone for a time{_words(pushed)}"
+    if _source_deleted(pushed):
+        # This PushSecret never reads its source again. Deleting it is safe, because it has nothing left in OpenBao.
+        message = (
+            f"{the(push)} is deleted and made anew, for its source Secret was gone for a time{_ready_detail(pushed)}"
+        )
         return _wait(message).model_copy(update={"do": (write(Act.DELETE, push, exact=True),)})
     before = external.metadata.annotations.get(delivery.FORCE_SYNC, "") if external else ""
     if not _fresh(pushed, before, content.digest):
-        return _wait(f"{the(push)} has not brought the password to OpenBao yet{_words(pushed)}")
+        return _wait(f"{the(push)} has not brought the password to OpenBao yet{_ready_detail(pushed)}")
     return None
 
 
 def _foreign_secret(reg: Registration, seen: Seen) -> Decision | None:
     external, consumer = seen.of(delivery.external_secret(reg, "", "")), seen.of(delivery.consumer(reg.order))
     if external is None and consumer is not None and not _fetched(consumer, reg):
-        # External Secrets would take it over without a word, drop its keys, and delete it with the ExternalSecret.
+        # External Secrets would silently adopt the Secret, drop its keys, and delete it with the ExternalSecret.
         message = refusal("Secret", reg.order.namespace, delivery.consumer_name(reg.order))
         return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, message))
     return None
@@ -103,8 +105,8 @@ def _fetch(reg: Registration, content: Content, seen: Seen) -> Decision | None:
         return decision
     if not current:
         state = "does not hold the current password yet" if consumer else "does not exist yet"
-        words = _words(seen.of(fetch))
-        waiting = _wait(f"{the(delivery.consumer(reg.order))} {state}: {the(fetch)}{words}")
+        detail = _ready_detail(seen.of(fetch))
+        waiting = _wait(f"{the(delivery.consumer(reg.order))} {state}: {the(fetch)}{detail}")
         return waiting.model_copy(update={"do": _push_again(push, external, consumer, seen)})
     return None
 
@@ -147,9 +149,9 @@ def _push_again(push: Body, external: KorcObject | None, consumer: KorcObject | 
 def _unless_declared(
     reg: Registration, wanted: Body, seen: Seen, data: dict[str, str] | None = None
 ) -> Decision | None:
-    """The write that makes the object what it should be, or why there can be none; None when it is so.
+    """The write that updates the object, or the obstacle to that write. None if the object is as declared.
 
-    data  of a Secret, what it should hold; what others have put there besides stays
+    data  the fingerprints that a Secret must have; additional keys stay
     """
     live = seen.of(wanted)
     if live is not None:
@@ -158,8 +160,8 @@ def _unless_declared(
             return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, early.message))
         if early is not None:
             return _wait(early.message)
-        # The reference operator leaves the labels off. To add them is to have all pushed and fetched again, so they
-        # come with the next change that has this effect anyway.
+        # The reference operator omits the labels. Adding them causes a push and a fetch, so they are added with the
+        # next change that causes both anyway.
         controlled = manifests.marks(reg.order, reg.uid).controls(live.metadata)
         inherited = Inherited(labels=Inherited.of(wanted["metadata"]).labels)
         bare = inherited.onto({**wanted, "metadata": _without(wanted["metadata"], "labels")})
@@ -179,7 +181,7 @@ def _without(metadata: Body, field: str) -> Body:
 
 
 def _fetched(consumer: KorcObject, reg: Registration) -> bool:
-    """Whether External Secrets made it for the order. One out of a backup has the order's labels and no owner."""
+    """True if External Secrets created the Secret for the order. A restored one has its labels and no owner."""
     name, owners = delivery.consumer_name(reg.order), consumer.metadata.owner_references
     if not owners:
         return all(consumer.metadata.labels.get(key) == value for key, value in manifests.labels(reg.order).items())
@@ -187,9 +189,9 @@ def _fetched(consumer: KorcObject, reg: Registration) -> bool:
 
 
 def _fresh(pushed: KorcObject, before: str, digest: str) -> bool:
-    """Whether OpenBao has this content: `Ready` alone may speak of an earlier push (contracts 13).
+    """True if OpenBao has this content. `Ready` alone may refer to an earlier push.
 
-    before  the ExternalSecret's annotation: the content that was fetched last, and the push that had carried it
+    before  the ExternalSecret's annotation: the digest that was fetched last, and the version of its push
     """
     ready = find(pushed.status.conditions, "Ready")
     synced = pushed.status.synced_resource_version
@@ -199,14 +201,14 @@ def _fresh(pushed: KorcObject, before: str, digest: str) -> bool:
     return content in ("", digest) or synced != push
 
 
-def _taken_back(pushed: KorcObject) -> bool:
-    """Whether External Secrets has pushed while the source was missing, and so deleted what it had pushed before."""
+def _source_deleted(pushed: KorcObject) -> bool:
+    """True if External Secrets found the source missing and deleted the copy in OpenBao."""
     ready = find(pushed.status.conditions, "Ready")
     return ready is not None and ready.status == "False" and ready.reason == SOURCE_DELETED
 
 
-def _words(child: KorcObject | None) -> str:
-    """External Secrets' last words on an object, or that there are none yet."""
+def _ready_detail(child: KorcObject | None) -> str:
+    """The object's `Ready` condition, as a suffix for a message."""
     ready = find(child.status.conditions, "Ready") if child else None
     if ready is None:
         return " (External Secrets has not reported on it yet)"

@@ -1,11 +1,11 @@
-"""KeystoneService's conditions and their reasons (contracts 4.3 to 4.5; the CRD reference lists them)."""
+"""KeystoneService's conditions and reasons."""
 
 from __future__ import annotations
 
 CATALOG_READY = "CatalogReady"
 ACCOUNT_READY = "AccountReady"
 CONDITIONS = (CATALOG_READY, ACCOUNT_READY)
-"""Every sub-condition of the kind, in the order people read them."""
+"""The kind's sub-conditions, in display order."""
 
 # Either block
 NAMESPACE_NOT_ALLOWED = "NamespaceNotAllowed"
@@ -28,5 +28,5 @@ WAITING_FOR_ACCOUNT = "WaitingForServiceAccounts"
 ACCOUNT_FAILED = "ServiceAccountsFailed"
 ACCOUNT_ERROR = "ServiceAccountError"
 
-# The one event
+# Events
 SCHEDULED_ROTATION_DEFERRED = "ScheduledRotationDeferred"

@@ -1,4 +1,4 @@
-"""What of a KeystoneService's children stays, in which order the rest goes, which block waits for it (4.8)."""
+"""The children that a KeystoneService declares, and the order in which each block removes the others."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from workflows.keystoneservice.manifests import password_prefix, prefix, role_sl
 from workflows.reconcile.order import OrderRef
 
 BESIDE_THE_PLANE = ("RoleAssignment", "Role", "Endpoint", "Service", "User", "Project", "Domain")
-"""K-ORC's kinds, dependents first: it would sort them by its finalizers, with a failed attempt for each."""
+"""K-ORC's kinds, dependents first. Its finalizers would enforce this order too, with a failed attempt for each."""
 
 BESIDE_THE_ORDER = ("PushSecret", "ExternalSecret")
 SECRETS = "Secret"
-"""Last of all, in the order's namespace and then in the plane's, once if that is the same."""
+"""Removed last: in the order's namespace, and then in the plane's if that differs."""
 
 
 KINDS = {
@@ -25,16 +25,16 @@ KINDS = {
 
 
 def keeps(order: OrderRef, spec: KeystoneServiceSpec) -> Callable[[str], bool]:
-    """Whether a child of a name stays. Passwords stay with their account: superseded ones go when K-ORC says so."""
+    """Selects the children that stay, by name. The account step deletes passwords once K-ORC has applied the next."""
     names, passwords = declared(order, spec), password_prefix(order)
     return lambda name: name in names or (spec.account is not None and name.startswith(passwords))
 
 
 def declared(order: OrderRef, spec: KeystoneServiceSpec) -> frozenset[str]:
-    """The names of all that the spec asks for, probes included: what undecided ones ask is decided elsewhere.
+    """The names of all declared children. Probes are included, because `gated` decides when to delete them.
 
-    The domain import stays with the account that names its domain, even when the plane's own would serve by now: user
-    and project refer to it, and K-ORC never changes that.
+    An account that names its domain keeps its own import even if the plane's import would now fit, because K-ORC never
+    changes the references of user and project.
     """
     start = prefix(order)
     names: set[str] = set()

@@ -21,11 +21,11 @@ with workflow.unsafe.imports_passed_through():
 
 
 class Rotated(Model):
-    """What `rotate` answers.
+    """The result of `rotate`.
 
-    generation  of the password that is wanted now
-    delivered   whether the service's Secret holds it
-    waits_on    what it waits on, in words, if it does not
+    generation  the wanted password generation
+    delivered   the consumer Secret holds that password
+    waits_on    the obstacle, if it is not delivered
     """
 
     generation: int
@@ -35,7 +35,7 @@ class Rotated(Model):
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
 class KeystoneService(Serving):
-    """Registers what the order declares and keeps it so."""
+    """Keeps the order's catalog entry and account as declared."""
 
     kind = KIND
 
@@ -72,7 +72,7 @@ class KeystoneService(Serving):
 
     @workflow.update(description="Give the account a new password. Answers with its generation, and what it waits on.")
     async def rotate(self) -> Rotated:
-        # A run begins with a pass, and knows nothing of the account before.
+        # The account is unknown until the run's first reconciliation has ended.
         await workflow.wait_condition(lambda: self._reconciles_ended > 0 or self._closing)
         if (reason := self._why_not()) is not None:
             raise ApplicationError(reason, type="NotRotated")
@@ -105,7 +105,7 @@ class KeystoneService(Serving):
         """Why no password can be rotated now; None when one can."""
         if self._closing:
             return f"this run of {self.ref.key} is over; ask again"
-        if not self.order.uid:  # the first pass of a run may fail to read it
+        if not self.order.uid:  # the first reconciliation may fail to read the order
             return f"{self.ref.key} could not be read yet ({self.describe().note}); ask again"
         if not self.order.spec.get("account"):
             return f"{self.ref.key} declares no account, so there is no password to rotate"
