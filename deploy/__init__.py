@@ -1,1 +1,1 @@
-"""What runs on Temporal and what runs it is deployed from here."""
+"""CRDs, charts, the image, the OpenBao bootstrap and the local stack."""

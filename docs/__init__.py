@@ -1,1 +1,1 @@
-"""The documentation: pages in Markdown, and what is generated into them."""
+"""The documentation: Markdown pages and generated tables."""

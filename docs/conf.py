@@ -1,7 +1,4 @@
-"""How Sphinx builds the pages, and the directives that put generated tables into them.
-
-Everything comes from this repository: no page of elsewhere is asked while it builds.
-"""
+"""Sphinx configuration and the directives for generated tables. The build needs no network."""
 
 from __future__ import annotations
 
@@ -32,7 +29,7 @@ nitpicky = True
 
 
 class _Generated(SphinxDirective):
-    """A directive whose arguments go to a function that answers Markdown."""
+    """A directive whose arguments go to a function that returns Markdown."""
 
     make: ClassVar[Callable[..., str]]
     has_content = False
@@ -70,7 +67,6 @@ class Settings(_Generated):
 
 
 def setup(app: Sphinx) -> dict[str, bool]:
-    """Sphinx calls it."""
     for name, directive in (
         ("crd-fields", Fields),
         ("crd-rules", Rules),

@@ -1,7 +1,6 @@
-"""Tables that the pages take from the product itself: the kinds' fields and rules, and the settings.
+"""Markdown tables of the kinds' fields and rules and of the settings.
 
-They are Markdown, made anew in each build from the definitions and the settings' own classes, so they cannot be out of
-date; nothing of them is kept in the repository.
+Each build generates them from the CRDs and the settings classes, so they cannot go stale. They are not committed.
 """
 
 from __future__ import annotations
@@ -64,7 +63,7 @@ def rules(plural: str) -> str:
 
 
 def validations(plural: str) -> list[tuple[str, Schema]]:
-    """Every rule with the path of what it is about."""
+    """Every rule with the path of its field."""
     schema = _schema(plural)
     found = [
         (rule.get("fieldPath", "").removeprefix(".") or "", rule) for rule in schema.get("x-kubernetes-validations", [])
@@ -77,7 +76,7 @@ def validations(plural: str) -> list[tuple[str, Schema]]:
 
 
 def columns(plural: str) -> str:
-    """What `kubectl get` shows."""
+    """The columns of `kubectl get`."""
     shown = _version(plural)["additionalPrinterColumns"]
     return _table(("column", "taken from"), [(each["name"], _code(each["jsonPath"])) for each in shown])
 
@@ -168,12 +167,12 @@ def _first(text: str) -> str:
 
 
 def _text(text: str) -> str:
-    """Plain text as Markdown says it."""
+    """Escapes plain text for Markdown."""
     return re.sub(r"([\\`*_\[\]<>|$])", r"\\\1", " ".join(text.split()))
 
 
 def _code(text: str) -> str:
-    """Code within a cell, where a bar would end it."""
+    """Inline code for a table cell, with bars escaped."""
     return "`" + " ".join(text.split()).replace("|", "\\|") + "`"
 
 

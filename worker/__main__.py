@@ -1,7 +1,7 @@
-"""`python -m worker`: checks, then serves orders until it is told to stop.
+"""`python -m worker`: runs the startup checks, then serves orders until it is stopped.
 
-It starts in the order in which a person would want to know what is wrong, answers /healthz from the first moment, and
-on SIGTERM lets running steps finish. It leaves by `os._exit`: Temporal's core may abort the interpreter on its way out.
+/healthz responds from the start, and the most basic problem is reported first. SIGTERM lets running steps finish. The
+process ends by `os._exit`, because Temporal's core may abort the interpreter during shutdown.
 """
 
 from __future__ import annotations
@@ -35,15 +35,15 @@ _log = logging.getLogger("worker")
 T = TypeVar("T")
 
 _AFTER_GRACE_SECONDS = 10
-"""How long a cancelled step, and the farewell to Temporal, may take once the grace is over."""
+"""Time after the grace period for cancelling steps and disconnecting from Temporal."""
 
 
 class _Stopped(Exception):
-    """Told to stop before the worker ran."""
+    """A stop was requested during startup."""
 
 
 def main(registry: Registry = REGISTRY) -> None:
-    """The program. Ends the process: 0 when told to stop, 1 with a sentence when it could not go on."""
+    """Runs the worker and exits: 0 after a requested stop, 1 with a message after a failure."""
     try:
         settings = load(WorkerSettings)
     except BadSettings as error:
@@ -107,7 +107,7 @@ async def _serve(settings: WorkerSettings, registry: Registry, told: telemetry.T
             return clusters.management.refused or await polling.why_not_ready()
 
         readiness.asks(why_not_ready)
-        # What is loaded by now stays for good. Each full collection went through it all, and held every step up.
+        # Objects loaded so far are permanent. Scanning them in each full collection would delay every step.
         gc.collect()
         gc.freeze()
         for watching in _watching(settings, client, worker):
@@ -117,7 +117,7 @@ async def _serve(settings: WorkerSettings, registry: Registry, told: telemetry.T
 
 
 def _watching(settings: WorkerSettings, client: Client, worker: Worker) -> list[Coroutine[Any, Any, None]]:
-    """What is looked after while the worker serves."""
+    """The background tasks that run alongside the worker."""
 
     def use(renewed: Client) -> None:
         worker.client = renewed
@@ -129,7 +129,7 @@ def _watching(settings: WorkerSettings, client: Client, worker: Worker) -> list[
 
 
 async def _until_stopped(worker: Worker, stop: asyncio.Event, grace: int) -> None:
-    """Runs the worker until it fails or is told to stop; then running steps finish, within the grace."""
+    """Runs the worker until it fails or `stop` is set. Running steps then get `grace` seconds to finish."""
     running = asyncio.create_task(worker.run())
     told = asyncio.create_task(stop.wait())
     try:
@@ -145,7 +145,7 @@ async def _until_stopped(worker: Worker, stop: asyncio.Event, grace: int) -> Non
 
 
 def _leave_at_last(seconds: float) -> None:
-    """A thread that ends the process in any case: a step that ignores its cancellation would hold it forever."""
+    """Starts a timer thread that ends the process, in case a step ignores its cancellation."""
 
     def leave() -> None:
         _log.critical("steps did not end within %g s: leaving without them, Temporal starts them again", seconds)
@@ -157,7 +157,7 @@ def _leave_at_last(seconds: float) -> None:
 
 
 async def _unless(stop: asyncio.Event, doing: Coroutine[Any, Any, T]) -> T:
-    """What `doing` answers, unless we are told to stop meanwhile."""
+    """Returns the result of `doing`, or raises _Stopped if `stop` is set first."""
     task = asyncio.create_task(doing)
     told = asyncio.create_task(stop.wait())
     try:
@@ -171,7 +171,7 @@ async def _unless(stop: asyncio.Event, doing: Coroutine[Any, Any, T]) -> T:
 
 
 class _Readiness:
-    """Why the worker is not ready: the start's current step, afterwards whatever the proof of polling says."""
+    """The reason for not being ready: the current startup step, later the result of the readiness check."""
 
     def __init__(self) -> None:
         self._step = "starting"

@@ -1,6 +1,6 @@
-"""Plugs the product together: which workflows and activities one worker serves, and how it runs them.
+"""Builds the Temporal worker from the workflows and activities.
 
-Temporal's sandbox is for finding what no replay could repeat. The tests run workflows in it; here it would only cost.
+Temporal's sandbox detects nondeterminism. The tests use it; production runs without its overhead.
 """
 
 from __future__ import annotations
@@ -58,10 +58,10 @@ def build(
 
 
 def _version(settings: WorkerSettings) -> WorkerDeploymentConfig:
-    """What runs here, by name. Without a deployment's name it only says so: any worker then serves any order.
+    """The worker's version. Without a deployment name it is informational, and any worker serves any order.
 
-    With one, running orders move to the newest version by themselves; `workflow.patched` guards what must not change.
-    (Told nothing, Temporal would hash every module at each start, to find a name by itself.)
+    With one, running orders move to the newest version automatically, and `workflow.patched` keeps them replayable. A
+    version is always set, because Temporal would otherwise hash every module at startup to derive one.
     """
     versioned = settings.deployment_name is not None and settings.build_id is not None
     return WorkerDeploymentConfig(

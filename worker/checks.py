@@ -1,7 +1,7 @@
-"""What must hold of the management cluster before the worker starts, each with the remedy when it does not.
+"""Read-only startup checks of the management cluster. Each failure names its remedy.
 
-No check writes anything. The reference operator's Lease is judged by whether it moves while we look, never by a clock:
-the other machine's may be wrong.
+A Lease counts as live if it changes while it is polled. Its timestamps are not compared with the local clock, because
+the holder's clock may be wrong.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from workflows.reconcile.kind import Registry
 _log = logging.getLogger(__name__)
 
 REFERENCE_LEASE = "c5c3.openstack.c5c3.io"
-"""Lease by which the reference operator elects its leader (contracts 9.2)."""
+"""The reference operator's leader election Lease."""
 _RENEWED_WITHIN = 10.0  # the reference renews every 2 s and gives up leading after 10
 _POLL_SECONDS = 1.0
 
@@ -39,7 +39,7 @@ class CannotStart(Exception):
 async def check_cluster(
     cluster: Cluster, settings: WorkerSettings, registry: Registry, *, patience: float = 30.0
 ) -> None:
-    """Raises CannotStart unless the management cluster answers, serves our kinds, lets us read them and is ours."""
+    """Raises CannotStart unless the required kinds are readable and no reference operator conflicts."""
     await _answers(cluster, settings, patience)
     needed = (*registry.definitions(), CONTROL_PLANE, KORC_PROJECT)
     if missing := await _unserved(cluster, needed, settings.operator_namespace):
@@ -55,7 +55,7 @@ async def check_cluster(
 
 
 async def _answers(cluster: Cluster, settings: WorkerSettings, patience: float) -> None:
-    """A server that is just coming up is waited for a while."""
+    """Waits up to `patience` seconds for an API server that is still starting."""
     end = asyncio.get_running_loop().time() + patience
     while True:
         try:
@@ -74,7 +74,7 @@ async def _answers(cluster: Cluster, settings: WorkerSettings, patience: float) 
 
 
 async def _unserved(cluster: Cluster, kinds: Sequence[Kind], namespace: str) -> str:
-    """The kinds that are not served, in words."""
+    """The kinds that are not served, as text for a message."""
     missing = [kind for kind in kinds if not await _served(cluster, kind, namespace)]
     return ", ".join(f"{kind.kind} ({kind.api_version})" for kind in missing)
 
@@ -95,7 +95,7 @@ def _forbidden(kind: Kind, error: ClusterError) -> CannotStart:
 
 
 async def _check_alone(cluster: Cluster, namespace: str) -> None:
-    """The reference operator is running when its Lease has a holder and is renewed while we look."""
+    """Raises CannotStart if the reference operator is renewing its Lease."""
     holder, renewed = await renewal(cluster, namespace, REFERENCE_LEASE)
     if renewed:
         raise CannotStart(
@@ -106,7 +106,7 @@ async def _check_alone(cluster: Cluster, namespace: str) -> None:
 
 
 async def renewal(cluster: Cluster, namespace: str, name: str) -> tuple[str, bool]:
-    """Who holds the Lease, if anybody, and whether it was renewed while we looked. A stopped holder takes a while."""
+    """Returns the Lease's holder and whether it is renewing. Detecting a stopped holder takes ten seconds."""
     first = await _lease(cluster, namespace, name)
     holder = str(first.get("holderIdentity") or "")
     if not holder:

@@ -1,7 +1,7 @@
-"""What the Temporal SDK measures, and workflows by its meter: counted by the SDK's core, served by it on this machine.
+"""Metrics of the Temporal SDK and of workflows, which the SDK's core serves on loopback.
 
-Its page becomes a part of ours. Through its buffer every single measure would be counted once more, in Python: a sixth
-of what a worker costs.
+That page is appended to /metrics. The SDK's metric buffer would record every measurement again in Python, at a sixth of
+the worker's cost.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from temporalio.runtime import PrometheusConfig
 _HOST = "127.0.0.1"
 _LATENCY_BUCKETS = (0.005, 0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300)
 _BUCKETS = {"latency": _LATENCY_BUCKETS, "c5c3_pass_duration": _LATENCY_BUCKETS}
-"""By the end of a name, without its unit: the SDK's latencies, and what workflows measure."""
+"""Keyed by the end of the metric name, without its unit."""
 
 
 class CoreMetrics:
-    """Give `config` to one `Runtime`, and `text` has what it measures."""
+    """Pass `config` to one `Runtime`, then read its metrics with `text`."""
 
     def __init__(self) -> None:
         with socket.socket() as free:
@@ -36,7 +36,7 @@ class CoreMetrics:
         )
 
     def text(self) -> bytes:
-        """The measures so far, as Prometheus reads them. Blocks for about a millisecond."""
+        """The metrics in Prometheus text format. Blocks for about a millisecond."""
         connection = HTTPConnection(_HOST, self._port, timeout=3)
         try:
             connection.request("GET", "/metrics")

@@ -1,6 +1,6 @@
-"""What lets us in at Temporal: TLS files and an API key, and in words why a server was not satisfied with them.
+"""Temporal credentials (TLS files and API key), and explanations for refused connections.
 
-They are read anew whenever a connection is made, for they are rotated on disk beside running programs.
+The files are read for each connection, because they are rotated while the program runs.
 """
 
 from __future__ import annotations
@@ -18,19 +18,17 @@ _REFUSED = frozenset({RPCStatusCode.UNAUTHENTICATED, RPCStatusCode.PERMISSION_DE
 
 
 class BadCredentials(Exception):
-    """A file of ours cannot be what it is for; one sentence with the remedy."""
+    """A credential file is unusable. The message includes the remedy."""
 
 
 @dataclass(frozen=True)
 class Credentials:
-    """What a connection is made with."""
-
     api_key: str | None = field(repr=False)
     tls: TLSConfig | bool = field(repr=False)
 
 
 def read(settings: ConnectionSettings) -> Credentials:
-    """As the settings and their files have it now; certificates or an API key mean that TLS is wanted."""
+    """Reads the current credentials. Certificates or an API key imply TLS."""
     ca, cert, key = settings.temporal_tls_ca, settings.temporal_tls_cert, settings.temporal_tls_key
     try:
         api_key = settings.api_key()
@@ -70,9 +68,9 @@ def _check(ca: Path | None, cert: Path | None, key: Path | None) -> None:
 
 
 def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -> str | None:
-    """What waiting would not mend of a failed connection, with the remedy; None where it may.
+    """Explains a permanent connection failure with its remedy. Returns None if a retry may succeed.
 
-    The SDK says why no connection came about as a RuntimeError, in words of its parts alone.
+    The text is matched because the SDK reports connection failures as plain RuntimeErrors.
     """
     where, error = f"Temporal at {settings.temporal_address}", str(failed)
     refused = isinstance(failed, RPCError) and failed.status in _REFUSED
@@ -106,7 +104,7 @@ def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -
 
 
 def hint(failed: RPCError | RuntimeError, shown: Credentials) -> str:
-    """What it may be where a server lets nobody through and does not say why, as it does while it starts."""
+    """Suggests a cause when the server drops the connection without a reason, as it also does during startup."""
     if "after connection" not in str(failed):
         return ""
     if not shown.tls:

@@ -1,7 +1,7 @@
-"""Optional encryption of what Temporal keeps of orders: AES-256-GCM, each key a file of one folder, named by its id.
+"""Optional AES-256-GCM encryption of Temporal payloads. Keys are files in one folder, named by key id.
 
-A payload names the key that it was sealed with, so old ones are read for as long as that file is there, and one that
-names none is read as it is: switching on or off, or to another key, leaves nothing unreadable.
+Each encrypted payload carries its key id and stays readable while that file exists. Unencrypted payloads pass through.
+Enabling encryption, disabling it or changing the key therefore leaves nothing unreadable.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from temporalio.converter import PayloadCodec
 _log = logging.getLogger(__name__)
 
 NONE = "none"
-"""In place of a key's id: seal nothing, but go on reading what is sealed."""
+"""A special key id that disables encryption but keeps decryption."""
 
 _ENCODING = b"binary/encrypted"
 _KEY_ID = "encryption-key-id"
@@ -35,11 +35,11 @@ class BadKeys(ValueError):
 
 
 class CannotOpen(Exception):
-    """A payload is sealed with a key that is not there, or is another than the one of its id; what helps is said."""
+    """A payload's key is missing or was replaced. The message includes the remedy."""
 
 
 class Keyless(PayloadCodec):
-    """Says, where there are no keys, that something is sealed."""
+    """The codec for a client without keys. Raises CannotOpen for an encrypted payload."""
 
     async def encode(self, payloads: Sequence[Payload]) -> list[Payload]:
         return list(payloads)
@@ -55,10 +55,9 @@ class Keyless(PayloadCodec):
 
 
 class Sealed(PayloadCodec):
-    """Seals payloads with the active key, opens them with the one that they name.
+    """Encrypts with the active key and decrypts with the key that the payload names.
 
-    A key that is not known is looked for in the folder once more: Kubernetes lays new files of a mounted Secret down
-    beside running programs.
+    An unknown key id reloads the folder, because Kubernetes updates mounted Secrets while the program runs.
     """
 
     def __init__(self, folder: Path, active: str | None = None) -> None:
@@ -99,7 +98,7 @@ class Sealed(PayloadCodec):
             ) from None
 
     async def _there(self) -> Mapping[str, bytes]:
-        """What the folder has now; where it cannot be read, what is missing is said of the payload."""
+        """Reloads the keys. Returns none on failure, so that the caller reports the payload's missing key."""
         try:
             return await asyncio.to_thread(read_keys, self._folder)
         except BadKeys as error:
@@ -121,7 +120,7 @@ def read_keys(folder: Path) -> Mapping[str, bytes]:
 
 
 def active_key(keys: Mapping[str, bytes], wanted: str | None, folder: Path) -> str | None:
-    """The id of the key to seal with; None to seal nothing. Raises BadKeys."""
+    """The id of the encryption key, or None to disable encryption. Raises BadKeys."""
     if wanted == NONE:
         return None
     there = ", ".join(keys)

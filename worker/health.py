@@ -1,7 +1,7 @@
 """/healthz, /readyz and /metrics of the worker, on one port.
 
-Ready means proven to poll: Temporal itself must list this worker among the recent pollers of both halves of the task
-queue. A process that merely lives, or holds a connection and polls nothing, is not ready.
+The worker is ready only if Temporal lists it as a recent poller of both workflow and activity tasks. A live process or
+an open connection is not enough.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class Polling:
         return self._answer
 
     async def _ask(self) -> str:
-        # Both at once: a probe waits 5 s for what may take 3 s each.
+        # Concurrent, because each request may take 3 s and a probe waits only 5 s.
         answers = await asyncio.gather(*(self._ask_about(word, queue) for word, queue in _QUEUES.items()))
         return next((why for why in answers if why), "")
 
@@ -81,9 +81,9 @@ class Polling:
 
 
 async def serve(bind: tuple[str | None, int], why_not_ready: Why, metrics: Metrics) -> web.AppRunner:
-    """Serves the three paths until the runner's `cleanup`. Raises OSError when the address cannot be had.
+    """Serves the three paths until the runner's `cleanup`. Raises OSError if the address cannot be bound.
 
-    Who asks for the metrics is told of the same proof: nobody else need ask.
+    A scrape runs the readiness check too, so the polling gauge does not depend on probes.
     """
 
     async def readyz(_: web.Request) -> web.Response:

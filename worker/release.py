@@ -1,4 +1,4 @@
-"""Which version of the product runs."""
+"""The product's version."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import importlib.metadata
 
 
 def version() -> str:
-    """Of the installed package; `source` where it runs from a working copy."""
+    """The installed package's version, or `source` in a working copy."""
     try:
         return importlib.metadata.version("c5c3-orders")
     except importlib.metadata.PackageNotFoundError:

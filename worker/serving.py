@@ -1,4 +1,4 @@
-"""/healthz, /readyz and /metrics on one port, for both programs; what ready means is each program's own answer."""
+"""/healthz, /readyz and /metrics on one port. Worker and watcher each supply their readiness handler."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Metrics = Callable[[], Awaitable[bytes]]
 
 
 async def serve(bind: tuple[str | None, int], readyz: Handler, metrics: Metrics) -> web.AppRunner:
-    """Serves the three paths until the runner's `cleanup`. Raises OSError when the address cannot be had."""
+    """Serves the three paths until the runner's `cleanup`. Raises OSError when the address cannot be bound."""
 
     async def healthz(_: web.Request) -> web.Response:
         return web.Response(text="ok\n")

@@ -1,6 +1,6 @@
 """The settings of the programs, from the environment: `C5C3_` and the field's name in capitals.
 
-Whatever is wrong with them ends as sentences that name the variable and say what it is for, no secret among them.
+Each error message names the variable and its purpose, and never includes a secret.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ LONGEST_STEP_SECONDS = 25
 
 
 class BadSettings(Exception):
-    """The environment does not say how to run; one sentence a line."""
+    """Invalid settings, one error per line."""
 
 
 def _host_port(value: str) -> str:
@@ -54,7 +54,7 @@ Address = Annotated[str, AfterValidator(_host_port)]
 
 
 class ConnectionSettings(BaseSettings):
-    """What the worker and the watcher share: the Temporal server, telemetry, the management cluster."""
+    """Settings shared by worker and watcher: the Temporal server, telemetry, the management cluster."""
 
     model_config = SettingsConfigDict(
         env_prefix=PREFIX,
@@ -120,7 +120,7 @@ class ConnectionSettings(BaseSettings):
 
 
 class WorkerSettings(ConnectionSettings):
-    """What the worker alone needs."""
+    """Settings of the worker only."""
 
     operator_namespace: str = Field(
         "c5c3-system", description="the namespace that worker and watcher run in, with the watcher's Lease"
@@ -135,15 +135,15 @@ class WorkerSettings(ConnectionSettings):
         Path("/var/run/secrets/kubernetes.io/serviceaccount/token"),
         description="the file with the ServiceAccount token that logs in to OpenBao, read at each login",
     )
-    # K-ORC does one thing after another, and so does this process: what more would begin now would only wait, and past
-    # its deadline begin anew. In Temporal's queue it costs nothing, and control planes take turns there.
+    # K-ORC and this process both work serially, so more activities would only wait, time out and restart. Waiting in
+    # Temporal's queue is free, and that queue is fair between control planes.
     max_concurrent_activities: int = Field(16, ge=1, le=10_000, description="how many steps run at once")
     max_concurrent_workflow_tasks: int = Field(50, ge=2, le=1000, description="how many orders are decided at once")
     max_cached_workflows: int = Field(1000, ge=0, le=100_000, description="how many orders are kept in memory")
     graceful_shutdown_seconds: int = Field(
         30, gt=LONGEST_STEP_SECONDS, le=600, description="how long running steps may take to finish at a shutdown"
     )
-    # The worker controller of Temporal tells each pod the two by names of its own.
+    # Temporal's worker controller sets these two through its own variable names.
     deployment_name: str | None = Field(
         None,
         validation_alias=AliasChoices("C5C3_DEPLOYMENT_NAME", "TEMPORAL_DEPLOYMENT_NAME"),
@@ -166,9 +166,9 @@ S = TypeVar("S", bound=BaseSettings)
 
 
 def load(settings: type[S], **given: Any) -> S:
-    """The settings as the environment has them. Raises BadSettings with everything that is wrong, a sentence a line.
+    """Loads settings from the environment. Raises BadSettings with all errors.
 
-    given  what was said beside the environment, and is above it
+    given  values that override the environment
     """
     wrong = [_unknown(name, settings) for name in sorted(os.environ) if _is_unknown(name, settings)]
     try:

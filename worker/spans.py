@@ -1,4 +1,4 @@
-"""Spans on their way to a collector, over OTLP. One that is not there costs a line in the log, not one per batch."""
+"""Exports spans over OTLP. A collector outage is logged once instead of once per batch."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _SECONDS = 3
 
 
 class _Why(logging.Filter):
-    """Why the exporter failed first. It says so of each attempt and of each batch, so none of it is a line."""
+    """Suppresses the exporter's log lines, which repeat for every attempt, and keeps the first as the cause."""
 
     words = ""
 
@@ -27,7 +27,7 @@ _why = _Why()
 
 
 class Spans(SpanExporter):
-    """Says once that the collector takes none, and once that it does again. What was not taken is lost."""
+    """Logs the start and end of a collector outage. Spans are dropped in between."""
 
     def __init__(self, endpoint: str) -> None:
         self._url = traces_url(endpoint)

@@ -1,7 +1,7 @@
-"""Metrics, traces and logs of a program: one registry behind /metrics, spans to a collector if any, JSON lines.
+"""Metrics behind /metrics, spans to an optional collector, and JSON logs.
 
-Metric names and labels are a contract (no scope labels, no `target_info`), so the reader is told to add nothing. No
-filter looks for secrets here: what must not be logged is not handed to a logger in the first place.
+Metric names and labels are a public interface, so scope labels and `target_info` are disabled. Logs are not filtered
+for secrets: callers must never pass one to a logger.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ _TEMPORAL_EXTRAS = (
 
 @dataclass(frozen=True)
 class Telemetry:
-    """What a running program holds of its telemetry: `runtime` is for the Temporal client, `core` what it measures."""
+    """A program's telemetry. `runtime` is for the Temporal client, and `core` has that runtime's metrics."""
 
     registry: CollectorRegistry
     meters: MeterProvider
@@ -57,11 +57,11 @@ class Telemetry:
     core: CoreMetrics
 
     async def prometheus_text(self) -> bytes:
-        """What /metrics answers: our metrics and the Temporal SDK's."""
+        """The body of /metrics, including the Temporal SDK's metrics."""
         return generate_latest(self.registry) + await asyncio.to_thread(self.core.text)
 
     def shutdown(self) -> None:
-        """Sends the spans that are left; gives a collector that is not there a few seconds only."""
+        """Flushes the remaining spans, waiting only a few seconds for the collector."""
         self.tracers.force_flush(3_000)
         self.tracers.shutdown()
         self.meters.shutdown()
@@ -87,7 +87,7 @@ def start(settings: ConnectionSettings, service: str) -> Telemetry:
 
 
 def temporal_runtime(metrics: PrometheusConfig) -> Runtime:
-    """Temporal's core, which serves its own measures, and whose complaints are lines of our log like any other."""
+    """A Temporal runtime that serves its own metrics and forwards its warnings to Python logging."""
     log = logging.getLogger("temporal")
     log.addFilter(_Seldom())
     logs = LoggingConfig(
@@ -98,8 +98,10 @@ def temporal_runtime(metrics: PrometheusConfig) -> Runtime:
 
 
 def tracer_provider(otlp_endpoint: str | None, resource: Resource) -> TracerProvider:
-    """Spans have ids in any case, which are in the log lines; they are recorded and sent only where there is a
-    collector, whatever the other program, which may have none, says of its own."""
+    """Records and exports spans only if a collector is configured. Spans always have ids, for the logs.
+
+    The parent's sampling decision is ignored, because the other program may have no collector.
+    """
     sampler = ALWAYS_ON if otlp_endpoint else ALWAYS_OFF
     provider = TracerProvider(sampler, resource, shutdown_on_exit=False)
     if otlp_endpoint:
@@ -117,7 +119,7 @@ def log_as_json(level: str) -> None:
 
 
 def json_handler(stream: TextIO) -> logging.Handler:
-    """Writes each record as one line, with what it belongs to."""
+    """Writes each record as one JSON line with its context."""
     handler = logging.StreamHandler(stream)
     handler.setFormatter(_formatter())
     handler.addFilter(add_context)
@@ -125,7 +127,7 @@ def json_handler(stream: TextIO) -> logging.Handler:
 
 
 def add_context(record: logging.LogRecord) -> bool:
-    """Adds to a record which order, step and trace it belongs to, as far as it belongs to one. Drops no line."""
+    """Adds the current order, step and trace, if any, to the record. Never drops a record."""
     _shorten(record)
     context: dict[str, Any] = {}
     if activity.in_activity():
@@ -147,7 +149,7 @@ def add_context(record: logging.LogRecord) -> bool:
 
 
 class _Seldom(logging.Filter):
-    """While Temporal is away, its core says so of every attempt of every poller. Once a minute is enough."""
+    """Limits each message to once a minute. During an outage, Temporal's core logs every failed poll."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -162,7 +164,7 @@ class _Seldom(logging.Filter):
 
 
 def _shorten(record: logging.LogRecord) -> None:
-    """An error that a step raised on purpose is what it says. Where in our code that was is nobody's business."""
+    """Replaces the traceback of an ApplicationError with its message, because steps raise it on purpose."""
     error = record.exc_info[1] if record.exc_info else None
     if isinstance(error, ApplicationError):
         record.msg, record.args = "the step failed (%s): %s", (error.type, error.message)

@@ -1,7 +1,7 @@
-"""The connection to Temporal, for the worker, the watcher and whoever else reads what they wrote.
+"""The connection to Temporal, shared by worker, watcher and command line.
 
-A server that is not there yet is waited for, with a line that says so; a server that is there and cannot be used (no
-such namespace, no search attributes, refused credentials) is an error with the command that helps.
+An unreachable server is logged and retried. An unusable server (missing namespace or search attributes, refused
+credentials) is an error that includes the remedy.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ _NOT_OFFERED = frozenset({RPCStatusCode.UNIMPLEMENTED, RPCStatusCode.PERMISSION_
 
 
 class TemporalUnusable(Exception):
-    """Temporal answers, but cannot serve us as it is; the text says what to do."""
+    """Temporal cannot be used as configured. The message includes the remedy."""
 
 
 def data_converter(settings: ConnectionSettings) -> DataConverter:
-    """How arguments, results and failures are written and read: encrypted where there are keys for it."""
+    """The converter for arguments, results and failures. It encrypts them if keys are configured."""
     if settings.payload_keys_dir is None:
         return pydantic_data_converter
     codec = Sealed(settings.payload_keys_dir, settings.payload_key)
@@ -63,10 +63,10 @@ async def connect(
     wait: bool = True,
     converter: DataConverter | None = None,
 ) -> Client:
-    """A client of a server that answered and has our namespace.
+    """Connects and checks that the namespace exists.
 
-    wait       for the server, for as long as it takes; else one that does not answer cannot be used
-    converter  of a client that this one takes over from; by default as the settings say
+    wait       retry an unreachable server indefinitely instead of raising TemporalUnusable
+    converter  the converter of the client being replaced; by default built from the settings
     """
     if converter is None:
         converter = await asyncio.to_thread(data_converter, settings)
@@ -109,9 +109,9 @@ async def connect(
 
 
 async def follow_credentials(settings: ConnectionSettings, client: Client, use: Callable[[Client], None]) -> None:
-    """Shows Temporal what is rotated on disk: a new API key at the next request, new TLS files by a new connection.
+    """Applies rotated credentials: an API key on the next request, TLS files by reconnecting.
 
-    Whoever holds the client is given the new one by `use`. What cannot be used is said, and looked at again.
+    `use` receives each new client. Unusable credentials are logged and checked again at the next poll.
     """
     while True:
         await asyncio.sleep(_POLL_SECONDS)
@@ -119,7 +119,7 @@ async def follow_credentials(settings: ConnectionSettings, client: Client, use: 
         try:
             now = await asyncio.to_thread(credentials.read, settings)
             if now.tls != held.tls:
-                # New TLS files choose no other payload key: what is in the folder of keys may be half-way through.
+                # Keep the converter, because a rotation of the payload keys may be in progress.
                 client = await connect(
                     settings, identity=client.identity, runtime=held.runtime, converter=client.data_converter
                 )
@@ -131,7 +131,7 @@ async def follow_credentials(settings: ConnectionSettings, client: Client, use: 
         except (BadCredentials, TemporalUnusable) as error:
             _log.warning("what lets us in at Temporal has changed and cannot be used, the former stays: %s", error)
         except Exception as error:
-            # Whatever it is, the next look may find it gone; without looks, a certificate would run out unseen.
+            # Keep polling after any error, or a certificate could expire unnoticed.
             _log.warning("what lets us in at Temporal could not be looked at: %s", type(error).__name__)
 
 
@@ -159,7 +159,7 @@ async def check_search_attributes(client: Client) -> None:
 
 @asynccontextmanager
 async def beside(doing: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
-    """Does that beside the block, until the block ends."""
+    """Runs the coroutine in the background until the block ends."""
     task = asyncio.create_task(doing)
     try:
         yield
@@ -169,7 +169,7 @@ async def beside(doing: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
 
 
 async def _listed(client: Client) -> ListSearchAttributesResponse | None:
-    """The search attributes, or None where the server does not tell. A namespace made just now takes some seconds."""
+    """The search attributes, or None if the server will not list them. Retries while a new namespace propagates."""
     for again in range(20, -1, -1):
         try:
             return await client.operator_service.list_search_attributes(
@@ -202,5 +202,5 @@ async def _check_namespace(client: Client, settings: ConnectionSettings) -> None
 
 
 def _short(error: Exception) -> str:
-    """The last, most telling part of the SDK's nested connection errors."""
+    """The end of the SDK's nested connection error, which has the cause."""
     return str(error).replace("\n", " ")[-300:]

@@ -1,7 +1,7 @@
-"""Traces across Temporal: one trace from the ring, over the steps it caused, to their requests.
+"""Tracing across Temporal: one trace covers a signal, the steps that it caused, and their requests.
 
-A step's span is opened fresh in the worker with the ring as its remote parent, so no span outlives a step; between
-the two the workflow carries a header only (`tracing_workflow`).
+Each step opens its span in the worker with the signal as remote parent, so no span outlives a step. The workflow only
+forwards a header (see `tracing_workflow`).
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class Tracing(client.Interceptor, worker.Interceptor):
 
 
 class _Client(client.OutboundInterceptor):
-    """Sends the current span, if there is one, with everything that rings an order."""
+    """Sends the current span, if any, with every start, signal and update."""
 
     async def start_workflow(self, input: client.StartWorkflowInput) -> client.WorkflowHandle[Any, Any]:
         input.headers = _with_current(input.headers)
@@ -86,7 +86,7 @@ def _with_current(headers: Mapping[str, Payload]) -> Mapping[str, Payload]:
 
 
 def _context(headers: Mapping[str, Payload]) -> Context:
-    """The ring's context; an empty one, so that a root span follows, when there is no ring or it cannot be read."""
+    """The trigger's trace context. Empty if the header is missing or invalid, which yields a root span."""
     payload = headers.get(HEADER)
     try:
         value = PayloadConverter.default.from_payload(payload, str) if payload else None
@@ -96,7 +96,7 @@ def _context(headers: Mapping[str, Payload]) -> Context:
 
 
 def _place(info: activity.Info, trigger: Context) -> tuple[Context, list[Link]]:
-    """In the ring's trace; an attempt long after the step was scheduled (a look, an outage) is a root linked to it."""
+    """The span's parent and links. A late attempt (polling, an outage) is a root span linked to the trigger."""
     if datetime.now(UTC) - info.scheduled_time < _SAME_RECONCILIATION:
         return trigger, []
     return Context(), [Link(span)] if (span := trace.get_current_span(trigger).get_span_context()).is_valid else []

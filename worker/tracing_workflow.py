@@ -1,7 +1,7 @@
-"""The part of tracing that runs inside a workflow: which ring caused the steps that start now.
+"""The workflow side of tracing: forwards the latest trigger's trace header to the steps.
 
-It only carries a header from the newest ring to the steps and makes no span: a workflow's own would stay open for
-months. Nothing but temporalio and the standard library is imported, for this is replayed, in tests within a sandbox.
+It creates no span, because a workflow's span would stay open for months. It imports only temporalio and the standard
+library, because it is replayed and the tests run it in the sandbox.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from temporalio.worker import (
 )
 
 HEADER = "traceparent"
-"""Temporal header with the W3C trace context of whoever rang, as a JSON string."""
+"""The Temporal header with the sender's W3C trace context, as a JSON string."""
 
 _SAME_RECONCILIATION = timedelta(seconds=60)
-"""Steps that start later than this were caused by a look of our own, not by the ring."""
+"""A step that starts later than this is attributed to polling instead of the signal."""
 
 
 class WorkflowTracing(WorkflowInboundInterceptor):
-    """Remembers the header of the newest ring (start, signal, update) and lets the steps have it."""
+    """Keeps the header of the latest start, signal or update for the steps."""
 
     def __init__(self, next: WorkflowInboundInterceptor) -> None:
         super().__init__(next)
@@ -56,16 +56,16 @@ class WorkflowTracing(WorkflowInboundInterceptor):
         return await super().handle_update_handler(input)
 
     def _signalled(self, headers: Mapping[str, Payload]) -> None:
-        """A ring without a header (the command line's) ends the previous trace too."""
+        """A signal without a header, such as the command line's, also ends the previous trace."""
         self.trigger = headers.get(HEADER)
         self._subscriptions = True
         self._received_at = workflow.now()
 
     def cause(self) -> Payload:
-        """The trace that a step starting now belongs to.
+        """The trace header for a step that starts now.
 
-        Long after the last ring, or after one without a header, it is a new one whose first span is left out: all that
-        a replay-safe id can say is that these steps belong together.
+        If the last trigger is old or had no header, this starts a trace without a root span. Its replay-safe id only
+        groups the steps.
         """
         now = workflow.now()
         if self.trigger is None or self._received_at is None or now - self._received_at > _SAME_RECONCILIATION:
@@ -89,6 +89,6 @@ class _Outbound(WorkflowOutboundInterceptor):
         return super().start_local_activity(input)
 
     def continue_as_new(self, input: ContinueAsNewInput) -> NoReturn:
-        """The next run's first pass is caused by what caused this one."""
+        """Continues the trace in the next run's first reconciliation."""
         input.headers = {**input.headers, HEADER: self._inbound.cause()}
         super().continue_as_new(input)

@@ -1,6 +1,7 @@
-"""Which orders Temporal gives to this version of the worker, said in the log whenever that changes.
+"""Logs changes in the share of orders that Temporal routes to this worker version.
 
-A versioned worker is ready before it gets any: whoever rolls it out waits for that, and then makes it current.
+A versioned worker becomes ready before it receives orders, because a rollout waits for readiness before it makes the
+version current.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ _FIRST_POLL_SECONDS = 3.0  # a deployment is there once its first worker has pol
 
 
 async def follow(client: Callable[[], Client], deployment: str, build: str) -> None:
-    """Looks for as long as the worker runs, by whatever client it has."""
+    """Polls the routing for the worker's lifetime, always with its current client."""
     said, served = "", False
     pause = _FIRST_POLL_SECONDS
     while True:

@@ -1,11 +1,11 @@
-# The values of c5c3-orders. values.schema.json refuses what is not here. A setting that is null or absent is the program's own default.
+# Values of c5c3-orders. values.schema.json rejects unknown keys. A null or absent setting takes the program's default.
 
 image:
   # Where you pushed the image of deploy/image. It must be set.
   repository: ""
   # The chart's appVersion, when empty.
   tag: ""
-  # sha256:…, counts instead of the tag.
+  # sha256:…; overrides the tag.
   digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -17,7 +17,7 @@ serviceAccount:
   name: c5c3-operator
   annotations: {}
 
-# Of every pod. OpenShift gives its own ids: set runAsUser, runAsGroup and fsGroup to null there.
+# Applies to every pod. On OpenShift, which assigns its own ids, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -29,7 +29,7 @@ podSecurityContext:
 rbac:
   create: true
 
-# The kinds of orders and their admission policy, from deploy/crds. They are upgraded with the chart, and stay when it is uninstalled: the orders would go with them.
+# The CRDs and admission policy of deploy/crds. Upgraded with the chart and kept on uninstall, because deleting a CRD deletes its orders.
 crds:
   install: true
 
@@ -44,20 +44,20 @@ temporal:
   namespace: default
   taskQueue: c5c3-orders
   tls:
-    # Whether to speak TLS. A Secret below, or an API key, implies it.
+    # Use TLS. Implied by a Secret below or an API key.
     enabled: false
     # A Secret with ca.crt, the authority of the server.
     caSecretName: ""
     # A Secret with tls.crt and tls.key, our client certificate.
     clientSecretName: ""
-    # The name in the server's certificate, where it is not the address's.
+    # The name in the server's certificate, if it differs from the address.
     serverName: ""
   apiKey:
     # A Secret that holds the API key of a server that asks for one.
     secretName: ""
     key: api-key
 
-# Encrypts what Temporal stores. Each key of the Secret is an id, its value that key; activeKey is the id that encrypts from now on.
+# Encrypts the payloads that Temporal stores. The Secret maps key ids to keys; activeKey is the id used for new payloads.
 encryption:
   secretName: ""
   activeKey: ""
@@ -86,24 +86,24 @@ worker:
   # 0 where Temporal's worker controller runs the workers (docs/upgrades.md).
   replicas: 2
   # maxConcurrentActivities, maxConcurrentWorkflowTasks, maxCachedWorkflows, gracefulShutdownSeconds, serveBesideReference,
-  # referenceNamespace: worker/settings.py says what they are.
+  # referenceNamespace: see worker/settings.py.
   settings: {}
   # Both or neither: the Temporal worker deployment, and the version of this worker in it. An upgrade to another buildId replaces the
-  # former workers, and all orders wait until that version is made current; the notes say the command. The two side by side, and ramps,
+  # former workers, and all orders wait until that version is made current; the chart's notes print the command. The two side by side, and ramps,
   # need Temporal's worker controller (docs/upgrades.md).
   versioning:
     deploymentName: ""
     buildId: ""
-  # The audience that OpenBao's role c5c3-operator is bound to, where it is bound to one. The token is then made for it alone.
+  # The audience of OpenBao's role c5c3-operator, if it has one. The token is then issued for that audience only.
   openBaoTokenAudience: ""
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}
   podDisruptionBudget:
     enabled: true
-  # More variables, as a container has them: HTTPS_PROXY, SSL_CERT_FILE.
+  # Additional container variables, such as HTTPS_PROXY or SSL_CERT_FILE.
   extraEnv: []
-  # More volumes and their mounts, as a pod has them: a ConfigMap with the authorities that SSL_CERT_FILE names.
+  # Additional volumes and mounts, such as a ConfigMap with the CA bundle for SSL_CERT_FILE.
   extraVolumes: []
   extraVolumeMounts: []
   podAnnotations: {}
@@ -115,14 +115,14 @@ worker:
 
 watcher:
   replicas: 2
-  # ringsPerSecond, coldRingsPerSecond, ringConcurrency: watcher/settings.py says what they are.
+  # ringsPerSecond, coldRingsPerSecond, ringConcurrency: see watcher/settings.py.
   settings: {}
   resources:
     requests: {cpu: 50m, memory: 192Mi}
     limits: {memory: 512Mi}
   podDisruptionBudget:
     enabled: true
-  # These and what says where pods run also hold for the Job before an uninstall, which looks at the same clusters.
+  # The extra* and scheduling values also apply to the uninstall Job, which reads the same clusters.
   extraEnv: []
   extraVolumes: []
   extraVolumeMounts: []
@@ -133,8 +133,8 @@ watcher:
   affinity: {}
   priorityClassName: ""
 
-# What the programs may reach, and who may reach them. Temporal's and the collector's ports are taken from their addresses. Network
-# plugins compare what a Service has led to: where it listens on 80 and its pods on 8080, 8080 has to be among the ports here.
+# Allowed egress and ingress. The ports of Temporal and the collector are taken from their addresses. Network plugins match a Service's
+# target port: if it listens on 80 and its pods on 8080, list 8080 here.
 networkPolicy:
   enabled: true
   # OpenShift's DNS pods listen on 5353.
@@ -142,7 +142,7 @@ networkPolicy:
   # Of the management cluster and of every target cluster.
   apiServerPorts: [443, 6443]
   openBaoPorts: [8200]
-  # Whatever else extraEnv leads to: a proxy.
+  # Further ports that extraEnv requires, such as a proxy's.
   extraEgressPorts: []
   # NetworkPolicyPeers that may read /metrics; empty: everybody in the cluster.
   metricsFrom: []

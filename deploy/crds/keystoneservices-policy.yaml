@@ -1,5 +1,5 @@
-# The one rule about a KeystoneService that a CustomResourceDefinition cannot hold, since CEL there does not know the object's namespace: the
-# plane's namespace is frozen by what it means. Writing out the object's own namespace, or leaving it to that again, changes nothing.
+# Makes the effective namespace of a KeystoneService's plane immutable. Adding or removing an explicit reference to the object's own
+# namespace is allowed. The CRD cannot hold this rule, because its CEL has no access to metadata.namespace.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

@@ -1,5 +1,5 @@
-# A registration with Keystone: a catalog entry, a service account, or both. Every rule is here, in CEL, but for the one that has to know
-# the object's namespace, which is in keystoneservices-policy.yaml. Served on the management cluster alone.
+# A registration with Keystone: a catalog entry, a service account, or both. Served only on the management cluster. All rules are here, in
+# CEL, except the one in keystoneservices-policy.yaml, which needs the object's namespace.
 # The descriptions are the reference documentation of the kind.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -311,9 +311,9 @@ spec:
                       type: string
                       format: date-time
           x-kubernetes-validations:
-            # Children carry the name as a label value, and a label value ends at 63. The rule looks at the creation only: a name never
-            # changes, and an object that is older than the rule must still be able to shed its finalizer. CEL counts code points;
-            # metadata.name is ASCII, so that is bytes.
+            # Children carry the name as a label value, which is limited to 63 bytes. The rule applies only on creation: names never change,
+            # and an object older than the rule must still be able to lose its finalizer. CEL counts code points, which equal bytes here
+            # because metadata.name is ASCII.
             - rule: oldSelf.hasValue() || self.metadata.name.size() <= 63
               optionalOldSelf: true
               message: metadata.name must be at most 63 bytes

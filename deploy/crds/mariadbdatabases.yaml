@@ -175,13 +175,13 @@ spec:
                     description: One key.
                     type: string
           x-kubernetes-validations:
-            # Children carry the name as a label value, and a label value ends at 63. The rule looks at the creation only: a name never
-            # changes, and an object that is older than the rule must still be able to shed its finalizer. CEL counts code points;
-            # metadata.name is ASCII, so that is bytes.
+            # Children carry the name as a label value, which is limited to 63 bytes. The rule applies only on creation: names never change,
+            # and an object older than the rule must still be able to lose its finalizer. CEL counts code points, which equal bytes here
+            # because metadata.name is ASCII.
             - rule: oldSelf.hasValue() || self.metadata.name.size() <= 63
               optionalOldSelf: true
               message: metadata.name must be at most 63 bytes
-            # The default of databaseName has to be an identifier; a dot, say, is none. Like the rule above, for creations alone.
+            # The default databaseName must be an identifier (no dots, for example). Checked only on creation.
             - rule: oldSelf.hasValue() || has(self.spec.databaseName) || self.metadata.name.matches('^[a-z0-9-]{1,64}$')
               optionalOldSelf: true
               message: metadata.name is not a MySQL identifier; set databaseName

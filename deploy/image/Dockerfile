@@ -10,29 +10,29 @@ RUN apt-get update && apt-get install -y --no-install-recommends python3-venv
 RUN python3 -m venv /opt/c5c3
 COPY deploy/image/requirements.lock /build/requirements.lock
 RUN /opt/c5c3/bin/pip install --no-cache-dir --disable-pip-version-check --require-hashes --only-binary=:all: -r /build/requirements.lock
-# Nothing that runs installs anything.
+# Nothing is installed at run time.
 RUN /opt/c5c3/bin/pip uninstall -y pip setuptools
 COPY workflows /opt/c5c3/app/workflows
 COPY activities /opt/c5c3/app/activities
 COPY worker /opt/c5c3/app/worker
 COPY watcher /opt/c5c3/app/watcher
-# What worker.cli links to: what helps with a reason, and the rights that it asks about.
+# Targets of the symbolic links in worker/cli.
 COPY docs/reasons.md /opt/c5c3/app/docs/reasons.md
 COPY deploy/rbac /opt/c5c3/app/deploy/rbac
-# What is not installed as a package tells its version by this, and people call the command line by its name.
+# The source is not installed as a package, so its version metadata and console script are written here.
 COPY pyproject.toml /build/pyproject.toml
 RUN version=$(sed -n 's/^version = "\(.*\)"$/\1/p' /build/pyproject.toml) \
     && mkdir /opt/c5c3/app/c5c3_orders-$version.dist-info \
     && printf 'Metadata-Version: 2.1\nName: c5c3-orders\nVersion: %s\n' "$version" > /opt/c5c3/app/c5c3_orders-$version.dist-info/METADATA
 RUN printf '#!/bin/sh\nexec /opt/c5c3/bin/python -m worker.cli "$@"\n' > /opt/c5c3/bin/c5c3-orders && chmod 755 /opt/c5c3/bin/c5c3-orders
-# The root of a pod is read-only: what is compiled here starts faster.
+# Precompile for a faster start, because the pod's root file system is read-only.
 RUN /opt/c5c3/bin/python -m compileall -q /opt/c5c3
 
 FROM ${BASE}
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates python3 && rm -rf /var/lib/apt/lists/*
 COPY --from=build /opt/c5c3 /opt/c5c3
 ENV PATH=/opt/c5c3/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-# The user has no entry, so nothing else says where its home is; the Kubernetes client does not start without one.
+# The user has no passwd entry, and the Kubernetes client does not start without a home directory.
 ENV HOME=/ PYTHONPATH=/opt/c5c3/app PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1
 USER 65532:65532
 ENTRYPOINT ["/opt/c5c3/bin/python", "-m"]

@@ -7,7 +7,7 @@
   env                   shell exports: eval "$(python -m deploy.local env)"
 
 Each takes --instance NAME (default: demo); instances run side by side. Everything is on 127.0.0.1 and in one folder,
-$C5C3_STACK_HOME or ~/.cache/c5c3-orders. What exists already can be used instead of being started:
+$C5C3_STACK_HOME or ~/.cache/c5c3-orders. To use existing services instead of starting them:
 
   C5C3_STACK_KUBECONFIG, C5C3_STACK_TARGET_KUBECONFIG   files with admin rights on the two clusters
   C5C3_STACK_TEMPORAL, C5C3_STACK_OPENBAO               addresses (host:port; https://host:port)
@@ -55,7 +55,7 @@ async def _down(instance: str, forget: bool) -> None:
 
 
 def main() -> int:
-    """Runs one command; a failure that a person can mend is one sentence and exit code 1."""
+    """Runs one command. An expected failure prints one sentence and returns 1."""
     parser = argparse.ArgumentParser(
         prog="python -m deploy.local", description=__doc__, formatter_class=argparse.RawTextHelpFormatter
     )

@@ -1,7 +1,7 @@
-"""A small client of the Kubernetes API for the stack's own use: one kubeconfig, plain objects.
+"""A small blocking Kubernetes client for the local stack. Call it in a thread.
 
-kubectl reads the schemas of all kinds before it applies one, a second for each call while programs build; this asks the
-server which path a kind has, remembers it, and leaves judging the object to the server. Blocking: call it in a thread.
+kubectl loads the schemas of all kinds before each apply, which takes a second while programs are being built. This
+client caches each kind's path and leaves validation to the server.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from deploy.local.part import PartError
 
 Object = dict[str, Any]
 DISCOVERY = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
-# What a server serves, by its address: group, version, plural, kind, all other names, whether in namespaces.
+# Group, version, plural, kind, all aliases, namespaced. Cached by server address.
 Resource = tuple[str, str, str, str, frozenset[str], bool]
 _served: dict[str, list[Resource]] = {}
 
 
 class ApiError(Exception):
-    """The server's refusal: its status code and message. 0 when it could not be reached."""
+    """A failed request. `code` is the HTTP status, or 0 if the server was unreachable."""
 
     def __init__(self, code: int, message: str) -> None:
         super().__init__(message)
@@ -36,7 +36,7 @@ class ApiError(Exception):
 
 
 class _Login(NamedTuple):
-    """What a kubeconfig says, read once: making a connection costs more than most requests."""
+    """A parsed kubeconfig with its pool. Cached, because connecting costs more than most requests."""
 
     server: str
     ca: bytes
@@ -45,7 +45,7 @@ class _Login(NamedTuple):
 
 
 class Api:
-    """Speaks with the rights of one kubeconfig. Connections are kept between uses, by all threads."""
+    """A client for one kubeconfig. All threads share its connections."""
 
     def __init__(self, kubeconfig: Path, seconds: float = 10) -> None:
         try:
@@ -79,7 +79,7 @@ class Api:
         return found
 
     def apply(self, one: Object, manager: str) -> Object:
-        """Server-side apply with force; a field that the kind does not know is refused."""
+        """Forced server-side apply. Unknown fields are rejected."""
         api, kind = one["apiVersion"], one["kind"]
         group, _, version = api.rpartition("/")
         served = self._find(lambda r: r[0] == group and r[1] == version and r[3] == kind)
@@ -91,7 +91,7 @@ class Api:
         return self.call("PATCH", path, one, "application/apply-patch+yaml")
 
     def path(self, resource: str, namespace: str | None, name: str = "") -> str | None:
-        """The path of what kubectl would call `resource` ("ns", "users.openstack.k-orc.cloud"), if served."""
+        """The path of a resource named as in kubectl ("ns", "users.openstack.k-orc.cloud"), if served."""
         plural, _, group = resource.lower().partition(".")
         served = self._find(lambda r: plural in r[4] and (not group or r[0] == group))
         return served and _path(served, namespace or "default", name)

@@ -1,8 +1,7 @@
 """Certificate authorities of one instance, and the server and client certificates that they sign.
 
-Their keys are ordinary files of the instance (mode 0600), so that cert-manager can later sign with the very same
-authority and nothing has to be trusted twice. A certificate that is there and not near its end is kept, so processes
-that run on stay trusted.
+Keys are files of the instance (mode 0600), so cert-manager can later sign with the same authority. Certificates are
+reused until they near expiry, so running processes stay trusted.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ class Pair:
 
 
 def authority(folder: Path, name: str, subject: str = "") -> Pair:
-    """The authority kept as `name`, made at the first call. The certificate lands last: it marks the pair whole."""
+    """Loads or creates the authority `name`. The certificate is written last and marks the pair complete."""
     pair = _pair(folder, name)
     if _lasting(pair) is None:
         key = ec.generate_private_key(ec.SECP256R1())
@@ -58,9 +57,9 @@ def issue(
     subject: str = "",
     groups: tuple[str, ...] = (),
 ) -> Pair:
-    """A certificate for a server at `hosts`, or for a client when there are none. Made at the first call.
+    """Loads or creates a server certificate for `hosts`, or a client certificate if `hosts` is empty.
 
-    A cluster takes a client's subject for its user and `groups` for what that user is in.
+    Kubernetes takes a client's user name from `subject` and its groups from `groups`.
     """
     pair = _pair(folder, name)
     root = x509.load_pem_x509_certificate(signer.certificate.read_bytes())
@@ -94,7 +93,7 @@ def _name(subject: str, groups: tuple[str, ...] = ()) -> x509.Name:
 
 
 def _lasting(pair: Pair) -> x509.Certificate | None:
-    """The pair's certificate, if it is there and not near its end."""
+    """The pair's certificate, unless it is missing or close to expiry."""
     if not (pair.certificate.exists() and pair.key.exists()):
         return None
     kept = x509.load_pem_x509_certificate(pair.certificate.read_bytes())
@@ -102,7 +101,7 @@ def _lasting(pair: Pair) -> x509.Certificate | None:
 
 
 def _signed(kept: x509.Certificate, root: x509.Certificate) -> bool:
-    """Whether it is this very authority that signed: one that was made anew has the old one's name."""
+    """Verifies the signature, because a re-created authority has the same name as the old one."""
     try:
         kept.verify_directly_issued_by(root)
     except (ValueError, TypeError, InvalidSignature):

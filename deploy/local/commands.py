@@ -1,7 +1,7 @@
-"""Runs the programs that prepare a part, and keeps the secrets that parts generate.
+"""Runs the programs that prepare a part, and stores generated secrets.
 
-A secret reaches a program by environment, standard input or a file of mode 0600, never by its command line,
-and an error quotes only the program's own last words.
+Secrets are passed by environment, standard input or a file of mode 0600, never on the command line. Errors quote only
+the last lines of the program's output.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ async def run(
     cwd: Path | None = None,
     timeout: float = 600,
 ) -> str:
-    """Runs a program to its end and answers what it printed. `env` is added to this process's own."""
+    """Runs a program and returns its output. `env` is added to the current environment."""
     words = [str(word) for word in argv]
     try:
         process = await asyncio.create_subprocess_exec(

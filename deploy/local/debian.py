@@ -1,6 +1,6 @@
 """Debian packages without root: downloads them with apt's own trust and unpacks them under `<home>/debian`.
 
-What is unpacked is complete or absent: it appears under its final name by one rename.
+Unpacking is atomic: the folder is renamed into place when it is complete.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ async def _add(home: Path, scratch: Path, candidates: tuple[str, ...], remedy: s
 
 
 def _own_lists(home: Path) -> tuple[str, ...]:
-    """Options by which apt keeps its lists with us: for a user who is not root, or lists that are empty or old."""
+    """Options that give apt private package lists, for non-root users and for empty or outdated system lists."""
     state = home / "debian" / ".apt"
     (state / "lists" / "partial").mkdir(parents=True, exist_ok=True)
     (state / "cache" / "archives" / "partial").mkdir(parents=True, exist_ok=True)
@@ -85,7 +85,7 @@ async def _missing(root: Path, programs: tuple[str, ...], remedy: str) -> set[st
 
 
 def _candidates(library: str) -> tuple[str, ...]:
-    """Package names for a library by Debian's rule: libaio.so.1 is in libaio1, since the 64-bit times libaio1t64."""
+    """Debian package names for a library: libaio.so.1 is in libaio1, or with 64-bit time_t in libaio1t64."""
     match = re.fullmatch(r"(lib.+?)\.so\.(\d+).*", library)
     if match is None:
         return (library,)

@@ -1,4 +1,4 @@
-"""The orders that `make demo` places: what each should come to, how it stands, and the table that shows it."""
+"""The orders that `make demo` places, their expected conditions, and the progress table."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SAMPLES = Path(__file__).parents[1] / "samples"
 
 @dataclass(frozen=True)
 class Sample:
-    """An order of deploy/samples, the cluster it is placed on, and how its conditions should come to read."""
+    """An order from deploy/samples, its cluster, and the expected reason of each condition."""
 
     cluster: str
     file: str
@@ -63,7 +63,7 @@ class Sample:
         return all(condition(live, type_).get("reason") == reason for type_, reason in self.reasons)
 
     def said(self, live: dict[str, Any]) -> tuple[str, str]:
-        """Reason and message of the condition that is worth a line: the first that does not read as it should."""
+        """Reason and message of the first condition with an unexpected reason, or else of the last condition."""
         found = [condition(live, type_) for type_, _ in self.reasons]
         unsettled = (f for f, (_, reason) in zip(found, self.reasons, strict=True) if f.get("reason") != reason)
         chosen = next(unsettled, found[-1])

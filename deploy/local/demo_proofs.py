@@ -1,7 +1,4 @@
-"""What `make demo` proves of its orders: by Keystone's own API, by logging in as a service does, by SQL.
-
-Nothing here asks the product whether it did well.
-"""
+"""Verifies the orders of `make demo` independently of the product: by Keystone's API, by logins and by SQL."""
 
 from __future__ import annotations
 
@@ -27,11 +24,11 @@ PATIENCE = 60.0
 
 
 class Surprise(Exception):
-    """The demonstration did not show what it should."""
+    """A check of the demonstration failed."""
 
 
 async def projects(console: Console, here: Stack) -> None:
-    """What Keystone itself says, asked without any Kubernetes."""
+    """Compares the ordered projects with Keystone's own list."""
     console.print("\nAs Keystone's own API shows it:")
     async with KeystoneAPI(here) as keystone:
         for sample in PROJECTS:
@@ -72,7 +69,7 @@ async def service(console: Console, here: Stack) -> None:
 
 
 async def _clouds_yaml(here: Stack) -> str:
-    """What the service reads. Named `admin` in it is the plane's word for the cloud, not who logs in."""
+    """The delivered clouds.yaml. `admin` in it is the plane's cloud name, not the user."""
     found = await kube.get(here, "management", "secrets", SERVICE.namespace, f"{SERVICE.name}-credentials")
     if found is None:
         raise Surprise(f"there is no Secret {SERVICE.namespace}/{SERVICE.name}-credentials")
@@ -109,7 +106,7 @@ async def databases(console: Console, here: Stack) -> None:
 
 
 async def schemas_left(here: Stack) -> list[str]:
-    """Schemas and users that the ordered databases left in MariaDB, asked as its root."""
+    """Schemas and users that the orders left in MariaDB, queried as root."""
     names = [sample.body["spec"].get("databaseName") or sample.name.replace("-", "_") for sample in DATABASES]
     root = {"username": "root", "password": await asyncio.to_thread(mariadb.root_password, here)}
     found = await _sql(here, root, "SELECT schema_name FROM information_schema.schemata")
@@ -118,7 +115,7 @@ async def schemas_left(here: Stack) -> list[str]:
 
 
 async def secrets_left(here: Stack) -> list[str]:
-    """Roles of orders, and the account's entry, that are left in OpenBao, asked as its root."""
+    """Order roles and the account's entry that remain in OpenBao, queried as root."""
     bao = openbao.connection(here).client()
 
     def work() -> list[str]:
@@ -137,7 +134,7 @@ async def _delivered(here: Stack, sample: Sample) -> dict[str, str]:
 
 
 async def _refresh(here: Stack, sample: Sample) -> None:
-    """As a person forces it: any new annotation on the ExternalSecret."""
+    """Forces a refresh by changing an annotation on the ExternalSecret."""
     externals = "externalsecrets.external-secrets.io"
     for one in await kube.items(here, "management", externals, sample.body["spec"]["controlPlaneRef"]["namespace"]):
         if (one["metadata"].get("labels") or {}).get("c5c3.io/mariadbdatabase-name") == sample.name:
@@ -146,7 +143,7 @@ async def _refresh(here: Stack, sample: Sample) -> None:
 
 
 async def _sql(here: Stack, login: dict[str, str], *statements: str) -> list[Any]:
-    """Runs statements as the delivered user; answers the rows of the last."""
+    """Runs the statements with this login and returns the rows of the last one."""
     where = reachable(here, f"{login['host']}:{login['port']}") if "host" in login else ""
     host, _, port = (where or f"127.0.0.1:{here.ports['mariadb']}").rpartition(":")
 

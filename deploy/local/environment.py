@@ -17,7 +17,7 @@ REMEDY = "check the network, or set PIP_INDEX_URL to a package index that this m
 
 
 def install(lock: Path, *, python: Path | str = sys.executable, target: Path | None = None) -> None:
-    """Installs exactly what the lock file pins, by hash. Raises OSError with one sentence that says what to do."""
+    """Installs exactly the pinned packages, checking hashes. Raises OSError with a remedy."""
     locked = ["--no-deps", "--require-hashes", "--requirement", str(lock)]
     if target:
         locked += ["--target", str(target)]
@@ -51,7 +51,7 @@ def _index() -> list[str]:
 
 
 def _run(*argv: str) -> str | None:
-    """Runs an installer; its last words if it failed. The platform's own authorities count, as for pip."""
+    """Runs an installer and returns its error, if any. Like pip, uv trusts the system's authorities here."""
     variables = {**os.environ, "UV_SYSTEM_CERTS": "true", "UV_NATIVE_TLS": "true"}
     done = subprocess.run(
         argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=variables,

@@ -1,7 +1,4 @@
-"""Files of an instance that only we may read (keys, passwords, kubeconfigs), and locks between processes.
-
-A file is there whole or not at all.
-"""
+"""Atomic writes of private files (keys, passwords, kubeconfigs), and locks between processes."""
 
 from __future__ import annotations
 
@@ -27,7 +24,7 @@ def write_secret(path: Path, data: bytes) -> None:
 
 @contextlib.asynccontextmanager
 async def alone(file: Path) -> AsyncIterator[int]:
-    """Holds a lock between processes while the block runs. Gives its descriptor: a child that inherits it holds too."""
+    """Holds an inter-process lock. Yields its descriptor, so that a child process can inherit the lock."""
     file.parent.mkdir(parents=True, exist_ok=True)
     descriptor = os.open(file, os.O_RDWR | os.O_CREAT, 0o600)
     try:

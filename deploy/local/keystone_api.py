@@ -1,6 +1,6 @@
-"""The real Keystone as its own API shows it: what tests and the demonstration compare the product's words with.
+"""A Keystone client with which tests and the demonstration verify the product's results.
 
-It never asks Kubernetes, so it cannot agree with the product by accident. TLS is verified with the instance's own
+It never reads from Kubernetes, so it cannot agree with the product by accident. TLS is verified against the instance's
 authority.
 """
 
@@ -59,7 +59,6 @@ class KeystoneAPI:
         return await self._list("roles", name=name)
 
     async def domains(self, name: str | None = None) -> list[Object]:
-        """Domains."""
         return await self._list("domains", name=name)
 
     async def services(self, name: str | None = None, type: str | None = None) -> list[Object]:
@@ -78,17 +77,17 @@ class KeystoneAPI:
         return await self._list("role_assignments", **filters)
 
     async def create(self, collection: str, **fields: object) -> Object:
-        """Makes scenery: `create("projects", name="billing", domain_id="default")`."""
+        """Creates a fixture: `create("projects", name="billing", domain_id="default")`."""
         kind = collection.removesuffix("s")
         return dict((await self.request("POST", f"/{collection}", {kind: fields}))[kind])
 
     async def ensure_role(self, name: str) -> None:
-        """Makes a role that a cloud has and this one may lack; one that is there is fine."""
+        """Creates the role unless it exists."""
         if not await self.roles(name):
             await self.create("roles", name=name)
 
     async def delete(self, collection: str, id: str) -> None:
-        """Deletes; something that is gone already is fine. A domain is disabled first, as Keystone wants it."""
+        """Deletes the object if it exists. Keystone requires a domain to be disabled first."""
         try:
             if collection == "domains":
                 await self.request("PATCH", f"/domains/{id}", {"domain": {"enabled": False}})
@@ -110,7 +109,7 @@ class KeystoneAPI:
         return await self._login(account, scope, self._url)
 
     async def login_with(self, clouds: str, cloud: str = "admin") -> Object | None:
-        """The same by a clouds.yaml as it was delivered: whoever reads it on this machine has to map its address."""
+        """Like `login`, with a delivered clouds.yaml whose Service address is mapped to this machine."""
         auth = yaml.safe_load(clouds)["clouds"][cloud]["auth"]
         user_domain, project_domain = ({"name": auth[f"{owner}_domain_name"]} for owner in ("user", "project"))
         account = {"name": auth["username"], "domain": user_domain, "password": auth["password"]}

@@ -1,7 +1,6 @@
-"""Speaking to the two clusters of a stack, as its parts and the tests do it: apply, get, wait, patch.
+"""Access to the clusters "management" and "target" for parts and tests: apply, get, wait, patch.
 
-Always with the admin's rights, so that what a part may do itself is proved by its own user alone. Clusters are called
-"management" and "target".
+These functions always act as the admin, so a part's own rights are exercised only by that part.
 """
 
 from __future__ import annotations
@@ -66,14 +65,14 @@ def _apply(stack: Stack, cluster: str, objects: Sequence[Object], seconds: float
                 api.apply(one, FIELD_MANAGER)
                 break
             except ApiError as error:
-                # What was made a moment ago may be unknown to the server still; a dead server may come back.
+                # The server may not see a new object yet, or may be restarting.
                 if error.code not in SOON or time.monotonic() > deadline:
                     raise PartError(f"the {cluster} cluster refused {_title(one)}: {error}") from None
             time.sleep(0.1)
 
 
 async def served(stack: Stack, cluster: str, resources: Sequence[str], seconds: float = 30) -> None:
-    """Waits until the server tells clients that it has these kinds, which it does a while after it took them."""
+    """Waits until discovery lists these kinds, which lags behind the creation of their CRDs."""
 
     def look() -> None:
         deadline = time.monotonic() + seconds
@@ -159,7 +158,10 @@ async def wait(
     predicate: Callable[[Object | None], bool],
     seconds: float,
 ) -> Object | None:
-    """Looks until the predicate holds (of None while there is none); past the limit a PartError with the status."""
+    """Polls until the predicate holds.
+
+    It receives None for a missing object. Raises PartError with the object's status on timeout.
+    """
     deadline = time.monotonic() + seconds
     while True:
         seen = await get(stack, cluster, resource, namespace, name)
@@ -189,7 +191,7 @@ async def grant(
     """A kubeconfig for a part's own user, bound to a ClusterRole, which is made when `rules` are given."""
     path = kubeconfig(stack, cluster, user)
     if external("KUBECONFIG" if cluster == "management" else "TARGET_KUBECONFIG"):
-        # We hold no CA of a cluster that is not ours: the part speaks with the rights we were given.
+        # An external cluster's CA key is not available, so the part uses the given kubeconfig.
         write_secret(path, kubeconfig(stack, cluster).read_bytes())
         return path
     pki.client_kubeconfig(stack, cluster, user, path)

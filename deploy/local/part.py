@@ -1,4 +1,4 @@
-"""What a part of the local stack is: how it is made ready, started, and known to be up.
+"""The interface of a part of the local stack: preparation, start and readiness.
 
 A part owns one long-lived process (or none). Every method may run again after a crash at any line. A part derives from
 `Part` and overrides what it needs; a module under `deploy/local/parts/` that has a tuple `PARTS` is found by itself.
@@ -19,8 +19,8 @@ _saying: ContextVar[Callable[[str], None]] = ContextVar("_saying", default=lambd
 class Process:
     """A program to keep running. Its output goes to `<stack.folder>/logs/<part>.log`.
 
-    A running process is replaced at `up` when its argv, env or cwd differ from what is wanted now; `version` is one
-    more thing to compare (a digest of the configuration files it has read, say).
+    `up` replaces a running process if any of these fields has changed. `version` covers other inputs, for example as a
+    digest of the configuration files.
     """
 
     argv: tuple[str, ...]
@@ -61,14 +61,14 @@ class Part:
         """Builds, downloads, initialises data. Runs before `needs` are up. May take minutes the first time."""
 
     async def configure(self, stack: Stack) -> None:
-        """Runs once `needs` are up, right before the process: what can only be made then (a user, a kubeconfig)."""
+        """Runs after `needs` are up and before the process starts, to create a user or a kubeconfig, for example."""
 
     def process(self, stack: Stack) -> Process | None:
         """The program to run once `needs` are up, or None for a part that only bootstraps."""
         return None
 
     async def ready(self, stack: Stack) -> bool:
-        """Whether the process answers. Asked every 100 ms or so, each time with a limit of its own."""
+        """True if the process responds. Polled about every 100 ms, with a time limit on each call."""
         return True
 
     async def bootstrap(self, stack: Stack) -> None:
@@ -80,14 +80,14 @@ class Part:
 
 
 class PartError(Exception):
-    """A part cannot be had. The text is one sentence that says what to do."""
+    """A part failed. The message is one sentence with the remedy."""
 
 
 def say(text: str) -> None:
-    """Tells the person who waits what this part is busy with ("downloading"). May be called anywhere in a part."""
+    """Reports the current part's progress ("downloading"). May be called anywhere in a part."""
     _saying.get()(text)
 
 
 def external(name: str) -> str | None:
-    """The value of C5C3_STACK_<name>: something that exists already and is to be used instead of a part of ours."""
+    """The value of C5C3_STACK_<name>, which names an existing service to use instead of a part."""
     return os.environ.get(f"C5C3_STACK_{name}") or None

@@ -72,7 +72,7 @@ def client_kubeconfig(stack: Stack, cluster: str, user: str, path: Path, groups:
 
 
 def admin_context(stack: Stack, cluster: str) -> ssl.SSLContext:
-    """What an HTTPS client needs to speak to the cluster as its admin, and to no other server."""
+    """A TLS context that authenticates as the admin and trusts only this cluster."""
     where = folder(stack, cluster)
     context = ssl.create_default_context(cafile=str(where / "ca.crt"))
     context.load_cert_chain(where / "user-admin.crt", where / "user-admin.key")

@@ -1,7 +1,7 @@
-"""Ports of an instance: a block of its own on 127.0.0.1, chosen free once and kept in its folder.
+"""Allocates each instance a block of free ports on 127.0.0.1 and records it in the instance's folder.
 
-The block is found by the instance's name, so instances rarely even try for the same; blocks that other instances have
-written down are passed over although nothing listens there now, because those instances come back.
+The search starts at a hash of the instance's name, so collisions are rare. Blocks recorded by other instances are
+skipped even if unused, because those instances may start again.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def blocks(instance: str) -> Iterator[int]:
 
 
 def written(folder: Path) -> dict[str, int]:
-    """The ports an instance has written down, or none. A half-written file cannot be: it is renamed into place."""
+    """The instance's recorded ports, if any. The file is written atomically."""
     try:
         kept: dict[str, int] = json.loads((folder / "ports.json").read_text())
     except (FileNotFoundError, ValueError):
@@ -81,7 +81,7 @@ def choose(folder: Path, names: Sequence[str]) -> dict[str, int]:
 
 
 def holder(port: int) -> str:
-    """Who listens on a port, as well as we may know: "postgres (pid 4711)", or "another process"."""
+    """Describes the listener on a port: "postgres (pid 4711)", or "another process"."""
     with contextlib.suppress(psutil.Error, OSError):
         for connection in psutil.net_connections("tcp"):
             if (

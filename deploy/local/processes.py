@@ -1,8 +1,8 @@
-"""Long-lived processes of an instance: started apart from the launcher, found again after it, ended cleanly.
+"""Starts, finds and stops an instance's detached processes.
 
-Every process carries its instance folder and part in its environment. That mark, not a pid file, says whose a process
-is: it survives a launcher killed between start and note, covers children (gunicorn's workers), and no reused pid has
-it. The note beside it (pid, which start, what was asked for) tells the leader from its children and old from new.
+A process is identified by the instance folder and part name in its environment. Unlike a pid file, this mark survives a
+launcher killed right after the start, is inherited by children, and is safe against pid reuse. A note file (pid, start
+id, digest) distinguishes the leader from its children and an outdated process from a current one.
 """
 
 from __future__ import annotations
@@ -23,22 +23,22 @@ import psutil
 from deploy.local.part import PartError, Process, Stack
 
 FOLDER_MARK, PART_MARK, START_MARK = "C5C3_STACK_FOLDER", "C5C3_STACK_PART", "C5C3_STACK_START"
-# What a process of ours may see of the launcher's environment: nothing that changes what it does.
+# The only variables inherited from the launcher. Others could change a program's behaviour.
 INHERITED = ("PATH", "HOME", "USER", "LANG", "LC_ALL", "TZ", "TMPDIR", "SSL_CERT_FILE", "SSL_CERT_DIR")
 # The Go programs collect garbage less often: on two cores, processor time is scarcer than memory.
 GO_MEMORY = {"GOGC": "300"}
 
 
-# A longer log is put aside at the next start; one of before is kept.
+# A longer log is rotated at the next start. One old log is kept.
 LOG_LIMIT = 20 * 1024**2
 
 
 @dataclass(frozen=True)
 class Note:
-    """What was written down of a started process.
+    """The record of a started process.
 
-    mark      its own value of START_MARK; no start time would do, since they all move when the clock is set
-    started   epoch seconds, for people
+    mark      its value of START_MARK; start times are unsuitable because they shift when the clock is set
+    started   epoch seconds, for display
     """
 
     pid: int
@@ -48,7 +48,7 @@ class Note:
 
 
 def digest(process: Process) -> str:
-    """What a running process is compared by. The program's own size and time count: a rebuilt one replaces the old."""
+    """A digest of the process definition. Includes the program's size and mtime, so a rebuild restarts it."""
     program = Path(process.argv[0])
     stamp = [program.stat().st_size, program.stat().st_mtime_ns] if program.exists() else []
     told = [list(process.argv), sorted(process.env.items()), str(process.cwd), process.version, stamp]
@@ -71,7 +71,7 @@ def read_note(stack: Stack, part: str) -> Note | None:
 
 
 def running(stack: Stack, part: str) -> Note | None:
-    """The note of the part's leader while that very process lives; a pid that someone else has now does not count."""
+    """The note of the part's leader if it is alive. A reused pid does not count."""
     note = read_note(stack, part)
     return note if note and is_alive(note) else None
 
@@ -138,7 +138,7 @@ def start(stack: Stack, part: str, process: Process) -> Note:
 
 
 async def end(stack: Stack, part: str | None = None, *, patience: float = 15, kill: bool = False) -> bool:
-    """Ends the part's processes (or all of the folder's), politely and then not. Answers whether there were any."""
+    """Stops the part's processes, or the instance's, by SIGTERM and then SIGKILL. True if there were any."""
     victims = await asyncio.to_thread(marked, stack.folder, part)
     note = read_note(stack, part) if part else None
     leaders = [p for p in victims if note and p.pid == note.pid] or victims

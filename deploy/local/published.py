@@ -1,8 +1,7 @@
-"""Programs that conda-forge publishes, fetched by micromamba, mamba or conda: seconds where a build takes minutes.
+"""Fetches programs from conda-forge with micromamba, mamba or conda, which saves minutes of building.
 
-The package's version and build are pinned, and each program in it by its hash. What is fetched is complete or absent:
-a program appears under its final name by one rename. The packages that an interrupted run had fetched are kept until
-then, so the next run goes on from there.
+Packages are pinned by version and build, and programs by hash. Each program is renamed into place atomically. Downloads
+are kept until then, so an interrupted run can resume.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ class Published:
 
 
 def tool() -> str | None:
-    """The program that fetches: the first of its kind on the path, on a machine that the packages are for."""
+    """The first package manager on the path, or None if there is none or the platform is unsupported."""
     if sys.platform != "linux" or platform.machine() != "x86_64":
         return None
     return next(filter(None, map(shutil.which, TOOLS)), None)

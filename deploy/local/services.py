@@ -1,6 +1,6 @@
-"""The names that Services have in a cluster, and where they are on this machine, which has no cluster DNS.
+"""Maps Service names to local addresses, because the local stack has no cluster DNS.
 
-What the product delivers keeps the cluster's names, as it must; a test or a person maps them here before connecting.
+Delivered Secrets contain Service names. Tests and users map them here before connecting.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from deploy.local.parts import keystone, openbao, planes
 
 
 def table(stack: Stack) -> dict[str, str]:
-    """Service name and port -> where it listens: a URL's beginning, or host:port where no URL is spoken."""
+    """Service name and port -> local base URL, or host:port for protocols without URLs."""
     managed, _ = planes.planes(stack)
     return {
         f"{managed.name}-keystone.{managed.namespace}.svc:5000": keystone.auth_url(stack).removesuffix("/v3"),
@@ -22,9 +22,9 @@ def table(stack: Stack) -> dict[str, str]:
 
 
 def reachable(stack: Stack, where: str) -> str:
-    """A URL or host:port with a Service's name in it, as it is reached here. Anything else is answered as it is.
+    """Maps a Service's URL or host:port to its local address. Other values are returned unchanged.
 
-    Keystone speaks TLS here and plain HTTP behind its Service: the scheme changes too.
+    For Keystone the scheme changes too, because it uses TLS here and plain HTTP behind its Service.
     """
     parts = urlsplit(where if "://" in where else f"//{where}")
     if (found := table(stack).get(parts.netloc)) is None:

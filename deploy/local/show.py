@@ -38,7 +38,7 @@ class Shown:
                 print(f"{now - self.began:6.1f} s  {part:22} {state} {detail}".rstrip(), flush=True)
 
     def note(self, text: str) -> None:
-        """A line that stays."""
+        """Prints a permanent line."""
         if self.live:
             self.console.print(text)
         else:

@@ -1,8 +1,8 @@
-"""Brings an instance of the stack up and down: which parts, in which order, and who waits for whom.
+"""Brings an instance of the stack up and down.
 
-Every part prepares at once and starts as soon as what it needs is up, so the order is never written down. Running `up`
-again is the way to repair anything: each step looks first. What a run holds is a lock per part, so two runs on one
-instance share the work instead of doing it twice, and `down` only takes back the wish that the instance be up.
+All parts prepare concurrently, and each starts once its dependencies are up. Every step is idempotent, so running `up`
+again repairs an instance. Locks are per part, so two runs on one instance share the work. `down` removes a marker file,
+which makes a concurrent `up` stop.
 """
 
 from __future__ import annotations
@@ -28,15 +28,15 @@ from deploy.local.parts import registry
 DEFAULT = "demo"
 # How long a process of an earlier run may fail to answer before it is replaced.
 ADOPTION = 30.0
-# Told (part, state, detail): waiting, preparing, starting, bootstrapping, ready, failed.
+# Called with (part, state, detail): waiting, preparing, starting, bootstrapping, ready, failed.
 Progress = Callable[[str, str, str], None]
-# What `up` left to do, by the loop that does it.
+# The background tasks of `up`, by event loop and instance.
 _later: WeakKeyDictionary[asyncio.AbstractEventLoop, dict[str, asyncio.Task[None]]] = WeakKeyDictionary()
 
 
 @dataclass(frozen=True)
 class Status:
-    """How a part is: running (and answering), stopped, or a thing that has no process. Memory is resident, in MiB."""
+    """The state of a part. `memory` is resident, in MiB."""
 
     part: str
     state: str
@@ -47,7 +47,7 @@ class Status:
 
 
 class NotRun(PartError):
-    """A part was not tried because one that it needs failed; the failure is told there."""
+    """A part was skipped because a dependency failed. The dependency reports the failure."""
 
 
 def home() -> Path:
@@ -74,7 +74,7 @@ def open_stack(instance: str = DEFAULT) -> Stack:
 
 
 def existing(instance: str = DEFAULT) -> Stack:
-    """The instance, if there is one: for looking, which makes nothing."""
+    """Opens an existing instance without creating anything."""
     folder = home() / "instances" / instance
     if not (kept := ports.written(folder)):
         command = f"python -m deploy.local up --instance {instance}"
@@ -83,7 +83,7 @@ def existing(instance: str = DEFAULT) -> Stack:
 
 
 def chosen(names: Iterable[str] | None) -> list[Part]:
-    """The named parts (or all that `up` brings by itself) and whatever they need."""
+    """The named parts, or the default ones, with their dependencies."""
     every = {part.name: part for part in registry()}
     wanted: dict[str, Part] = {}
 
@@ -101,7 +101,7 @@ def chosen(names: Iterable[str] | None) -> list[Part]:
 
 
 def core(parts: Iterable[Part]) -> set[str]:
-    """The parts to wait for. One that is named `later`, or needs such a one, is not among them."""
+    """The parts that `up` waits for: all except those marked `later` and their dependents."""
     late: set[str] = set()
     for part in parts:  # needs come before who needs them
         if part.later or late.intersection(part.needs):
@@ -148,7 +148,7 @@ async def later(instance: str = DEFAULT) -> None:
 
 
 async def down(instance: str = DEFAULT, forget: bool = False, progress: Progress = _silent) -> None:
-    """Ends every process of the instance, who needs others first; `forget` deletes its data, keys and logs too."""
+    """Ends every process of the instance, dependents first; `forget` deletes its data, keys and logs too."""
     if task := _left().pop(instance, None):
         await _cancel([task])
     folder = home() / "instances" / instance
@@ -175,7 +175,7 @@ async def _end(stack: Stack, name: str, progress: Progress) -> None:
 
 
 async def status(instance: str = DEFAULT) -> list[Status]:
-    """How each part is right now. Asks the parts themselves, each with a limit."""
+    """Probes every part, each with a time limit."""
     stack = existing(instance)
     every = await asyncio.to_thread(processes.marked, stack.folder)
 
@@ -199,7 +199,6 @@ async def status(instance: str = DEFAULT) -> list[Status]:
 
 
 def find(name: str) -> Part:
-    """The part of that name."""
     for part in registry():
         if part.name == name:
             return part
@@ -222,7 +221,7 @@ async def start_part(stack: Stack, name: str, progress: Progress = _silent) -> N
 
 
 def environment(stack: Stack) -> dict[str, str]:
-    """What a person's tools need to find the stack: KUBECONFIG, TEMPORAL_ADDRESS, …"""
+    """Environment variables for the user's tools: KUBECONFIG, TEMPORAL_ADDRESS, …"""
     found = {"C5C3_STACK_INSTANCE": stack.instance}
     # kubectl and temporal of the locked packages, before any other.
     scripts = sysconfig.get_path("scripts")
@@ -235,7 +234,7 @@ def environment(stack: Stack) -> dict[str, str]:
 
 
 async def _bring(stack: Stack, part: Part, needs: list[asyncio.Task[None]], progress: Progress) -> None:
-    """One part's whole way. Its words of progress reach the person through the context."""
+    """Prepares, starts and bootstraps one part. A context variable routes `say` to `progress`."""
     state = "waiting"
 
     def say(detail: str) -> None:
@@ -283,7 +282,7 @@ async def _needed(part: Part, need: asyncio.Task[None]) -> None:
 
 
 async def _start(stack: Stack, part: Part) -> None:
-    """Adopts the running process if it is the wanted one and answers; else replaces whatever is there."""
+    """Adopts the running process if it is up to date and responds, and replaces it otherwise."""
     wanted = part.process(stack)
     if wanted is None:
         if processes.read_note(stack, part.name):
@@ -301,7 +300,7 @@ async def _start(stack: Stack, part: Part) -> None:
 
 
 async def _adopted(stack: Stack, part: Part) -> bool:
-    """Whether a process of an earlier run answers, after a while if it is busy. One that hangs is as good as dead."""
+    """True if a process from an earlier run responds within the adoption time limit."""
     try:
         await _await_answer(stack, part, min(ADOPTION, part.patience))
     except PartError:
@@ -349,7 +348,7 @@ async def _ports_free(stack: Stack, part: Part) -> None:
 
 
 async def _all(tasks: Iterable[asyncio.Task[None]], hurry: bool = True) -> None:
-    """Waits for all and raises the first real failure (in a hurry: at once); NotRun only if nothing else failed."""
+    """Waits for all tasks and raises the first failure, at once if `hurry`. NotRun has the lowest priority."""
     pending = set(tasks)
     failures: list[BaseException] = []
     try:

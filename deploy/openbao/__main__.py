@@ -9,7 +9,7 @@ and configuration that are there stay as they are, but for the product's own pol
   setup-database-tenant NAMESPACE CP  the database connection of a ControlPlane
   setup-eso-tenant NAMESPACE          the External Secrets store of a namespace
 
-Everything is said on the command line, secrets by file ("-" is standard input); nothing is read from the environment.
+All input comes from the command line, secrets by file ("-" is standard input). The environment is ignored.
 """
 
 from __future__ import annotations
@@ -26,7 +26,6 @@ STEPS = ("setup-secret-engines", "setup-auth", "setup-policies", "all")
 
 
 def parser() -> argparse.ArgumentParser:
-    """The command line."""
     top = argparse.ArgumentParser(
         prog="python -m deploy.openbao", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -59,7 +58,6 @@ def parser() -> argparse.ArgumentParser:
 
 
 def run(options: argparse.Namespace) -> None:
-    """One step."""
     if options.step == "setup-eso-tenant":
         cluster = Cluster(options.kubeconfig, options.kubectl)
         cluster.apply(layout.tenant_store(options.namespace, options.url))
@@ -93,7 +91,7 @@ def _secret(file: str) -> str:
 
 
 def main() -> int:
-    """Says what went wrong in one sentence."""
+    """Runs one step and reports a failure in one sentence."""
     try:
         run(parser().parse_args())
     except (BootstrapError, ValueError, OSError) as error:

@@ -1,7 +1,7 @@
-"""Writes the layout into a running, unsealed OpenBao. Every step may run again: it deletes nothing, and what others may
-share with us and have made theirs it leaves as it is, unless told to overwrite it.
+"""Writes the layout into a running, unsealed OpenBao.
 
-Nothing is taken from the environment: no address, no token, no proxy, no certificate store.
+Steps are idempotent and delete nothing. Existing roles and policies that others may share are kept unless `overwrite`
+is set. Addresses, tokens, proxies and certificate stores in the environment are ignored.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from deploy.openbao import layout
 
 
 class BootstrapError(Exception):
-    """A step could not be done. The text says what to do."""
+    """A step failed. The message includes the remedy."""
 
 
 @dataclass(frozen=True)
 class Connection:
-    """How OpenBao is reached. Its listener refuses whoever has no client certificate. The token is never printed."""
+    """OpenBao's address and credentials. A client certificate is required. The token is never printed."""
 
     url: str
     verify: str
@@ -32,7 +32,7 @@ class Connection:
         return f"Connection({self.url})"
 
     def client(self) -> hvac.Client:
-        """A client with exactly this."""
+        """A client that ignores the environment."""
         session = requests.Session()
         session.trust_env = False
         session.verify, session.cert = self.verify, self.cert
@@ -43,15 +43,17 @@ class Connection:
 
 @dataclass(frozen=True)
 class Reviewer:
-    """How OpenBao asks the management cluster about a token. Without a CA and a JWT it uses its own pod's. One that is
-    all defaults was not asked for, so it replaces no other."""
+    """OpenBao's access to the management cluster for token reviews.
+
+    Without a CA and a JWT, OpenBao uses those of its pod. A default Reviewer never replaces an existing configuration.
+    """
 
     host: str = "https://kubernetes.default.svc"
     ca: str | None = None
     jwt: str | None = None
 
     def body(self) -> dict[str, Any]:
-        """As the kubernetes auth method takes it."""
+        """The request body for the kubernetes auth method."""
         given: dict[str, Any] = {"kubernetes_host": self.host}
         if self.ca is not None and self.jwt is not None:
             given |= {"kubernetes_ca_cert": self.ca, "token_reviewer_jwt": self.jwt, "disable_local_ca_jwt": True}
@@ -61,7 +63,7 @@ class Reviewer:
 class Bootstrap:
     """The steps. Blocking.
 
-    overwrite  writes roles and policies also where they are there
+    overwrite  also replace existing roles and policies
     """
 
     def __init__(self, connection: Connection, *, overwrite: bool = False) -> None:
@@ -69,7 +71,7 @@ class Bootstrap:
         self._overwrite = overwrite
 
     def secret_engines(self) -> None:
-        """Mounts what is missing; a mount of another type at one of our paths is somebody else's and an error."""
+        """Creates missing mounts. An existing mount of another type is an error."""
         there = self._read("sys/mounts")
         for mount in layout.MOUNTS:
             body: dict[str, Any] = {"type": mount.type}
@@ -88,12 +90,12 @@ class Bootstrap:
             self._write_missing(f"auth/{layout.MANAGEMENT}/role/{role.name}", role.body())
 
     def operator(self, account: str, namespace: str) -> None:
-        """Binds the operator's role to this ServiceAccount, whatever it was bound to, and changes nothing else."""
+        """Rebinds the operator's role to this ServiceAccount and changes nothing else."""
         (role,) = (role for role in layout.roles(account, namespace) if role.name == layout.OPERATOR)
         self._write(f"auth/{layout.MANAGEMENT}/role/{role.name}", role.body())
 
     def policies(self) -> None:
-        """Every policy, with the accessor of the mount that its templates speak of. Ours are always written."""
+        """Writes the policies with the auth mount's accessor filled in. The product's own are always replaced."""
         mount = self._read("sys/auth").get(f"{layout.MANAGEMENT}/", {})
         if not mount.get("accessor"):
             raise BootstrapError(f"auth mount {layout.MANAGEMENT} is missing: run setup-auth first")
@@ -107,12 +109,12 @@ class Bootstrap:
         self._write(f"{layout.DATABASE}/roles/{tenant.name}", tenant.role())
 
     def _let_live(self, mount: str, seconds: int) -> None:
-        """Lets leases of this mount live so long. OpenBao would shorten them without an error."""
+        """Raises the mount's maximum lease TTL, because OpenBao silently shortens longer leases."""
         if int(self._read(f"{mount}/tune").get("max_lease_ttl") or 0) < seconds:
             self._write(f"{mount}/tune", {"max_lease_ttl": f"{seconds}s"})
 
     def _reviewer(self, reviewer: Reviewer) -> None:
-        """A write replaces the whole configuration, and with it the login of everybody on this mount."""
+        """A write replaces the whole configuration, so it affects every login on this mount."""
         path = f"auth/{layout.MANAGEMENT}/config"
         there = self._read(path)
         if there and reviewer == Reviewer():

@@ -1,6 +1,6 @@
-"""What the bootstrap reads from and writes to the management cluster: a plane, its MariaDB, and tenant stores.
+"""The bootstrap's access to the management cluster: a plane, its MariaDB, and tenant stores.
 
-Through kubectl, as an operator would: the kubeconfig is named, and whatever login it uses works.
+It runs kubectl with an explicit kubeconfig, so every authentication method works.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class Cluster:
 
 
 def _encryption(cluster: Cluster, namespace: str, server: str, tls: Object) -> Encryption | None:
-    """As the plane's services speak to the database, by `tls` of its ControlPlane."""
+    """The encryption that the plane's services use for the database, from the ControlPlane's `tls`."""
     mode, name = tls.get("mode") or "disabled", (tls.get("caBundleSecretRef") or {}).get("name")
     if mode == "disabled":
         return None

@@ -1,4 +1,4 @@
-"""What OpenBao holds for the product: mounts, roles, database connections. Pure data, one table each.
+"""The product's layout in OpenBao: mounts, roles, database connections. Pure data, one table each.
 
 The names are a contract: other programs and the product ask for exactly these.
 """
@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 POLICIES = Path(__file__).parent / "policies"
-# Policies hold this word where the accessor of the kubernetes/management mount belongs, which OpenBao makes up.
+# Placeholder in policies for the accessor that OpenBao generates for the kubernetes/management mount.
 ACCESSOR = "KUBERNETES_MANAGEMENT_ACCESSOR"
 MANAGEMENT = "kubernetes/management"
 DATABASE = "database/mariadb"
@@ -41,7 +41,7 @@ class Role:
     max_ttl: int
 
     def body(self) -> dict[str, Any]:
-        """As OpenBao's kubernetes auth method takes it."""
+        """The request body for the kubernetes auth method."""
         return {
             "bound_service_account_names": [self.account],
             "bound_service_account_namespaces": [self.namespace],
@@ -52,7 +52,7 @@ class Role:
 
 
 LONGEST = 72 * HOUR
-"""Longest life of a database credential, and of the login that fetched it: the credential dies with that."""
+"""Maximum lifetime of a database credential and of its issuing token, whose expiry revokes it."""
 
 MOUNTS = (
     Mount("kv-v2", "kv", options={"version": "2"}),
@@ -70,7 +70,7 @@ AUTHS = (
 
 
 OURS = frozenset({OPERATOR, "order-db-dynamic"})
-"""The policies that nobody but this product uses."""
+"""The policies that only this product uses."""
 
 
 def roles(operator_account: str = "c5c3-operator", operator_namespace: str = "c5c3-system") -> tuple[Role, ...]:
@@ -108,7 +108,7 @@ class Encryption:
 
     @property
     def query(self) -> str:
-        """What the connection's URL says of it."""
+        """The query string of the connection URL."""
         return "" if self.authority else "?tls=skip-verify" if self.needed else "?tls=preferred"
 
 
@@ -124,12 +124,14 @@ class Tenant:
 
     @property
     def name(self) -> str:
-        """Of the connection, and of Keystone's own role on it."""
+        """The name of the connection and of Keystone's role on it."""
         return f"keystone-{self.keystone_namespace}"
 
     def connection(self, password: str) -> dict[str, Any]:
-        """Keystone's role and the orders of this plane: no other role can be used on it. OpenBao keeps every detail
-        that a later write leaves out, so all are written."""
+        """The connection, restricted to Keystone's role and this plane's orders.
+
+        All fields are written, because OpenBao keeps the old value of an omitted field.
+        """
         encryption = self.encryption
         query = encryption.query if encryption else ""
         return {
@@ -144,7 +146,7 @@ class Tenant:
         }
 
     def role(self) -> dict[str, Any]:
-        """Keystone's own. An unescaped _ in a grant would stand for any letter."""
+        """Keystone's role. `_` is escaped because it is a wildcard in grants."""
         grant = f"GRANT ALL PRIVILEGES ON `{self.schema.replace('_', chr(92) + '_')}`.* TO '{{{{name}}}}'@'%';"
         return {
             "db_name": self.name,
@@ -156,7 +158,7 @@ class Tenant:
 
 
 def tenant_store(namespace: str, server: str) -> list[dict[str, Any]]:
-    """The trio by which a namespace reaches OpenBao: identity, client certificate, and the store that uses both."""
+    """The ServiceAccount, client certificate and SecretStore through which a namespace reaches OpenBao."""
     certificate, account = "eso-tenant-client-tls", "eso-tenant-auth"
     name = f"{certificate}.{namespace}.svc"
 

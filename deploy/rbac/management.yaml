@@ -1,4 +1,4 @@
-# What watcher and worker may do on the management cluster. Every rule says which step needs it; a right that no step needs is not here.
+# Rights of watcher and worker on the management cluster. Each rule names the steps that need it.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -19,7 +19,7 @@ rules:
   - apiGroups: [c5c3.io]
     resources: [keystoneprojects, mariadbdatabases]
     verbs: [get, list, watch, update]
-  # Report: status is a JSON merge patch that carries the resourceVersion it was judged on.
+  # Report: status is a JSON merge patch that carries the resourceVersion it was computed from.
   - apiGroups: [c5c3.io]
     resources: [keystoneprojects/status, mariadbdatabases/status]
     verbs: [patch]
@@ -27,7 +27,7 @@ rules:
   - apiGroups: [c5c3.io]
     resources: [keystoneprojects/finalizers, mariadbdatabases/finalizers]
     verbs: [update]
-  # Registrations: as above, and no more, for nobody here creates or deletes one. 
+  # Registrations: as above. The product never creates or deletes one.
   - apiGroups: [c5c3.io]
     resources: [keystoneservices]
     verbs: [get, list, watch, update]
@@ -39,15 +39,15 @@ rules:
   - apiGroups: [c5c3.io]
     resources: [keystoneservices/finalizers]
     verbs: [update]
-  # Admit: the namespace of an order owns what is delivered there, beside the order. Teardown: whether that namespace is being deleted.
+  # Admit: an order's namespace co-owns the objects delivered there. Teardown: checks whether that namespace is being deleted.
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
-  # Teardown: both holds list what still names the order. Watcher: list and watch, so that a hold ends by itself.
+  # Teardown: both holds list the objects that still refer to the order. Watcher: list and watch, to notice when a hold ends.
   - apiGroups: [c5c3.io]
     resources: [keystoneroleassignments, keystoneapplicationcredentials]
     verbs: [list, watch]
-  # Admit and settle: get the plane for assignment and gates. Watcher: list and watch, so that planes ring their orders.
+  # Admit and settle: get the plane for assignment and gates. Watcher: list and watch, so that a plane's changes reach its orders.
   - apiGroups: [c5c3.io]
     resources: [controlplanes]
     verbs: [get, list, watch]
@@ -83,12 +83,12 @@ rules:
   - apiGroups: [external-secrets.io]
     resources: [externalsecrets, pushsecrets]
     verbs: [get, list, watch, create, patch, delete]
-  # Account: the plane's store must be Ready before anything is delivered through it. Databases: the same store says where OpenBao is.
+  # Account: the plane's store must be Ready before anything is delivered through it. Databases: the same store has OpenBao's address.
   # Watcher: list and watch, since orders are built from it.
   - apiGroups: [external-secrets.io]
     resources: [secretstores, clustersecretstores]
     verbs: [get, list, watch]
-  # Databases, beside the MariaDB: list finds whose schema is taken; patch is the apply and sets the policy before a deletion. Teardown: list,
+  # Databases, beside the MariaDB: list finds the owner of a schema; patch is the apply and sets the policy before a deletion. Teardown: list,
   # delete. Watcher: list and watch. Keystone may be placed on a target cluster: the same rights are there.
   - apiGroups: [k8s.mariadb.com]
     resources: [databases]

@@ -1,4 +1,4 @@
-# What the kubeconfig that registers a target cluster may do there, in every namespace: the chart target-cluster-access binds the same roles in
+# Rights of the kubeconfig that registers a target cluster, in every namespace: the chart target-cluster-access binds the same roles in
 # the assigned namespaces alone. Orders live on a target cluster, with the Secrets that are
 # delivered to them; planes, children and claims are on the management cluster. Where Keystone is placed here, so are its MariaDB and the
 # Databases.
@@ -22,7 +22,7 @@ rules:
   - apiGroups: [c5c3.io]
     resources: [keystoneprojects, mariadbdatabases]
     verbs: [get, list, watch, update]
-  # Report: status is a JSON merge patch that carries the resourceVersion it was judged on.
+  # Report: status is a JSON merge patch that carries the resourceVersion it was computed from.
   - apiGroups: [c5c3.io]
     resources: [keystoneprojects/status, mariadbdatabases/status]
     verbs: [patch]
@@ -34,7 +34,7 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
-  # Teardown: both holds list what still names the order. Watcher: list and watch, so that a hold ends by itself.
+  # Teardown: both holds list the objects that still refer to the order. Watcher: list and watch, to notice when a hold ends.
   - apiGroups: [c5c3.io]
     resources: [keystoneroleassignments, keystoneapplicationcredentials]
     verbs: [list, watch]
@@ -43,7 +43,7 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch, create, patch, delete]
-  # Watcher: list and watch, in every namespace that is registered; only those beside a Keystone are news.
+  # Watcher: list and watch, in every namespace that is registered; only those beside a Keystone trigger a reconciliation.
   - apiGroups: [k8s.mariadb.com]
     resources: [databases]
     verbs: [list, watch]
@@ -66,7 +66,7 @@ kind: ClusterRole
 metadata:
   name: c5c3-operator-keystone
 rules:
-  # Databases of a Keystone that is placed here: list (above) finds whose schema is taken; patch is the apply and sets the policy before a
+  # Databases of a Keystone that is placed here: list (above) finds the owner of a schema; patch is the apply and sets the policy before a
   # deletion. Teardown: list, delete.
   - apiGroups: [k8s.mariadb.com]
     resources: [databases]

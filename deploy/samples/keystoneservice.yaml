@@ -1,4 +1,4 @@
-# A service of team-b, registered with the plane cp-ext, whose Keystone somebody else runs: an entry in the catalog with two endpoints, and
+# A service of team-b, registered with the plane cp-ext, whose Keystone is external: an entry in the catalog with two endpoints, and
 # an account with a project of its own. The plane lets team-b register by its spec.korc.serviceRegistrations.allowedNamespaces. The
 # generated password travels through OpenBao; what the service reads is the Secret reports-credentials beside the order:
 #   kubectl -n team-b get secret reports-credentials -o jsonpath='{.data.clouds\.yaml}' | base64 -d

@@ -1,4 +1,4 @@
-# The values of target-cluster-access. values.schema.json refuses what is not here.
+# Values of target-cluster-access. values.schema.json rejects unknown keys.
 
 # The namespaces whose orders are served: those that ControlPlanes assign on this cluster. They must exist.
 assignedNamespaces: []
@@ -12,17 +12,17 @@ everyNamespace: false
 # The namespace of the management cluster in which clusters are registered. Only the notes name it.
 clustersNamespace: c5c3-clusters
 
-# Whom the management cluster comes as.
+# The identity that the management cluster uses here.
 serviceAccount:
   create: true
   name: c5c3-operator
   annotations: {}
 
 # A Secret with a token that does not expire, from which the registration's kubeconfig is made. Without it the notes ask for a token of a
-# year, which the API server may shorten (--service-account-max-token-expiration): register the cluster anew before it ends.
+# year, which the API server may shorten (--service-account-max-token-expiration): register the cluster again before it expires.
 tokenSecret:
   create: true
 
-# The kinds of orders, from deploy/crds. They are upgraded with the chart, and stay when it is uninstalled: the orders would go with them.
+# The CRDs of deploy/crds. Upgraded with the chart and kept on uninstall, because deleting a CRD deletes its orders.
 crds:
   install: true

@@ -1,1 +1,1 @@
-"""`c5c3-orders`, the people's command line: how orders are, why, and what would help. It writes nothing."""
+"""`c5c3-orders`, the command line for inspecting orders and requesting resyncs and new credentials."""

@@ -1,8 +1,8 @@
-"""The commands: what may be said to each, and the exit codes.
+"""The commands and their options. Exit codes:
 
-0  what was asked for is so
-1  something is not: an order that is not there, a check that failed, a cluster or Temporal that does not answer
-2  the command line, or a setting, says nothing that could be done
+0  success
+1  failure: a missing order, a failed check, or an unreachable cluster or Temporal
+2  invalid arguments or settings
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ from workflows.registry import REGISTRY
 
 Command = Callable[..., Awaitable[int]]
 _SETTINGS = ("temporal_address", "temporal_namespace", "task_queue", "operator_namespace")
-"""Options that stand above a setting of the same name."""
+"""Options that override the setting of the same name."""
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110, "obj": REGISTRY})
 def main() -> None:
-    """Orders of an OpenStack control plane: how they are, why, and what would help."""
+    """Inspect and troubleshoot the orders of an OpenStack control plane."""
 
 
 def _registry() -> Registry:
@@ -48,7 +48,7 @@ def _registry() -> Registry:
 
 
 def command(name: str, *more: Callable[[Any], Any]) -> Callable[[Command], click.Command]:
-    """A command of the group: its own options, then those that say what is reached."""
+    """Registers a command with its own options, followed by the common ones."""
 
     def made(function: Command) -> click.Command:
         @functools.wraps(function)
@@ -63,7 +63,7 @@ def command(name: str, *more: Callable[[Any], Any]) -> Callable[[Command], click
 
 
 def _ended(function: Command, given: dict[str, Any]) -> int:
-    """Runs a command, and turns what can go wrong on the way into one sentence and an exit code."""
+    """Runs a command and turns expected errors into a message and an exit code."""
     logging.basicConfig(level=logging.ERROR, format="%(message)s")
     flags = {name: given.pop(name, None) for name in _SETTINGS}
     kubeconfig, context = given.pop("kubeconfig"), given.pop("context")
@@ -87,7 +87,7 @@ async def _within(reach: Reach, function: Command, given: dict[str, Any]) -> int
 
 
 class _Kind(click.ParamType[OrderKind]):
-    """A kind of order, as people spell it."""
+    """A kind of order, in any accepted spelling."""
 
     name = "KIND"
 
@@ -176,7 +176,7 @@ async def list_(
 
 @command("explain", *_ORDER)
 async def explain_(reach: Reach, *, kind: OrderKind, place: OrderRef, output: str) -> int:
-    """Say everything about one order: conditions, children, what it waits for, its last passes, what would help."""
+    """Show an order's conditions, children, pending steps, recent reconciliations and remedies."""
     found = await explain.explained(reach, place.model_copy(update={"kind": kind.name}))
     show.json(found) if output == "json" else explain.shown(show.console(), found)
     return 0 if found.order and not found.unread else 1
@@ -184,7 +184,7 @@ async def explain_(reach: Reach, *, kind: OrderKind, place: OrderRef, output: st
 
 @command("resync", *_ORDER, _PATIENCE, click.option("--no-wait", is_flag=True, help="Ask for a pass, await none."))
 async def resync(reach: Reach, *, kind: OrderKind, place: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
-    """Have a full pass made over an order now, and show what it found."""
+    """Reconcile an order now and show the result."""
     ref = place.model_copy(update={"kind": kind.name})
     found = await act.resynced(reach, ref, None if no_wait else timeout)
     show.json(found) if output == "json" else act.show_reconciliation(show.console(), found)
@@ -193,7 +193,7 @@ async def resync(reach: Reach, *, kind: OrderKind, place: OrderRef, timeout: flo
 
 @command("rotate", click.argument("place", type=_Place(), metavar="NAMESPACE/NAME"), _PATIENCE)
 async def rotate(reach: Reach, *, place: OrderRef, timeout: float, output: str) -> int:
-    """Give a KeystoneService's account a new password, and say whether it is delivered."""
+    """Give a KeystoneService's account a new password, and report whether it is delivered."""
     found = await act.rotated(reach, place.model_copy(update={"kind": "KeystoneService"}), timeout)
     show.json(found) if output == "json" else act.show_rotation(show.console(), found)
     return 0
@@ -215,7 +215,7 @@ async def refresh(reach: Reach, *, place: OrderRef, timeout: float, output: str)
     click.option("--stuck-after", default=600.0, show_default=True, help="Seconds that a deletion may take."),
 )
 async def doctor_(reach: Reach, *, service_account: str, stuck_after: float, output: str) -> int:
-    """Check every dependency and right of the product, and say the remedy. Reads only."""
+    """Check the product's dependencies and rights, and suggest remedies. Read-only."""
     found = await doctor.examined(reach, service_account, stuck_after)
     show.json(found) if output == "json" else doctor.shown(show.console(), found)
     return 0 if found.healthy else 1

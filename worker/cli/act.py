@@ -1,4 +1,4 @@
-"""What a person asks a run for: a pass now, a new password, or a new database credential.
+"""Commands that request a reconciliation, a new password, or a new database credential.
 
 `resync` and `rotate` need Temporal only. `refresh` annotates the order and needs the cluster only.
 """
@@ -35,18 +35,18 @@ Answer = TypeVar("Answer")
 
 
 class NotDone(Exception):
-    """What was asked for was not done; one sentence that says why."""
+    """The request was not completed. The message gives the reason."""
 
 
 class Resynced(Model):
-    """What came of `resync`. Without `found` the pass was only asked for."""
+    """The result of `resync`. `found` is None if the command did not wait."""
 
     order: str
     found: Described | None = None
 
 
 class Rotation(Model):
-    """What came of `rotate`."""
+    """The result of `rotate`."""
 
     order: str
     rotated: Rotated
@@ -85,7 +85,7 @@ async def refreshed(reach: Reach, ref: OrderRef, seconds: float) -> Refreshed:
 
 
 async def resynced(reach: Reach, ref: OrderRef, seconds: float | None) -> Resynced:
-    """Asks for a full pass; with a time limit, waits for what it found. Raises NotDone."""
+    """Requests a full reconciliation and, if `seconds` is given, waits for its result. Raises NotDone."""
     client = await reach.temporal()
     if seconds is not None:
         return Resynced(order=ref.workflow_id, found=await _update(reach, ref, "resync_now", Described, seconds))
@@ -121,7 +121,7 @@ async def _update(reach: Reach, ref: OrderRef, name: str, answer: type[Answer], 
 
 
 async def _no_run(reach: Reach, ref: OrderRef) -> str:
-    """Why nothing runs under the order's id, as far as the cluster can be asked."""
+    """Explains why the order has no open run, consulting the cluster if possible."""
     none = f"no run of {ref.workflow_id} is open in Temporal namespace {reach.settings.temporal_namespace}"
     where = ref.cluster or f"the {MANAGEMENT} cluster"
     try:

@@ -1,6 +1,6 @@
-"""An order's children wherever they are, found by label and ownership, each with its controller's own words.
+"""Finds an order's children by label and ownership, with their controllers' messages.
 
-Of Secrets only metadata is ever asked for, and of claims only who holds them.
+Only the metadata of Secrets is requested, and only the holder of a claim is shown.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from workflows.reconcile.ownership import Marks
 
 
 class Child(Model):
-    """One child. `state` is there, ready, waiting, failed or deleting; `words` are its controller's."""
+    """One child. `state` is there, ready, waiting, failed or deleting; `words` is its controller's message."""
 
     kind: str
     cluster: str
@@ -45,7 +45,7 @@ class Child(Model):
 
 @dataclass(frozen=True)
 class Place:
-    """Where to look: these kinds in a namespace, None for all; by label, or all that is there."""
+    """Kinds to list in a namespace (None for all), filtered by label if `labelled`."""
 
     cluster: Cluster
     namespace: str | None
@@ -59,7 +59,7 @@ def resources(kinds: Iterable[OrderKind], *places: Beside) -> tuple[Kind, ...]:
 
 
 async def found(order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: str) -> tuple[list[Child], list[str]]:
-    """The children there, and what could not be read, in words."""
+    """Returns the children in these places and the messages of failed reads."""
     marks = order.marks(ref, uid)
     queries = [(place, kind) for place in places for kind in place.kinds]
     answers = await asyncio.gather(*(_list(place, kind, marks) for place, kind in queries))
@@ -75,7 +75,7 @@ async def found(order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: s
 
 
 def _consumed(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) -> bool:
-    """What External Secrets delivers carries the order's name, and nothing else when an older version asked for it."""
+    """Matches a Secret delivered by External Secrets by name, because older releases left it unmarked."""
     beside = meta.namespace == ref.namespace and meta.name == f"{ref.name}-credentials"
     return kind is SECRET and EXTERNAL_SECRET in resources([order], Beside.ORDER) and beside
 
@@ -98,7 +98,7 @@ def places(
 ) -> list[Place]:
     """Where an order's children may be: beside its plane, beside Keystone, and beside the order itself.
 
-    planes  the plane's namespace, then its Keystone's; none means that it is not known, and all are gone through
+    planes  the plane's namespace, then its Keystone's; if empty, all namespaces are searched
     """
     labelled = (*resources([order], *Beside), LEASE)
     beside = [Place(cluster=management, namespace=name, kinds=labelled) for name in dict.fromkeys(planes)]
@@ -112,7 +112,7 @@ def places(
 
 
 def child_of(kind: Kind, cluster: str, raw: Object) -> Child:
-    """How a child stands, by what is on it."""
+    """Derives a child's state from its object."""
     child = KorcObject.model_validate({key: value for key, value in raw.items() if key != "data"})
     meta = child.metadata
     state, words = _state(kind, child, raw)

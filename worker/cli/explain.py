@@ -1,6 +1,6 @@
-"""Everything about one order, put together: what it says, what its children say, what its run did and is doing.
+"""`c5c3-orders explain`: an order's conditions, children and run.
 
-A part that cannot be read is a sentence in `unread`, and the others are shown all the same.
+A part that cannot be read is reported in `unread`, and the other parts are still shown.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from workflows.reconcile.order import OrderRef, plane_of
 
 
 class ExplainedCondition(Model):
-    """One condition, and what would help when it is not True."""
+    """A condition, with a remedy if it is not True."""
 
     type: str
     status: str
@@ -43,7 +43,7 @@ class ExplainedCondition(Model):
 
 
 class Explained(Model):
-    """What `explain` found. `order` is None when there is none, though a run or children may be left."""
+    """The result of `explain`. `order` is None if it does not exist; a run or children may remain."""
 
     workflow_id: str
     order: Order | None = None
@@ -54,7 +54,7 @@ class Explained(Model):
 
 
 async def explained(reach: Reach, ref: OrderRef) -> Explained:
-    """Raises what reaching the management cluster raises; the rest is told in the answer."""
+    """Raises if the management cluster is unreachable. Other errors are returned in `unread`."""
     clusters = await reach.clusters()
     unread: list[str] = []
     home: Cluster | None = None
@@ -140,7 +140,7 @@ async def _run(reach: Reach, ref: OrderRef, unread: list[str]) -> Run | None:
 
 
 def shown(out: Console, found: Explained) -> None:
-    """The page for people: headings, and a table under each."""
+    """Prints the report as one table per section."""
     _head(out, found)
     if found.conditions:
         _section(out, "Conditions")
@@ -179,7 +179,7 @@ def _head(out: Console, found: Explained) -> None:
 
 
 def _help(out: Console, found: Explained) -> None:
-    """What each reason means and what would help, once. Ready only sums the others up, unless it is alone."""
+    """Prints each reason's meaning and remedy once. Ready is a summary, so it is shown only if it is alone."""
     known = {each.reason: each for each in found.conditions if each.meaning}
     rows = {reason: each for reason, each in known.items() if each.type != "Ready"} or known
     if rows:

@@ -1,6 +1,6 @@
-"""A person's kubeconfig as kubectl finds it: one file, or several read as one.
+"""Finds and merges the user's kubeconfig files as kubectl does.
 
-Whatever is in it is the person's own, so plugins and files of this machine are fine; a registration's are not.
+They are trusted, so unlike a registration's kubeconfig they may use plugins and local files.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _FILES = ("certificate-authority", "client-certificate", "client-key", "tokenFil
 
 
 async def connect(kubeconfig: Path | None, context: str | None) -> Cluster:
-    """The management cluster. Without a file KUBECONFIG's and ~/.kube/config; in a pod without any, its account."""
+    """Connects by `kubeconfig`, else KUBECONFIG or ~/.kube/config, else the pod's ServiceAccount."""
     paths = str(kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config")
     content = await asyncio.to_thread(merged, paths)
     if content is not None:
@@ -31,7 +31,7 @@ async def connect(kubeconfig: Path | None, context: str | None) -> Cluster:
 
 
 def merged(paths: str) -> dict[str, Any] | None:
-    """The files as one, None when there is none. Of two that say the same thing the first counts, as for kubectl."""
+    """Merges the files, or returns None if none exists. As in kubectl, the first definition of a name wins."""
     files = [Path(os.path.expanduser(path)) for path in paths.split(os.pathsep) if path]
     found: dict[str, Any] = {}
     for file in files:
@@ -54,7 +54,7 @@ def merged(paths: str) -> dict[str, Any] | None:
 
 
 def _anchored(fields: dict[str, Any], folder: Path) -> dict[str, Any]:
-    """With files named from where they are written down, and so a plugin that is one; a bare command is on the path."""
+    """Resolves file and plugin paths relative to `folder`. A bare command is left for PATH lookup."""
     found: dict[str, Any] = {
         key: str(folder / value) if key in _FILES and value else value for key, value in fields.items()
     }

@@ -1,6 +1,6 @@
-"""Orders as people list them: read from the clusters where they live, each as one line that says how it is.
+"""Lists orders across clusters, one summary each.
 
-A cluster or a kind that cannot be read is a line as well, with its own words, and never ends the others.
+An unreadable cluster or kind is reported with its error and does not stop the listing.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _NO_STATUS = "no status yet: nobody has looked at it (`c5c3-orders doctor` says 
 
 
 class Order(Model):
-    """One order. `cluster` is `management` or a target cluster's name; `reason` and `message` say what keeps it."""
+    """One order. `cluster` is `management` or a target cluster's name; `reason` and `message` explain its state."""
 
     kind: str
     cluster: str
@@ -48,7 +48,7 @@ class Order(Model):
 
 
 class Unread(Model):
-    """What could not be listed, and why."""
+    """A failed listing and its error."""
 
     cluster: str
     what: str
@@ -56,8 +56,6 @@ class Unread(Model):
 
 
 class Listed(Model):
-    """Everything that a list found."""
-
     orders: tuple[Order, ...] = ()
     unread: tuple[Unread, ...] = ()
 
@@ -111,7 +109,7 @@ async def _of_kind(cluster: Cluster, name: str, kind: Kind, namespace: str | Non
 
 
 def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
-    """The line of one order as the API server holds it."""
+    """Summarizes an order from its API object."""
     meta = Meta.model_validate(raw["metadata"])
     conditions = conditions_of(raw)
     ready = find(conditions, "Ready")
@@ -140,7 +138,7 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
 
 
 def _is_a_note(ready: Condition, conditions: Iterable[Condition]) -> bool:
-    """Whether Ready says more than which of the others are not True: a pause, an error, a deletion."""
+    """True if Ready's message reports a pause, an error or a deletion instead of naming other conditions."""
     return not any(ready.message.startswith(each.type) for each in conditions)
 
 
@@ -156,7 +154,7 @@ def kind_named(registry: Registry, text: str) -> OrderKind | None:
 
 
 def age(since: datetime | None, now: datetime | None = None) -> str:
-    """How long ago, as kubectl says it; a dash when it never was."""
+    """The age in kubectl's format, or a dash for None."""
     if since is None:
         return "-"
     seconds = max(0, round(((now or datetime.now(UTC)) - since).total_seconds()))

@@ -1,6 +1,6 @@
-"""What a command reaches, and as whom: the clusters by a person's own kubeconfig, Temporal by the programs' settings.
+"""A command's connections: to clusters by the user's kubeconfig, to Temporal by the worker's settings.
 
-Nothing is connected before it is asked for, so a command needs only what it is about.
+Connections are lazy, so a command depends only on the systems that it uses.
 """
 
 from __future__ import annotations
@@ -27,22 +27,22 @@ from worker.settings import WorkerSettings, load
 from workflows.reconcile.kind import Registry
 
 MANAGEMENT = "management"
-"""What the management cluster is called where a target cluster would be named."""
+"""The management cluster's name in options and output."""
 
 
 class PeopleSettings(WorkerSettings):
-    """The worker's settings: in its pod, the command line finds the same environment and no unknown word in it."""
+    """Accepts all worker settings, so that the command line runs in the worker's pod."""
 
 
 def settings(**flags: str | None) -> PeopleSettings:
-    """The environment, with the flags that were given above it. Raises BadSettings."""
+    """Loads settings from the environment, overridden by the given flags. Raises BadSettings."""
     return load(PeopleSettings, **{name: value for name, value in flags.items() if value is not None})
 
 
 class Reach:
-    """Connections, made when they are asked for and closed at the end.
+    """Connections that are opened on first use and closed on exit.
 
-    ui  where the Temporal UI is, or empty
+    ui  the URL of the Temporal UI, or empty
     """
 
     def __init__(
@@ -86,7 +86,7 @@ class Reach:
             return self._client
 
     def link(self, workflow_id: str, run_id: str) -> str:
-        """The page of a run in the Temporal UI; empty when nobody said where that is."""
+        """The run's URL in the Temporal UI. Empty if no UI is configured."""
         if not self.ui:
             return ""
         escaped = workflow_id.replace("/", "%2F").replace(":", "%3A").replace("@", "%40")

@@ -1,6 +1,6 @@
-"""What would help with a condition's reason: the tables of docs/reasons.md, which are the one place that says so.
+"""Remedies for condition reasons, parsed from the tables of docs/reasons.md.
 
-The file is packaged beside this module (in the repository by a link), and read as it is.
+The file is packaged beside this module, through a symbolic link in the repository.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from importlib import resources
 
 @dataclass(frozen=True)
 class Remedy:
-    """One row. `types` are the conditions that its table is about, none for a table about all."""
+    """One row. `types` are the condition types that its table covers, empty for all."""
 
     kind: str
     types: tuple[str, ...]
@@ -23,7 +23,7 @@ class Remedy:
 
 
 def remedy(kind: str, type_: str, reason: str) -> Remedy | None:
-    """The row for a reason on a condition of a kind. Where a kind says nothing of its own, another's row holds."""
+    """The row for this kind, condition and reason. Falls back to another kind's row."""
     rows = [row for row in _rows() if row.reason == reason]
     return min(rows, key=lambda row: (row.kind != kind, type_ not in row.types, bool(row.types)), default=None)
 
@@ -57,7 +57,7 @@ def parse(text: str) -> tuple[Remedy, ...]:
 
 
 def _spelled_out(row: Remedy, before: list[Remedy]) -> Remedy:
-    """A row with what it says of another one put in: "As `X`." and "The same." """
+    """Resolves the references "As `X`." and "The same." to earlier rows."""
     if named := re.fullmatch(r"As `(\w+)`\.", row.meaning):
         other = next((each for each in reversed(before) if each.reason == named[1]), row)
         return replace(row, meaning=other.meaning, help=other.help)
@@ -69,5 +69,5 @@ def _quoted(text: str) -> tuple[str, ...]:
 
 
 def _cells(line: str) -> list[str]:
-    """The cells of a table's line, of a link only its words."""
+    """The cells of a table row, with links reduced to their text."""
     return [re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", cell.strip()) for cell in line.strip().strip("|").split("|")]

@@ -1,6 +1,6 @@
-"""An order's run as Temporal tells it: its last passes, step by step, and what is pending now. No worker is needed.
+"""Reads a run's recent reconciliations and pending steps from Temporal. No worker is needed.
 
-Everything is read from histories, through the connection's own converter, so that encoded payloads are decoded as well.
+Histories are decoded with the client's converter, so encrypted payloads are readable too.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ _RUNS_BACK = 3
 
 
 class Step(Model):
-    """One activity of a pass.
+    """One activity of a reconciliation.
 
-    summary   what it is for; of a wait, what is waited for
-    seconds   from its first attempt's schedule to its end; None while it goes on
-    outcome   what it found, in words, or its last failure
-    next_try  when it is tried, or looked, again
+    summary   its purpose, or the subject of a wait
+    seconds   from the first scheduling to the end; None while it runs
+    outcome   its result as text, or its last failure
+    next_try  the time of the next retry or poll
     """
 
     name: str
@@ -45,7 +45,7 @@ class Step(Model):
 
 
 class Reconciliation(Model):
-    """One pass over the order. `causes` are the rings that it answers."""
+    """One reconciliation. `causes` are the start, signals and updates that triggered it."""
 
     at: datetime
     causes: tuple[str, ...] = ()
@@ -53,9 +53,10 @@ class Reconciliation(Model):
 
 
 class Run(Model):
-    """The order's newest run. `passes` go back into its predecessors, the newest first.
+    """The order's newest run.
 
-    untaken  since when it has something to decide that no worker has taken up
+    passes   its reconciliations and those of earlier runs, newest first
+    untaken  since when a workflow task has been waiting for a worker
     """
 
     run_id: str
@@ -110,7 +111,7 @@ def _untaken(described: DescribeWorkflowExecutionResponse) -> datetime | None:
 
 
 async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> list[Reconciliation]:
-    """The passes of one run's history, the oldest first."""
+    """The reconciliations in one run's history, oldest first."""
     ends = {scheduled: event for event in events if (scheduled := _scheduled_by(event))}
     attempts = {
         event.activity_task_started_event_attributes.scheduled_event_id: int(
@@ -138,7 +139,7 @@ async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> 
 
 
 def _scheduled_by(event: HistoryEvent) -> int:
-    """The scheduling that this event ends, 0 when it ends none."""
+    """The id of the scheduling event of the activity that this event ends, or 0."""
     for kind in ("completed", "failed", "timed_out", "canceled"):
         field = f"activity_task_{kind}_event_attributes"
         if event.HasField(field):  # type: ignore[arg-type]
@@ -182,7 +183,7 @@ async def _step(client: Client, scheduled: HistoryEvent, end: HistoryEvent | Non
 
 
 def _words(name: str, result: Any) -> str:
-    """What a step answered, in words: its verdicts, what is left, or only that it is done."""
+    """Summarizes a step's result: its conditions, the remaining children, or "done"."""
     if name == "settle":
         return "something moved"
     if name == "report":
@@ -198,7 +199,7 @@ def _words(name: str, result: Any) -> str:
 
 
 async def _pending(client: Client, each: PendingActivityInfo, steps: Sequence[Step]) -> Step:
-    """A step that goes on. What Temporal says of it now, with what the history said when it was scheduled."""
+    """Combines a pending activity's current state with its entry in the history."""
     name = each.activity_type.name
     known = next((step for step in steps if step.name == name), None)
     step = known or Step(name=name, summary="", at=_time(each.scheduled_time))
@@ -219,7 +220,7 @@ def _time(stamp: Timestamp) -> datetime:
 
 
 async def pollers(client: Client, task_queue: str) -> list[PollerInfo]:
-    """Who polls for workflow tasks, the last seen first. Temporal goes on naming one for minutes after it ended."""
+    """The pollers of workflow tasks, most recent first. Temporal lists a stopped worker for some minutes."""
     request = DescribeTaskQueueRequest(
         namespace=client.namespace,
         task_queue=TaskQueue(name=task_queue),

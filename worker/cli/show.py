@@ -1,6 +1,6 @@
-"""How it looks: tables for people, fitted to a terminal and whole anywhere else, and JSON for machines.
+"""Output as JSON or as tables, which are truncated only on a terminal.
 
-Whatever comes from a cluster is text, never markup or a terminal's control sequence.
+Text from a cluster is never interpreted as markup or control sequences.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def complain(text: str) -> None:
 
 
 def plain(text: str) -> str:
-    """Without control characters, on one line: words of a cluster's must not move a terminal's cursor."""
+    """Replaces control characters and line breaks, so that text from a cluster cannot control the terminal."""
     return re.sub(r"[\x00-\x1f\x7f-\x9f]+", " ", text).strip()
 
 
@@ -53,14 +53,14 @@ def beside(out: Console, text: str, more: str) -> Text:
 
 
 def put(out: Console, table: Table) -> None:
-    """Prints a table, without the blanks that fill its last column up."""
+    """Prints a table without trailing spaces."""
     with out.capture() as lines:
         out.print(table)
     out.file.write("".join(f"{line.rstrip()}\n" for line in lines.get().splitlines()))
 
 
 def grid(*titles: str, last: str | None = None, fold: bool = False) -> Table:
-    """A table without lines. `last` is a column that takes what is left: cut there, or with `fold` told in full."""
+    """A borderless table. The column `last` takes the remaining width and is truncated, or wrapped if `fold`."""
     table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="bold", show_header=bool(any(titles)))
     for title in titles:
         table.add_column(title, no_wrap=True, overflow="ellipsis")
@@ -70,7 +70,7 @@ def grid(*titles: str, last: str | None = None, fold: bool = False) -> Table:
 
 
 def orders(out: Console, found: Listed) -> None:
-    """The list, a line an order. A narrow terminal leaves plane and message out, and cuts names before words."""
+    """Prints one line per order. A narrow terminal omits plane and message and shortens names first."""
     wide = out.width >= _WIDE
     table = grid(
         "KIND", "ORDER", "READY", "REASON", "AGE", *(("PLANE",) if wide else ()), last="MESSAGE" if wide else None

@@ -1,6 +1,5 @@
-# What a person should be told of. Each alert is explained in docs/runbook.md, and each metric in docs/metrics.md; tests
-# hold the three together. An order that a person has to change (a name that is taken, a namespace without consent) is
-# nobody's alarm: its owner reads it in kubectl, and the dashboard counts it.
+# Alerts are explained in docs/runbook.md and metrics in docs/metrics.md; tests keep the three consistent. An order that its owner must fix
+# (a taken name, a namespace without consent) raises no alert. The owner sees it in kubectl, and the dashboard counts it.
 groups:
   - name: c5c3-orders
     rules:

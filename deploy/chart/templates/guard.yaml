@@ -1,5 +1,5 @@
 {{- if .Values.uninstallGuard.enabled }}
-# Before `helm uninstall`: refuses while orders exist, which nobody would serve or let go of any more.
+# Refuses `helm uninstall` while orders exist, because nothing would reconcile them or release their finalizers.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -41,7 +41,7 @@ spec:
         - {port: {{ int . }}, protocol: UDP}
         - {port: {{ int . }}, protocol: TCP}
         {{- end }}
-    # API servers, Temporal, OpenBao and the collector: by port, for they may be anywhere.
+    # API servers, Temporal, OpenBao and the collector. Selected by port, because they may run anywhere.
     - ports:
         {{- range $ports | uniq }}
         - {port: {{ . }}, protocol: TCP}

@@ -75,7 +75,7 @@ spec:
             {{- with $program.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: http, containerPort: {{ $.Values.metrics.port }}}
-          # Alive at once; ready means that it polls, or that its streams are fresh.
+          # Liveness succeeds from the start. A worker is ready when it polls, a watcher when its streams are fresh.
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 15
@@ -90,7 +90,7 @@ spec:
           securityContext:
             {{- include "c5c3.containerSecurity" $root | nindent 12 }}
           volumeMounts:
-            # Keys of kubeconfigs are files for the moment of reading, and in memory.
+            # Kubeconfig keys are briefly written to files to be loaded. This keeps them off the disk.
             - {name: memory, mountPath: /dev/shm}
             {{- range $secrets }}
             - {name: {{ index . 0 }}, mountPath: /etc/c5c3/{{ index . 0 }}, readOnly: true}
@@ -124,7 +124,7 @@ metadata:
     app.kubernetes.io/component: {{ $name }}
 spec:
   clusterIP: None
-  # Whoever is not ready is scraped as well: its metrics say why.
+  # Unready pods are scraped too, because their metrics show the cause.
   publishNotReadyAddresses: true
   selector:
     {{- include "c5c3.selector" $mine | nindent 4 }}
@@ -141,7 +141,7 @@ metadata:
     {{- include "c5c3.labels" $root | nindent 4 }}
 spec:
   maxUnavailable: 1
-  # Without Temporal nobody is ready: a node must be drained all the same, perhaps the very one that it is to come back on.
+  # No pod is ready while Temporal is down. That must not block a node drain, which Temporal's recovery may depend on.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

@@ -1,6 +1,6 @@
 """The parts of the local stack, one file per part or per pair of the same kind.
 
-They are found by looking: every module here may have a tuple `PARTS`. The order is by need, then by name.
+Parts are discovered from the tuple `PARTS` of each module. They are ordered by dependency, then by name.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from deploy.local.part import Part, PartError
 
 @functools.cache
 def registry() -> tuple[Part, ...]:
-    """All parts, each after what it needs. C5C3_STACK_WITHOUT names parts that the person's own cluster has already."""
+    """All parts in dependency order. C5C3_STACK_WITHOUT names parts that the user's cluster already has."""
     found: dict[str, Part] = {}
     for module in pkgutil.iter_modules(__path__):
         for part in getattr(importlib.import_module(f"{__name__}.{module.name}"), "PARTS", ()):

@@ -39,7 +39,7 @@ class Controllers(Part):
         return Process((str(programs.path(stack.home, "controllers")), f"--kubeconfig={self._config(stack)}", *FLAGS))
 
     async def ready(self, stack: Stack) -> bool:
-        """They have no probe of their own; the first thing they make is this ServiceAccount."""
+        """The controllers have no probe, so this checks for the first ServiceAccount that they create."""
         if external(SETTING[self.cluster]):
             return True
         url = f"{pki.server(stack, self.cluster)}/api/v1/namespaces/default/serviceaccounts/default"

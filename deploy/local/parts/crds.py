@@ -46,7 +46,7 @@ def _served(spec: dict[str, Any]) -> bool:
 
 
 class Crds(Part):
-    """The part. What it applies is kept as one JSON file in the home: reading the YAML anew takes seconds."""
+    """Applies the CRDs. They are cached as one JSON file in the home, because parsing the YAML takes seconds."""
 
     name = "crds"
     needs = ("management",)
@@ -71,7 +71,7 @@ class Crds(Part):
         if len(there["items"] or ()) < len(crds):
             say(f"{len(crds)} kinds")
             await kube.apply(stack, "management", crds)
-        # A client that looks once, as kopf does, never sees a kind that is announced a moment later.
+        # A client that runs discovery only once, like kopf, misses a kind that appears later.
         await kube.served(stack, "management", [crd["metadata"]["name"] for crd in crds])
 
     def _digest(self) -> str:

@@ -1,6 +1,6 @@
-"""etcd: the store of both API servers, which keep apart by their key prefix.
+"""etcd, shared by both API servers under separate key prefixes.
 
-It does not wait for the disk on a write: after kill -9 nothing is lost, after a power cut the instance is forgotten.
+It runs without fsync. Data survives kill -9, but after a power cut the instance must be re-created.
 """
 
 from __future__ import annotations
@@ -11,8 +11,6 @@ from deploy.local.part import Part, Process, Stack, external
 
 
 class Etcd(Part):
-    """The part."""
-
     name = "etcd"
     port_names = ("etcd", "etcd-peer")
 

@@ -1,7 +1,7 @@
-"""Keystone 30 in a virtual environment of its own, over MariaDB, behind uvicorn with TLS.
+"""Keystone 30 in its own virtual environment, over MariaDB, behind uvicorn with TLS.
 
-Whether its schema and first objects are there is asked of the database, so nothing can disagree with it. The schema
-compares names ignoring case and accents, as a Keystone on MySQL does in production.
+The database itself is queried to decide whether it needs initialising, so no marker can go stale. The schema compares
+names ignoring case and accents, like a production Keystone on MySQL.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ backend = dogpile.cache.memory
 
 
 def auth_url(stack: Stack) -> str:
-    """Where Keystone is: what a client's `auth_url` says."""
+    """The `auth_url` for clients."""
     return f"https://127.0.0.1:{stack.ports['keystone']}/v3"
 
 
@@ -95,8 +95,6 @@ def authority_pair(stack: Stack) -> Pair:
 
 
 class Keystone(Part):
-    """The part."""
-
     name = "keystone"
     needs: tuple[str, ...] = ("mariadb",)
     port_names = ("keystone",)
@@ -125,17 +123,17 @@ class Keystone(Part):
             (folder / kind).chmod(0o700)  # or keystone warns at each start
 
     async def configure(self, stack: Stack) -> None:
-        """Begins to fill the database while the server starts, which does not look at it before the first request."""
+        """Initialises the database in parallel with the server's start. The server needs it only for requests."""
         self._begun[stack.folder] = asyncio.create_task(_fill(stack))
 
     def process(self, stack: Stack) -> Process:
-        """One process: its memory is the cache, which makes a request ten times cheaper and must not have a twin.
+        """Runs a single process, because the cache is in its memory.
 
-        Each write invalidates what it changes: a list of projects takes 0.04 s of CPU instead of 1.0 (63 queries, most
-        of them the same token's roles).
+        With the cache, listing projects takes 0.04 s of CPU instead of 1.0 s (63 queries, mostly for the same token's
+        roles). Writes invalidate the affected entries.
 
-        Not gunicorn: its threads were seen to lose TLS connections, its plain workers are blocked by silent ones. Idle
-        connections are kept for longer than clients keep them, so the server never closes one under a request.
+        gunicorn is avoided because its threads lost TLS connections and idle connections block its sync workers. The
+        keep-alive timeout exceeds the clients', so the server never closes a connection during a request.
         """
         folder = _folder(stack)
         argv = (
@@ -157,13 +155,13 @@ class Keystone(Part):
         return await asyncio.to_thread(_answers, auth_url(stack), authority_pair(stack).certificate)
 
     async def bootstrap(self, stack: Stack) -> None:
-        """Waits for what `configure` began."""
+        """Waits for the database initialisation that `configure` started."""
         if begun := self._begun.pop(stack.folder, None):
             await begun
 
 
 async def _fill(stack: Stack) -> None:
-    """Schema, admin, roles, catalog: once, unless the database says that they are there."""
+    """Creates schema, admin, roles and catalog unless they exist."""
     if await asyncio.to_thread(_filled, stack):
         return
     say("making its schema")

@@ -1,6 +1,6 @@
 """MariaDB 10.11: the database of Keystone and of the ordered schemas, on its own data directory and port.
 
-Uses the machine's mariadbd when there is one, else an unpacked Debian package; either way it runs as whoever calls.
+Uses the machine's mariadbd when there is one, else an unpacked Debian package; either way it runs as the calling user.
 Root's password is set by an init file, before the first connection can be made.
 """
 
@@ -46,7 +46,7 @@ def connect(stack: Stack, *, timeout: float = 5) -> pymysql.Connection[Cursor]:
 
 
 def execute(stack: Stack, *statements: tuple[str, tuple[Any, ...]]) -> list[tuple[Any, ...]]:
-    """Runs statements as root and answers the rows of the last one. Blocking."""
+    """Runs statements as root and returns the rows of the last one. Blocking."""
     connection = connect(stack, timeout=30)
     try:
         with connection.cursor() as cursor:
@@ -58,8 +58,6 @@ def execute(stack: Stack, *statements: tuple[str, tuple[Any, ...]]) -> list[tupl
 
 
 class MariaDB(Part):
-    """The part."""
-
     name = "mariadb"
     needs: tuple[str, ...] = ()
     port_names = ("mariadb",)
@@ -149,7 +147,7 @@ def _installed() -> Path | None:
 
 
 def _environment(usr: Path, folder: Path) -> dict[str, str]:
-    """With a folder for temporary tables: one that starts removes all that it finds there, also another server's."""
+    """Sets a private TMPDIR, because a starting server deletes all temporary tables there, even another's."""
     libraries = "" if usr == _installed() else debian.library_path(usr.parent)
     return {"TMPDIR": str(folder / "tmp"), **({"LD_LIBRARY_PATH": libraries} if libraries else {})}
 

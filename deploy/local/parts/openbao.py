@@ -55,12 +55,11 @@ audit "file" "witness" {{
 
 
 def url(stack: Stack) -> str:
-    """Where OpenBao is."""
     return external("OPENBAO") or f"https://127.0.0.1:{stack.ports['openbao']}"
 
 
 def audit_log(stack: Stack) -> Path:
-    """Every request and answer, a JSON line each, with whatever is secret hashed: the witness of who asked for what."""
+    """The audit log: one JSON line per request and response, with secrets hashed."""
     return stack.folder / "logs" / "audit-openbao.jsonl"
 
 
@@ -75,7 +74,7 @@ def client_pair(stack: Stack) -> Pair:
 
 
 def connection(stack: Stack) -> Connection:
-    """As root. Somebody else's OpenBao is spoken to with the files that were named beside its address."""
+    """A root connection. An external OpenBao uses the files named by C5C3_STACK_OPENBAO_*."""
     if external("OPENBAO"):
         names = ("OPENBAO_CA", "OPENBAO_CERT", "OPENBAO_KEY", "OPENBAO_TOKEN_FILE")
         ca, cert, key, token = (external(name) for name in names)
@@ -88,8 +87,6 @@ def connection(stack: Stack) -> Connection:
 
 
 class OpenBao(Part):
-    """The part."""
-
     name = "openbao"
     needs = ("management",)
     port_names = ("openbao", "openbao-cluster")
@@ -125,7 +122,7 @@ class OpenBao(Part):
         return Process(argv, version=read.hexdigest())
 
     async def ready(self, stack: Stack) -> bool:
-        """Whether it answers at all: sealed or not yet initialised is for `bootstrap` to change."""
+        """True if the server responds. `bootstrap` initialises and unseals it."""
         if external("OPENBAO"):
             return True
         try:

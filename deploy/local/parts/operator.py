@@ -1,7 +1,7 @@
-"""What our own programs need of the two clusters: kinds, namespaces, rights, and a login that is exactly theirs.
+"""CRDs, namespaces, rights and a login for worker and watcher on both clusters.
 
-The same manifests as in production (`deploy/crds`, `deploy/rbac`). The login is a ServiceAccount token, kept while it
-works: a new one at each `up` would make the watcher join the target cluster anew for nothing.
+The manifests are those of production (`deploy/crds`, `deploy/rbac`). The login is a ServiceAccount token. It is reused
+while valid, because a new token makes the watcher reconnect to the target cluster.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ ACCOUNT, SYSTEM, CLUSTERS = "c5c3-operator", "c5c3-system", "c5c3-clusters"
 TARGET = "edge-1"
 ORDERS = ("team-a", "team-b")
 NAMESPACES = {"management": (SYSTEM, CLUSTERS, "openstack", "openstack-ext", *ORDERS), "target": (SYSTEM, *ORDERS)}
-# Kinds, by how their files begin, that are served on the management cluster alone.
+# File name prefixes of the kinds that only the management cluster serves.
 AT_HOME = ("keystoneservices",)
-# A year; the API server may grant less, so what counts is whether the token still works.
+# The API server may grant less than this year, so the token is tested before reuse.
 LIFETIME = 365 * 24 * 3600
 
 
@@ -41,7 +41,7 @@ def manifests(cluster: str) -> list[Path]:
 
 
 class Operator(Part):
-    """The part. It has no process: watcher and worker are started by whoever wants them."""
+    """Has no process. Watcher and worker are separate parts."""
 
     name = "operator"
     needs = ("management", "target")
@@ -86,7 +86,7 @@ class Operator(Part):
         write_secret(config, kube.token_kubeconfig(api.server, api.ca, ACCOUNT, token))
 
     def _works(self, config: Path) -> bool:
-        """Whether the kept login is still known to the cluster as ours."""
+        """True if the stored token still authenticates as the product's ServiceAccount."""
         review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
         try:
             api = Api(config)

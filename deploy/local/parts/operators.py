@@ -1,4 +1,4 @@
-"""The three operators that act on what our orders project: K-ORC, cert-manager and External Secrets.
+"""The three operators that act on the children of orders: K-ORC, cert-manager and External Secrets.
 
 Each is the real program under a user of its own. K-ORC has exactly the rights its module ships; the other two publish
 theirs only as Helm templates and are cluster-admin here.
@@ -13,7 +13,7 @@ from deploy.local.parts.crds import load
 
 
 class Operator(Part):
-    """What the three have in common: a program, a user, a port, and a page on it that answers once it runs."""
+    """An operator with its program, user, port and probe path."""
 
     needs = ("crds", "controllers-management")
     probe = "/readyz"
@@ -80,7 +80,7 @@ class ExternalSecrets(Operator):
         return (
             f"--metrics-addr={address}",
             "--enable-leader-election=false",
-            # How long a store says that it is valid while OpenBao is away; five minutes without.
+            # Limits how long a store stays valid while OpenBao is down. The default is five minutes.
             "--store-requeue-interval=30s",
             "--concurrent=2",
             "--zap-time-encoding=iso8601",

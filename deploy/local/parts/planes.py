@@ -1,7 +1,7 @@
-"""The two control planes that orders name: `cp`, run by us, and `cp-ext`, whose Keystone somebody else runs.
+"""The two control planes: `cp` with a managed Keystone and `cp-ext` with an external one.
 
-Here the bootstrap plays the operator of those planes: it writes the objects that a plane supplies and the conditions
-that orders wait for. A condition that reads as it should is left alone, so `up` on a running stack moves nothing.
+The bootstrap stands in for their operator. It writes the objects that a plane supplies and the conditions that orders
+wait for. Correct conditions are not rewritten, so `up` changes nothing on a running stack.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ NAMESPACES = ("openstack", "openstack-ext", "team-a", "team-b", "team-ext")
 
 @dataclass(frozen=True)
 class Plane:
-    """A control plane's name, its namespace, the spec that tells the two apart, and who may register services."""
+    """A control plane. `registrations` are the namespaces that may register services."""
 
     name: str
     namespace: str
@@ -88,7 +88,7 @@ def secret(namespace: str, name: str, **data: str) -> Object:
 
 
 def supplied(stack: Stack, plane: Plane) -> list[Object]:
-    """What a plane's operator puts beside it: credentials, and the imports that children of orders refer to."""
+    """The objects that a plane's operator supplies: credentials, and the imports that children refer to."""
     clouds, authority = clouds_yaml(stack), keystone.authority_pair(stack).certificate.read_text()
     where = {"namespace": plane.namespace}
     credentials = {"secretName": "k-orc-clouds-yaml", "cloudName": "admin"}
@@ -129,8 +129,6 @@ def supplied(stack: Stack, plane: Plane) -> list[Object]:
 
 
 class Planes(Part):
-    """The part."""
-
     name = "planes"
     needs = ("crds", "korc", "mariadb", "keystone")
 
@@ -155,7 +153,7 @@ class Planes(Part):
         )
 
     async def _settle(self, stack: Stack, plane: Plane) -> None:
-        """Waits for the imports, as the plane's operator does, before it says that credentials work."""
+        """Waits for the imports, like the plane's operator, then marks the credentials ready."""
         imports = (("domains", f"{plane.name}-domain-default"), ("users", f"{plane.name}-user-admin"))
         available = kube.condition("Available")
         await asyncio.gather(
@@ -174,7 +172,7 @@ class Planes(Part):
 async def set_conditions(
     stack: Stack, kind: str, namespace: str, name: str, wanted: dict[str, tuple[str, str]], status: str = "True"
 ) -> None:
-    """Sets conditions (type -> reason, message) on an object; one that reads so already is not touched."""
+    """Sets conditions (type -> reason, message) on an object, skipping unchanged ones."""
     resource = {"ControlPlane": "controlplanes.c5c3.io", "MariaDB": "mariadbs.k8s.mariadb.com"}[kind]
     seen = await kube.get(stack, "management", resource, namespace, name) or {}
     old = {c["type"]: c for c in (seen.get("status") or {}).get("conditions") or []}

@@ -1,6 +1,6 @@
-"""Our own two programs, under the rights that `deploy/rbac` gives them and no others.
+"""Worker and watcher, with exactly the rights of `deploy/rbac`.
 
-They are started by whoever wants orders served (the demonstration, the tests), not by a plain `up`.
+The demonstration and the tests start them explicitly. A plain `up` does not.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class Program(Part):
         return Process((sys.executable, "-m", self.name), settings, REPOSITORY)
 
     def _identity(self, stack: Stack) -> dict[str, str]:
-        """In a pod the kubelet lays the token down; the worker alone logs in to OpenBao with it."""
+        """The token file that the kubelet would mount. Only the worker needs it, to log in to OpenBao."""
         return {"C5C3_SERVICE_ACCOUNT_TOKEN_FILE": str(token_file(stack))} if self.name == "worker" else {}
 
     async def ready(self, stack: Stack) -> bool:

@@ -28,11 +28,11 @@ class StandIn(Part):
         self.port_names = (self.name,)
 
     async def configure(self, stack: Stack) -> None:
-        """A user of its own, so that the API server's audit log tells it from everybody else."""
+        """Creates a separate user, so that the audit log identifies the stand-in."""
         await kube.grant(stack, "management", self.name)
 
     def settings(self, stack: Stack) -> dict[str, str]:
-        """What the module reads besides, from its environment."""
+        """Additional environment variables for the module."""
         return {}
 
     def process(self, stack: Stack) -> Process:
@@ -46,7 +46,7 @@ class StandIn(Part):
             "PYTHONPATH": str(ROOT),
             "PYTHONUNBUFFERED": "1",
             "KUBECONFIG": str(kube.kubeconfig(stack, "management", self.name)),
-            # controller-runtime waits for up to 1000 s after failures, which is also what the stand-ins do unless told.
+            # The default backoff grows to 1000 s, as in controller-runtime.
             "STANDIN_LONGEST_PAUSE": "30",
             **self.settings(stack),
         }
@@ -75,7 +75,7 @@ class Databases(StandIn):
         }
 
     async def bootstrap(self, stack: Stack) -> None:
-        """Has the API server ask. One of another machine could not reach us."""
+        """Registers the webhook, except on an external API server, which could not reach it."""
         if external("KUBECONFIG"):
             return
         authority = pki.authority(stack, "management").certificate.read_bytes()

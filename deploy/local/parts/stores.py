@@ -1,6 +1,6 @@
-"""How Secrets and database credentials flow: cert-manager's issuer, the External Secrets stores, the plane's database.
+"""cert-manager's issuer, the External Secrets stores, and the plane's database connection in OpenBao.
 
-All of it is what operators of a plane lay down; nothing here is needed before the first project is ordered.
+In production a plane's operators create these. Project orders need none of them.
 """
 
 from __future__ import annotations
@@ -25,31 +25,29 @@ AWAITED = STORES | {"Certificate": "certificates.cert-manager.io"}
 
 
 def tenants(stack: Stack) -> list[str]:
-    """Where a plane's operator lays down the tenant store: the plane's own namespace, and who may register services."""
+    """The namespaces that get a tenant store: each plane's own and those that may register services."""
     return sorted({name for plane in planes.planes(stack) for name in (plane.namespace, *plane.registrations)})
 
 
 class Stores(Part):
-    """The part."""
-
     name = "stores"
     needs = ("cert-manager", "external-secrets", "openbao", "planes")
     later = True
 
     async def bootstrap(self, stack: Stack) -> None:
-        """Issuer, stores, database connection; then every store says that it is valid."""
+        """Creates the issuer, the stores and the database connection, and waits until the stores are valid."""
         server = openbao.url(stack)
         trios = [_shared_store(server), *(tenant_store(namespace, server) for namespace in tenants(stack))]
         made = [one for trio in trios for one in trio]
         stores = [one for one in made if one["kind"] in STORES]
         await _lay(stack, [*_issuer(stack), *(one for one in made if one not in stores)])
-        # A store that finds no certificate is looked at again after 1, 2, 4 … seconds: it comes when there is one.
+        # Stores come last, because a store without its certificate is retried with backoff (1, 2, 4 … seconds).
         await _lay(stack, stores)
         await asyncio.to_thread(_database, stack)
 
 
 async def _lay(stack: Stack, objects: list[Object]) -> None:
-    """Applies, and waits for those whose readiness somebody relies on."""
+    """Applies the objects and waits until the stores and certificates among them are Ready."""
     await kube.apply(stack, "management", objects, 60)
     waits = [
         kube.wait(stack, "management", resource, meta.get("namespace"), meta["name"], kube.condition("Ready"), 90)
@@ -60,7 +58,7 @@ async def _lay(stack: Stack, objects: list[Object]) -> None:
 
 
 def _issuer(stack: Stack) -> list[Object]:
-    """OpenBao's own authority handed to cert-manager: whatever it signs, OpenBao's listener trusts."""
+    """An issuer that signs with OpenBao's authority, so that OpenBao trusts its certificates."""
     pair = openbao.authority_pair(stack)
     crt, key = (base64.b64encode(file.read_bytes()).decode() for file in (pair.certificate, pair.key))
     return [

@@ -1,4 +1,4 @@
-"""Temporal: the server with its UI, on a file database, with what the product needs registered.
+"""Temporal: the server with its UI, on a file database, with the search attributes registered.
 
 The dev server of Temporal's own CLI. With the pragmas below its SQLite is five to seven times faster; a crash of the
 process loses nothing, a power cut may.
@@ -13,12 +13,11 @@ SEARCH_ATTRIBUTES = ("OrderKind", "OrderNamespace", "OrderCluster", "ControlPlan
 
 
 def address(stack: Stack) -> str:
-    """Where the server listens."""
     return external("TEMPORAL") or f"127.0.0.1:{stack.ports['temporal']}"
 
 
 class Temporal(Part):
-    """The part. With C5C3_STACK_TEMPORAL it is a server that exists already."""
+    """Starts no process if C5C3_STACK_TEMPORAL names an existing server."""
 
     name = "temporal"
     port_names = ("temporal", "temporal-ui", "temporal-http", "temporal-metrics")
@@ -59,8 +58,8 @@ class Temporal(Part):
 
 
 async def _check(where: str) -> None:
-    """A server of the person's own is only looked at, never changed."""
-    # Half a second to import, and not needed for a server of ours: it was given the names at its start.
+    """Checks the search attributes of an external server without changing it."""
+    # These imports take half a second and are needed only for an external server.
     from temporalio.api.operatorservice.v1 import ListSearchAttributesRequest
     from temporalio.client import Client
     from temporalio.service import RPCError

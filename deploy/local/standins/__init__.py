@@ -1,1 +1,1 @@
-"""Stand-ins: two controllers that are served nowhere here, played over the real servers. Not part of the product."""
+"""Stand-ins for two controllers that the local stack lacks, backed by the real servers. Not part of the product."""

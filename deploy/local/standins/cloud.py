@@ -1,6 +1,6 @@
-"""A clouds.yaml made usable by a stand-in: logs in, finds the identity endpoint, and fails in K-ORC's words.
+"""A Keystone client for stand-ins, configured by a clouds.yaml.
 
-The words matter: the product classifies K-ORC's messages by their text.
+Its error messages match K-ORC's, because the product classifies them by text.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ class Cloud:
         return text
 
     async def items(self, collection: str, filters: Mapping[str, str]) -> list[dict[str, Any]]:
-        """What a list answers. K-ORC drops a list's error, so a failed list is an empty one."""
+        """Lists a collection. A failed list is empty, because K-ORC ignores list errors."""
         try:
             text = await self.request("GET", f"/{collection}?{urlencode(filters)}", 200)
         except (Unusable, Unreachable, Refused):

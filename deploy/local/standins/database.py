@@ -1,9 +1,9 @@
-"""Stand-in for mariadb-operator, which is not served here, over the real MariaDB: its Database controller and webhook.
+"""Stand-in for mariadb-operator's Database controller and webhook, backed by the real MariaDB.
 
-It does what version 26.6 does (`pkg/controller/sql`, `internal/webhook`). A Database is worked on while all replicas of
-its server are healthy, whatever the MariaDB's `Ready` says. An existing schema is taken over silently, and the
-finalizer comes only once the schema exists. Each MariaDB gets a healthy StatefulSet and its endpoints; a test that
-takes a replica away lowers the StatefulSet's `status.readyReplicas`.
+It follows version 26.6 (`pkg/controller/sql`, `internal/webhook`). A Database is reconciled only while all replicas of
+its server are healthy, regardless of the MariaDB's `Ready`. An existing schema is adopted silently, and the finalizer
+is added only once the schema exists. Each MariaDB gets a healthy StatefulSet and endpoints. Tests simulate a lost
+replica by lowering the StatefulSet's `status.readyReplicas`.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ DATABASES, MARIADBS = f"{GROUP}/{VERSION}/databases", f"{GROUP}/{VERSION}/mariad
 SETS, ENDPOINTS = "apps/v1/statefulsets", "discovery.k8s.io/v1/endpointslices"
 FINALIZER = "database.k8s.mariadb.com/finalizer"
 UNHEALTHY = 1.0
-"""When a Database is looked at again whose server is not healthy."""
+"""Requeue delay while the server is unhealthy."""
 REQUEUE = float(os.environ.get("STANDIN_REQUEUE", "36000"))
-"""When a schema that was there is created again if it is gone: the operator's flag `--requeue-sql`, 10 hours."""
+"""Interval at which a lost schema is re-created: the operator's `--requeue-sql`, 10 hours."""
 REQUEUE_OFFSET = REQUEUE / 10
-"""At most so much later: its flag `--requeue-sql-max-offset`."""
+"""Maximum jitter: the operator's `--requeue-sql-max-offset`."""
 FROZEN = ("mariaDbRef", "characterSet", "collate", "name")
 
 cluster = Cluster()
@@ -44,7 +44,6 @@ class Unconnected(Exception):
 
 
 async def look(key: Key) -> float | None:
-    """One pass over one Database."""
     seen = await cluster.get(DATABASES, *key)
     if seen is None:
         return GONE
@@ -90,7 +89,7 @@ async def _delete(seen: Object, server: Object | None) -> float | None:
 
 
 async def _finalizers(seen: Object, wanted: list[str]) -> None:
-    """A merge patch bound to what was read: unlike K-ORC, this operator takes its finalizer off whoever set it."""
+    """Patches the version that was read. Unlike K-ORC, this operator removes its finalizer under any field manager."""
     meta = seen["metadata"]
     body = {"metadata": {"finalizers": wanted, "resourceVersion": meta["resourceVersion"]}}
     await cluster.patch(DATABASES, meta["namespace"], meta["name"], body)
@@ -167,12 +166,12 @@ rings = Rings(look)
 
 @kopf.on.event(GROUP, VERSION, "databases")
 async def database_moved(body: kopf.Body, **_: Any) -> None:
-    """Rings the Database. Nothing else does: the operator hears no MariaDB for it."""
+    """The only trigger for a Database. Like the operator, the stand-in does not enqueue it on MariaDB events."""
     rings.ring(key_of(body))
 
 
 async def provide(key: Key) -> float | None:
-    """Makes what runs a MariaDB, once; from then on its state is the tests'."""
+    """Creates a MariaDB's StatefulSet and endpoints once. Tests control their state afterwards."""
     server = await cluster.get(MARIADBS, *key)
     if server is None or "deletionTimestamp" in server["metadata"]:
         return GONE
@@ -209,12 +208,11 @@ servers = Rings(provide)
 
 @kopf.on.event(GROUP, VERSION, "mariadbs")
 async def server_moved(body: kopf.Body, **_: Any) -> None:
-    """Rings for what runs the MariaDB."""
     servers.ring(key_of(body))
 
 
 async def _review(request: web.Request) -> web.Response:
-    """The operator's answer to a write of a Database: some fields are as they were first written."""
+    """The validating webhook, which rejects changes of immutable fields."""
     asked = (await request.json())["request"]
     new, old = asked["object"], asked.get("oldObject")
     changed = [each for each in FROZEN if old and new["spec"].get(each) != old["spec"].get(each)]
@@ -232,7 +230,6 @@ async def _review(request: web.Request) -> web.Response:
 
 @kopf.on.startup()
 async def serve_webhook(memo: kopf.Memo, **_: Any) -> None:
-    """Answers the API server for as long as this process runs."""
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(os.environ["STANDIN_WEBHOOK_CERTIFICATE"], os.environ["STANDIN_WEBHOOK_KEY"])
     application = web.Application()
@@ -244,6 +241,5 @@ async def serve_webhook(memo: kopf.Memo, **_: Any) -> None:
 
 @kopf.on.cleanup()
 async def close_webhook(memo: kopf.Memo, **_: Any) -> None:
-    """Ends it with the rest."""
     with contextlib.suppress(AttributeError):
         await memo.runner.cleanup()

@@ -1,7 +1,7 @@
-"""What both stand-ins share: a plain way to the API server, and one task per object that looks again when it is rung.
+"""The Kubernetes client and work queue of the stand-ins.
 
-kopf only watches for them (`on.event`). Its handlers that keep state would write annotations and finalizers of their
-own onto the objects, and the real controllers write none of that.
+kopf is used only to watch (`on.event`). Its stateful handlers would add annotations and finalizers that the real
+controllers do not write.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ Key = tuple[str, str]
 GONE = -1.0
 FIRST_PAUSE = 0.005
 LONGEST_PAUSE = float(os.environ.get("STANDIN_LONGEST_PAUSE", "1000"))
-"""How long an object waits for its next try after failures: at first, and at most. Both are controller-runtime's."""
+"""First and longest backoff after failures, as in controller-runtime."""
 _log = logging.getLogger("standin")
 
 
@@ -74,7 +74,7 @@ class Cluster:
     async def apply(self, resource: str, seen: Object, manager: str, body: Object, part: str = "") -> Object | None:
         """A forced server-side apply onto an object that was read, or None when that is gone.
 
-        What this field manager no longer declares goes, unless another one has set it as well.
+        Fields that this manager no longer declares are removed, unless another manager also owns them.
         """
         meta = {key: seen["metadata"][key] for key in ("name", "namespace", "uid")} | body.get("metadata", {})
         whole = {"apiVersion": seen["apiVersion"], "kind": seen["kind"], **body, "metadata": meta}
@@ -115,9 +115,9 @@ class Cluster:
 
 
 class Rings:
-    """One task per object. `look` answers when to look again by itself: seconds, None for never, GONE to forget it.
+    """Runs one task per object, with exponential backoff after errors.
 
-    After an error the pauses grow, as controller-runtime's do.
+    `reconcile` returns the requeue delay in seconds, None to wait for an event, or GONE to forget the object.
     """
 
     def __init__(self, look: Callable[[Key], Awaitable[float | None]]) -> None:
@@ -126,7 +126,6 @@ class Rings:
         self._tasks: set[asyncio.Task[None]] = set()
 
     def ring(self, key: Key) -> None:
-        """Something about this object moved."""
         if key in self._bells:
             self._bells[key].set()
             return
@@ -167,7 +166,7 @@ async def _quiet(settings: kopf.OperatorSettings, **_: Any) -> None:
     settings.posting.enabled = False
     settings.watching.server_timeout = 300
     settings.watching.client_timeout = 330
-    # An API server that restarts on a crowded machine is away for minutes; past the last of these kopf stands still.
+    # An API server can take minutes to restart on a busy machine, and kopf stalls after the last backoff.
     settings.networking.error_backoffs = [0.2, 0.5, 1, 2, *[5] * 120]
 
 

@@ -23,7 +23,7 @@ API = f"{GROUP}/{VERSION}"
 RESOURCE = f"{API}/roleassignments"
 FINALIZER = f"{GROUP}/roleassignment"
 MANAGER = f"{GROUP}/roleassignmentcontroller"
-"""The field manager on what assignments use; on an assignment it has one for its finalizer and one for the status."""
+"""The field manager on dependencies. On an assignment, finalizer and status each have their own."""
 # Field of the assignment -> kind, resource, and the field of status.resource that holds its id. In K-ORC's order.
 REFS = {
     "roleRef": ("Role", f"{API}/roles", "roleID"),
@@ -43,15 +43,15 @@ FILTERS = {
 }
 
 cluster = Cluster()
-# Both as the watches told last, as a controller's cache has them: a look asks the server for nothing.
+# Both caches are filled by the watches, so a reconciliation reads nothing from the API server.
 known: dict[Key, Object] = {}
 used: dict[tuple[str, str, str], Object] = {}
-"""What assignments may use, by kind, namespace and name."""
+"""Possible dependencies of assignments, by kind, namespace and name."""
 clouds: dict[tuple[str, ...], Cloud] = {}
 
 
 class Waiting(Exception):
-    """Something is not there yet (a wait, not an error); `pause` is when to look again unasked."""
+    """A prerequisite is missing, which is not an error. `pause` is the requeue delay."""
 
     def __init__(self, message: str, pause: float | None = None) -> None:
         super().__init__(message)
@@ -67,7 +67,6 @@ class Terminal(Exception):
 
 
 async def look(key: Key) -> float | None:
-    """One pass over one assignment."""
     seen = known.get(key)
     if seen is None:
         return GONE
@@ -81,7 +80,7 @@ async def look(key: Key) -> float | None:
 
 
 async def _reported(seen: Object, work: Callable[[Object], Awaitable[Object | None]]) -> float | None:
-    """Does the work, which answers the assignment's ids or None when there is nothing to report, and reports on it."""
+    """Runs `work` and writes the status. `work` returns the assignment's ids, or None to report nothing."""
     try:
         if ids := await work(seen):
             await _report(seen, ids, ("False", "Success", "OpenStack resource is up to date"))
@@ -132,7 +131,7 @@ def _stopped(error: Exception) -> Terminal:
 
 
 async def _removed(seen: Object) -> None:
-    """Takes the assignment back, as far as a list finds it."""
+    """Revokes the assignment if Keystone lists it."""
     finalizers = seen["metadata"].get("finalizers", [])
     if FINALIZER not in finalizers:
         return
@@ -149,7 +148,7 @@ async def _removed(seen: Object) -> None:
             found = await _listed(cloud, old)
         if found:
             await cloud.request("DELETE", _path(found), 204)
-    # By an apply that no longer has it, as K-ORC does: a finalizer that another field manager has set as well stays.
+    # Removed by server-side apply, as in K-ORC, so the finalizer stays if another field manager also owns it.
     await cluster.apply(RESOURCE, seen, f"{MANAGER}/finalizer", {})
 
 
@@ -192,7 +191,10 @@ async def _cloud(seen: Object) -> Cloud:
 
 
 async def _dependencies(seen: Object, *, guard: bool = False) -> Object:
-    """The Keystone ids of what the assignment joins; waits for all of them at once, and guards those that are ready."""
+    """The Keystone ids of the dependencies.
+
+    Raises one Waiting for all unready ones. With `guard`, adds the finalizer to the ready ones.
+    """
     ids, waits = {}, []
     namespace = seen["metadata"]["namespace"]
     for field, name in _references(seen):
@@ -217,7 +219,7 @@ def _ready_id(there: Object) -> str | None:
 
 
 async def _with_finalizer(resource: str, seen: Object, manager: str) -> None:
-    """Puts our finalizer on the object; the cache has it before the watch tells."""
+    """Adds the finalizer and updates the cache ahead of the watch event."""
     if FINALIZER in seen["metadata"].get("finalizers", []):
         return
     live = await cluster.apply(resource, seen, manager, {"metadata": {"finalizers": [FINALIZER]}})
@@ -274,9 +276,9 @@ rings = Rings(look)
 
 
 async def release(key: Key) -> float | None:
-    """Takes our guard off an object (kind/namespace, name) that is being deleted, once no assignment uses it.
+    """Removes the finalizer from a deleted dependency (kind/namespace, name) once no assignment uses it.
 
-    The server is asked who does: after a restart the watches tell of a used object before they tell of its users.
+    Assignments are listed from the server, because after a restart a dependency's event can arrive before theirs.
     """
     (kind, _, namespace), name = key[0].partition("/"), key[1]
     there = await cluster.get(KINDS[kind], namespace, name)
@@ -292,7 +294,7 @@ guards = Rings(release)
 
 @kopf.on.event(GROUP, VERSION, "roleassignments")
 async def assignment_moved(body: kopf.Body, type: str | None, **_: Any) -> None:
-    """Rings the assignment; when it is gone, what only it may still have held."""
+    """Enqueues the assignment and, once it is deleted, the release of its dependencies."""
     key = key_of(body)
     rings.ring(key)
     if type != "DELETED":
@@ -309,8 +311,7 @@ async def assignment_moved(body: kopf.Body, type: str | None, **_: Any) -> None:
 @kopf.on.event(GROUP, VERSION, "domains")
 @kopf.on.event("v1", "secrets")
 async def used_moved(body: kopf.Body, type: str | None, **_: Any) -> None:
-    """Rings every assignment that uses this object once more can be done with it, and lets a deleted one go that none
-    uses any more."""
+    """Enqueues the assignments that this change may unblock, and the object's release if it is being deleted."""
     (namespace, name), kind = key_of(body), str(body["kind"])
     before, now = used.pop((kind, namespace, name), None), None
     if type != "DELETED":
@@ -325,7 +326,7 @@ async def used_moved(body: kopf.Body, type: str | None, **_: Any) -> None:
 
 
 def _usable(there: Object) -> object:
-    """What of a used object an assignment waits for: a Secret's content, or the id of what is Available."""
+    """The value that an assignment waits for: a Secret's data, or the id of an Available object."""
     return there.get("data") if there["kind"] == "Secret" else _ready_id(there)
 
 

@@ -1,1 +1,1 @@
-"""`c5c3-orders doctor`: a line per thing that has to hold, with the remedy where it does not. No check writes."""
+"""`c5c3-orders doctor`: read-only checks, one line each, with a remedy for each failure."""

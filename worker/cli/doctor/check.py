@@ -1,4 +1,4 @@
-"""What a check answers, and how a question that could not be put is told apart from a bad answer."""
+"""Check results. A check that could not run is distinguished from one that failed."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ ASK = "ask as somebody who may"
 
 
 class State(Enum):
-    """warn: it works, or it cannot be told from here; fail: somebody has to do something."""
+    """WARN: it works or cannot be checked from here. FAIL: action is required."""
 
     OK = "ok"
     WARN = "warn"
@@ -20,7 +20,7 @@ class State(Enum):
 
 
 class Check(Model):
-    """One line. `area` groups them; `remedy` is empty when nothing is to be done, or when the text says it."""
+    """One line, grouped by `area`. `remedy` is empty if no action is needed or `text` includes it."""
 
     area: str
     state: State
@@ -48,7 +48,7 @@ def fail(area: str, text: str, remedy: str = "") -> Check:
 
 
 async def asked(area: str, checking: Awaitable[list[Check]]) -> list[Check]:
-    """A cluster that refuses or does not answer leaves its checks open, and the others go on."""
+    """Turns a cluster error into a check result, so that the other checks continue."""
     try:
         return await checking
     except ClusterError as error:

@@ -1,4 +1,4 @@
-"""All checks, side by side where they do not need each other, and the page that shows them."""
+"""Runs all checks, concurrently where possible, and prints the report."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ from worker.temporal import TemporalUnusable
 
 
 async def examined(reach: Reach, account: str, stuck_after: float) -> Diagnosis:
-    """Every check. The cluster's are left out when the cluster cannot be reached, Temporal's likewise.
+    """Runs all checks except those that need an unreachable cluster or Temporal.
 
-    account  the product's ServiceAccount, empty when nobody said
+    account  the product's ServiceAccount, empty for the default
     """
     (client, served), (found, checks) = await asyncio.gather(_temporal(reach), _clusters(reach, account, stuck_after))
     if client is not None and found is not None:
@@ -75,7 +75,7 @@ async def _clusters(reach: Reach, account: str, stuck_after: float) -> tuple[Lis
 
 
 def shown(out: Console, found: Diagnosis) -> None:
-    """A line a check, what failed last, so that it is what a person sees first above the prompt."""
+    """Prints one line per check. Failures come last, nearest to the prompt."""
     table = show.grid("", "", last="", fold=True)
     for check in sorted(found.checks, key=lambda each: [*State].index(each.state)):
         text = show.said(check.text)

@@ -1,6 +1,7 @@
-"""What nobody takes back: labelled children and claims whose order is gone, and deletions that do not end.
+"""Checks for orphaned children and claims, and for stuck deletions.
 
-Children are listed before orders, and a suspect is looked at again: an order that goes at this moment is no trouble.
+Children are listed before their orders are read, and each suspect is read again. An order that is deleted during the
+check therefore causes no false alarm.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ async def children(clusters: Clusters, registry: Registry) -> list[Check]:
 
 
 async def _beside_keystones(clusters: Clusters, kinds: tuple[Kind, ...]) -> list[Place]:
-    """Where Databases are, of planes that have their Keystone on a target cluster. Elsewhere anybody may label one."""
+    """The Keystone namespaces on target clusters. Labels on Databases in other namespaces cannot be trusted."""
     found: list[Place] = []
     for plane in await planes_of(clusters):
         if plane.keystone_cluster:
@@ -73,7 +74,7 @@ async def _beside_keystones(clusters: Clusters, kinds: tuple[Kind, ...]) -> list
 
 
 async def _labelled(cluster: Cluster, kind: Kind, order: OrderKind, namespace: str | None) -> list[Object] | None:
-    """None when they may not be listed there."""
+    """Lists the labelled objects, or returns None if that is forbidden."""
     labels = {f"c5c3.io/{order.name.lower()}-name": None}
     try:
         listed = await cluster.list(kind, namespace, labels=labels, metadata_only=True)
@@ -93,7 +94,7 @@ def _order_of(order: OrderKind, item: Object) -> OrderRef | None:
 
 
 async def _whether(clusters: Clusters, order: OrderKind, ref: OrderRef) -> str:
-    """Why the order is gone; empty when it is there, or cannot be asked for."""
+    """The reason why the order counts as gone. Empty if it exists or cannot be read."""
     try:
         home = await clusters.get(ref.cluster)
         live = await home.get(order.resource, ref.namespace, ref.name)
@@ -107,7 +108,7 @@ async def _whether(clusters: Clusters, order: OrderKind, ref: OrderRef) -> str:
 
 
 async def _renamed(clusters: Clusters, ref: OrderRef) -> bool:
-    """Whether the order goes on under another name of its cluster: then its claim does, and keeps its labels."""
+    """True if the order continues under another cluster name. Its claim then keeps the old labels."""
     try:
         claims = await clusters.management.list(LEASE, labels=ownership_labels(ref))
     except ClusterError:
@@ -139,7 +140,7 @@ def _left(cluster: Cluster, kind: Kind, item: Object, ref: OrderRef, gone: str) 
 
 
 def stuck(orders: Sequence[Order], seconds: float) -> list[Check]:
-    """Orders whose deletion we hold for longer than that."""
+    """Reports orders whose deletion the product's finalizer has held for more than `seconds`."""
     since = datetime.now(UTC) - timedelta(seconds=seconds)
     found = [
         fail(

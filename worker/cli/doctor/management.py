@@ -1,6 +1,6 @@
 """The management cluster: the kinds it serves, the active watcher, and that the reference operator does not run.
 
-Whether a Lease is alive is seen by its being renewed while we look, for clocks of machines differ.
+A Lease counts as live if it is renewed during the check, because clocks differ between machines.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _INSTALL = {
 }
 _OTHERS = (*(kind for kind in KINDS.values() if kind.group in _INSTALL), SECRET_STORE)
 _UNUSED_NAME = "c5c3-orders-doctor"
-"""A name that no object has: the question is whether it may be asked for."""
+"""A name that no object has, used to probe whether a kind is served."""
 
 
 async def checks(cluster: Cluster, settings: PeopleSettings, registry: Registry) -> list[Check]:
@@ -60,7 +60,7 @@ async def served(area: str, cluster: Cluster, kinds: tuple[Kind, ...], namespace
 
 
 async def _is_served(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:
-    """None when we may neither list nor get objects of the kind: rights are asked about before kinds."""
+    """None if both list and get are forbidden, because the server authorizes before it resolves the kind."""
     try:
         try:
             await cluster.list(kind, namespace, name=_UNUSED_NAME, metadata_only=True)

@@ -1,6 +1,6 @@
-"""ControlPlanes: credential, stores, OpenBao, and what databases need, as the plane's own objects say.
+"""Checks each ControlPlane's credential, stores, OpenBao and database prerequisites.
 
-No Secret is read. OpenBao's health is asked without a login and without a certificate, so it may decline to answer us.
+No Secret data is read. The health request to OpenBao has no token or client certificate, so it may be declined.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ async def checks(clusters: Clusters) -> list[Check]:
 
 
 async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
-    """The plane's own identity in Keystone, in K-ORC's hands."""
+    """Checks the admin credential that K-ORC uses for the plane."""
     found = []
     if plane.paused:
         found.append(
@@ -82,7 +82,7 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
 
 
 async def _stores(clusters: Clusters, plane: ControlPlane) -> list[Check]:
-    """The store that passwords travel through: one for all, or one in each namespace that may register."""
+    """Checks the cluster-wide secret store, or the store in each namespace that may register services."""
     ref = plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
     if kind is None:
@@ -106,7 +106,7 @@ async def _store(cluster: Cluster, plane: ControlPlane, kind: Kind, namespace: s
 
 
 async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
-    """What MariaDBDatabases need, of a plane that issues credentials."""
+    """Checks the prerequisites of MariaDBDatabases if the plane issues credentials."""
     if not plane.issues_credentials or plane.database is None:
         return [ok(AREA, f"{plane.key}: issues no database credentials, so there is nothing to onboard")]
     found = []
@@ -145,7 +145,7 @@ _SAYS = {501: "is not initialized", 503: "is sealed"}
 
 
 async def health(server: str) -> list[Check]:
-    """OpenBao's health and version. Nothing is sent, so whom we ask need not prove who it is."""
+    """Checks OpenBao's health and version. TLS is not verified, because no credential is sent."""
     try:
         async with (
             aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=_SECONDS)) as session,
@@ -175,7 +175,7 @@ def _version(body: str) -> str:
 
 
 def _not_ready(raw: Object) -> str:
-    """Why an object is not Ready, in its controller's words; empty when it is."""
+    """The controller's explanation of why the object is not Ready. Empty if it is Ready."""
     ready = find(conditions_of(raw), "Ready")
     if ready is None:
         return "its controller has not said so yet"

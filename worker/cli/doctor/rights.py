@@ -1,7 +1,7 @@
-"""Whether the product may do what it has to: each rule of deploy/rbac, asked of the API server where it is bound.
+"""Checks each rule of deploy/rbac, the single list of the product's rights, against the API server.
 
-Who is the product is asked about itself, which takes no right. A person asks about the product's ServiceAccount by
-SubjectAccessReview: that takes the right to ask, and none to act as it. The manifests are the one list of rights.
+Under the product's own identity the check uses SelfSubjectAccessReview, which needs no right. Other users need the
+right to create SubjectAccessReviews, but not to impersonate the ServiceAccount.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from workflows.api.kinds import Kind
 
 AREA = "rights"
 ACCOUNT = "c5c3-operator"
-"""The ServiceAccount of worker and watcher unless it is named otherwise: OpenBao binds it by name (contracts 9.2)."""
+"""The default ServiceAccount of worker and watcher. OpenBao binds its role to this name."""
 _SYSTEM = "c5c3-system"
 """Our own namespace, as the manifests have it."""
 _KEYSTONE = "c5c3-operator-keystone"
@@ -58,10 +58,10 @@ def needed_at_home(namespace: str) -> list[Right]:
 
 
 def needed_on_target(served: Sequence[str | None], keystones: Sequence[str]) -> list[Right]:
-    """What deploy/rbac/target.yaml grants, in the namespaces where it is needed.
+    """The rights of deploy/rbac/target.yaml, in the namespaces that need them.
 
-    served     those whose orders are served, None for all
-    keystones  those of Keystones that planes place there
+    served     namespaces whose orders are served, None for all
+    keystones  namespaces of the Keystones placed on the cluster
     """
     roles = list(_objects("target"))
     orders = list(_granted(each for each in roles if each["metadata"]["name"] != _KEYSTONE))
@@ -91,7 +91,7 @@ def _granted(objects: Iterable[Any]) -> Iterator[Right]:
 
 
 async def who(cluster: Cluster) -> str:
-    """The user that we are to this cluster."""
+    """The caller's user name on this cluster."""
     answer = await cluster.create(_WHO, {"metadata": {}})
     return str(answer["status"]["userInfo"]["username"])
 
@@ -99,7 +99,7 @@ async def who(cluster: Cluster) -> str:
 async def checks(cluster: Cluster, namespace: str, account: str, us: str) -> list[Check]:
     """The product's rights on the management cluster.
 
-    account  its ServiceAccount in our own namespace; empty when nobody said: who asks from there asks about itself
+    account  its ServiceAccount in `namespace`; if empty, the caller if it is one there, else the default
     """
     here = f"system:serviceaccount:{namespace}:"
     account = account or (us.removeprefix(here) if us.startswith(here) else ACCOUNT)
@@ -112,7 +112,7 @@ async def checks(cluster: Cluster, namespace: str, account: str, us: str) -> lis
 
 
 async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], keystones: Sequence[str]) -> list[Check]:
-    """Our own rights on a target cluster, where its registration wants them."""
+    """Checks the registration's rights in the namespaces that it serves."""
     manifest = "deploy/rbac/target.yaml"
     if None in served:
         remedy = (
@@ -132,7 +132,7 @@ async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], k
 async def granted(
     area: str, cluster: Cluster, rights: list[Right], subject: Object | None, whose: str, manifest: str, remedy: str
 ) -> list[Check]:
-    """What is missing of these rights, a line a resource. Without a subject they are our own."""
+    """Reports missing rights, one line per resource. Without a subject, checks the caller's rights."""
     slots = asyncio.Semaphore(_AT_ONCE)
 
     async def may(right: Right) -> bool:

@@ -1,6 +1,6 @@
-"""Target clusters: registered readably, reachable, serving our kinds, with the rights of what registers them.
+"""Checks each target cluster's registration, reachability, kinds and rights.
 
-The registration is the product's own login there, so its rights are asked about as our own.
+The checks log in with the registration's kubeconfig, so they review the caller's own rights.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ async def checks(clusters: Clusters, registry: Registry) -> list[Check]:
 
 
 def served_once(found: Listed, names: Sequence[str]) -> tuple[Listed, list[Check]]:
-    """Each order by the name of its cluster under which it is served, and the clusters that are registered twice.
+    """Removes duplicate orders of clusters that are registered twice, and reports those clusters.
 
-    names  of the registered clusters, the oldest registration first
+    names  the registered clusters, oldest first; an order is served under the oldest name
     """
     ages = {name: age for age, name in enumerate(names)}
     served: dict[str, Order] = {}

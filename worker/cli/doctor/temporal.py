@@ -1,6 +1,6 @@
 """Temporal: the search attributes, workers that poll and answer, and a run for every order.
 
-That a worker works is proved by a question that only a worker can answer; Temporal's list of pollers is minutes old.
+Workers are tested with a query, because Temporal's list of pollers can be minutes old.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from workflows.reconcile.order import OrderRef
 
 AREA = "temporal"
 _YOUNG = timedelta(seconds=20)
-"""An order so young may have no run yet, nor visibility have heard of one."""
+"""A younger order may have no run yet, or its run may not be in visibility yet."""
 _POLLS = timedelta(seconds=70)
 """A worker's poll lasts a minute at most, and then it polls again."""
 _OPEN = 'ExecutionStatus = "Running" AND TaskQueue = "{}"'
@@ -32,7 +32,7 @@ _START = "start `python -m worker` (docs/operating.md) with C5C3_TEMPORAL_ADDRES
 
 
 async def checks(client: Client, settings: PeopleSettings) -> list[Check]:
-    """What is asked of a server that answered and has the namespace."""
+    """Checks a server that is reachable and has the namespace."""
     where = f"Temporal at {settings.temporal_address}, namespace {settings.temporal_namespace}"
     found = [ok(AREA, f"{where}, answers")]
     try:
@@ -49,7 +49,7 @@ async def _workers(client: Client, task_queue: str) -> Check:
     polling = await runs.pollers(client, task_queue)
     if not polling:
         return fail(AREA, f"nobody polls the task queue {task_queue}", _START)
-    # Temporal goes on naming those that ended: of these only the last is worth a word, and only if there is no other.
+    # Temporal keeps listing stopped workers. Show the latest of them only if no worker is recent.
     seen = [each for each in polling if each.last_access_time.ToDatetime(UTC) > datetime.now(UTC) - _POLLS]
     names = ", ".join(
         f"{each.identity} (version {each.deployment_options.build_id or 'not told'},"
@@ -79,7 +79,7 @@ async def runs_of(client: Client, task_queue: str, listed: Listed) -> list[Check
     young = datetime.now(UTC) - _YOUNG
     served = [each for each in listed.orders if not each.deleting or each.finalized]
     alone = [each.ref for each in served if each.ref.workflow_id not in running and (each.created or young) < young]
-    # A run that visibility still calls open, or not yet, is asked for by name.
+    # Visibility lags, so each mismatch is confirmed by workflow id.
     alone = [ref for ref in alone if not await _is_open(client, ref.workflow_id)]
     found = [
         fail(
@@ -114,7 +114,7 @@ async def _is_open(client: Client, workflow_id: str) -> bool:
 
 
 def _ours(workflow_id: str, unread: Sequence[str] | set[str]) -> bool:
-    """Whether it is an order's, on a cluster that was read."""
+    """True if the id belongs to an order on a cluster that could be read."""
     try:
         ref = OrderRef.parse(workflow_id)
     except ValueError:
