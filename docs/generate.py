@@ -19,7 +19,7 @@ from worker.settings import PREFIX, ConnectionSettings, WorkerSettings
 CRDS = Path(__file__).parents[1] / "deploy" / "crds"
 Schema = dict[str, Any]
 
-_NOT_SAID = ("apiVersion", "kind", "metadata")
+_OMITTED = ("apiVersion", "kind", "metadata")
 _BOUNDS = (
     ("minLength", "at least {} characters"),
     ("maxLength", "at most {} characters"),
@@ -59,7 +59,7 @@ def rules(plural: str) -> str:
         (f"`{path}`" if path else "the object", _code(rule["rule"]), _text(rule["message"]))
         for path, rule in validations(plural)
     ]
-    return _table(("about", "CEL", "what is said"), rows)
+    return _table(("about", "CEL", "message"), rows)
 
 
 def validations(plural: str) -> list[tuple[str, Schema]]:
@@ -117,7 +117,7 @@ def _policy(plural: str) -> list[Schema]:
 def _walk(schema: Schema, path: str) -> Iterator[tuple[str, Schema, bool]]:
     """Every field below, with its path and whether it must be there."""
     for name, field in schema.get("properties", {}).items():
-        if not path and name in _NOT_SAID:
+        if not path and name in _OMITTED:
             continue
         here = f"{path}.{name}" if path else name
         yield here, field, name in schema.get("required", ())
@@ -140,11 +140,11 @@ def _map(field: Schema) -> bool:
 
 
 def _bounds(field: Schema) -> str:
-    said = [words.format(field[key]) for key, words in _BOUNDS if key in field]
-    said += ["one of " + ", ".join(f"`{each}`" for each in field["enum"])] if "enum" in field else []
-    said += [_code(field["pattern"])] if "pattern" in field else []
-    said += [f"default `{field['default']}`"] if "default" in field else []
-    return "; ".join(said)
+    limits = [words.format(field[key]) for key, words in _BOUNDS if key in field]
+    limits += ["one of " + ", ".join(f"`{each}`" for each in field["enum"])] if "enum" in field else []
+    limits += [_code(field["pattern"])] if "pattern" in field else []
+    limits += [f"default `{field['default']}`"] if "default" in field else []
+    return "; ".join(limits)
 
 
 def _default(field: FieldInfo) -> str:
@@ -158,8 +158,8 @@ def _default(field: FieldInfo) -> str:
 
 
 def _allowed(field: FieldInfo) -> str:
-    said = ((words, getattr(bound, name, None)) for bound in field.metadata for name, words in _SETTING_BOUNDS)
-    return " ".join(words.format(value) for words, value in said if value is not None)
+    limits = ((words, getattr(bound, name, None)) for bound in field.metadata for name, words in _SETTING_BOUNDS)
+    return " ".join(words.format(value) for words, value in limits if value is not None)
 
 
 def _first(text: str) -> str:

@@ -56,14 +56,14 @@ def main(registry: Registry = REGISTRY) -> None:
 
 
 async def _run(settings: WorkerSettings, registry: Registry) -> int:
-    told = telemetry.start(settings, "c5c3-worker")
+    providers = telemetry.start(settings, "c5c3-worker")
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     try:
-        await _serve(settings, registry, told, stop)
+        await _serve(settings, registry, providers, stop)
     except _Stopped:
-        _log.info("told to stop before the start was complete")
+        _log.info("stop requested during startup")
     except (CannotStart, BadKubeconfig, ClusterError, temporal.TemporalUnusable) as error:
         _log.critical("%s", error)
         return 1
@@ -74,27 +74,29 @@ async def _run(settings: WorkerSettings, registry: Registry) -> int:
         _log.critical("the worker failed", exc_info=True)
         return 1
     finally:
-        await asyncio.to_thread(told.shutdown)
+        await asyncio.to_thread(providers.shutdown)
     return 0
 
 
-async def _serve(settings: WorkerSettings, registry: Registry, told: telemetry.Telemetry, stop: asyncio.Event) -> None:
+async def _serve(
+    settings: WorkerSettings, registry: Registry, providers: telemetry.Telemetry, stop: asyncio.Event
+) -> None:
     identity = f"worker@{socket.gethostname()}:{os.getpid()}"
     readiness = _Readiness()
     async with AsyncExitStack() as held:
         try:
-            runner = await health.serve(settings.http_bind, readiness, told.prometheus_text)
+            runner = await health.serve(settings.http_bind, readiness, providers.prometheus_text)
         except OSError as error:
             raise CannotStart(f"cannot listen on {settings.http_address} ({error}): set C5C3_HTTP_ADDRESS") from None
         held.push_async_callback(runner.cleanup)
 
-        readiness.says("looking at the management cluster")
+        readiness.set_step("checking the management cluster")
         clusters = Clusters(await connect_management(settings.kubeconfig), settings.clusters_namespace)
         held.push_async_callback(clusters.close)
         await _unless(stop, check_cluster(clusters.management, settings, registry))
 
-        readiness.says(f"waiting for Temporal at {settings.temporal_address}")
-        client = await _unless(stop, temporal.connect(settings, identity=identity, runtime=told.runtime))
+        readiness.set_step(f"waiting for Temporal at {settings.temporal_address}")
+        client = await _unless(stop, temporal.connect(settings, identity=identity, runtime=providers.runtime))
         await _unless(stop, temporal.check_search_attributes(client))
 
         openbao = OpenBao(settings.service_account_token_file)
@@ -106,7 +108,7 @@ async def _serve(settings: WorkerSettings, registry: Registry, told: telemetry.T
         async def why_not_ready() -> str:
             return clusters.management.refused or await polling.why_not_ready()
 
-        readiness.asks(why_not_ready)
+        readiness.set_check(why_not_ready)
         # Objects loaded so far are permanent. Scanning them in each full collection would delay every step.
         gc.collect()
         gc.freeze()
@@ -131,20 +133,20 @@ def _watching(settings: WorkerSettings, client: Client, worker: Worker) -> list[
 async def _until_stopped(worker: Worker, stop: asyncio.Event, grace: int) -> None:
     """Runs the worker until it fails or `stop` is set. Running steps then get `grace` seconds to finish."""
     running = asyncio.create_task(worker.run())
-    told = asyncio.create_task(stop.wait())
+    stopped = asyncio.create_task(stop.wait())
     try:
-        await asyncio.wait({running, told}, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait({running, stopped}, return_when=asyncio.FIRST_COMPLETED)
         if not running.done():
-            _log.info("told to stop: running steps have %d s to finish", grace)
-            _leave_at_last(grace + _AFTER_GRACE_SECONDS)
+            _log.info("stop requested: running steps have %d s to finish", grace)
+            _exit_after(grace + _AFTER_GRACE_SECONDS)
             await worker.shutdown()
         await running
         _log.info("stopped, no step is running")
     finally:
-        told.cancel()
+        stopped.cancel()
 
 
-def _leave_at_last(seconds: float) -> None:
+def _exit_after(seconds: float) -> None:
     """Starts a timer thread that ends the process, in case a step ignores its cancellation."""
 
     def leave() -> None:
@@ -159,14 +161,14 @@ def _leave_at_last(seconds: float) -> None:
 async def _unless(stop: asyncio.Event, doing: Coroutine[Any, Any, T]) -> T:
     """Returns the result of `doing`, or raises _Stopped if `stop` is set first."""
     task = asyncio.create_task(doing)
-    told = asyncio.create_task(stop.wait())
+    stopped = asyncio.create_task(stop.wait())
     try:
-        await asyncio.wait({task, told}, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait({task, stopped}, return_when=asyncio.FIRST_COMPLETED)
         if task.done():
             return task.result()
         raise _Stopped
     finally:
-        told.cancel()
+        stopped.cancel()
         task.cancel()
 
 
@@ -175,16 +177,16 @@ class _Readiness:
 
     def __init__(self) -> None:
         self._step = "starting"
-        self._ask: health.Why | None = None
+        self._check: health.Why | None = None
 
-    def says(self, step: str) -> None:
+    def set_step(self, step: str) -> None:
         self._step = step
 
-    def asks(self, ask: health.Why) -> None:
-        self._ask = ask
+    def set_check(self, check: health.Why) -> None:
+        self._check = check
 
     async def __call__(self) -> str:
-        return await self._ask() if self._ask else self._step
+        return await self._check() if self._check else self._step
 
 
 if __name__ == "__main__":

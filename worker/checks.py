@@ -49,7 +49,7 @@ async def check_cluster(
         )
     others = [kind for kind in KINDS.values() if kind not in needed and kind.group not in (LEASE.group, SECRET.group)]
     if missing := await _unserved(cluster, others, settings.operator_namespace):
-        _log.warning("the management cluster does not serve %s: orders that need them will say so", missing)
+        _log.warning("the management cluster does not serve %s: orders that need them will report it", missing)
     if not settings.serve_beside_reference:
         await _check_alone(cluster, settings.reference_namespace)
 
@@ -111,7 +111,7 @@ async def renewal(cluster: Cluster, namespace: str, name: str) -> tuple[str, boo
     holder = str(first.get("holderIdentity") or "")
     if not holder:
         return "", False
-    _log.info("looking whether %s renews the Lease %s/%s", holder, namespace, name)
+    _log.info("checking whether %s renews the Lease %s/%s", holder, namespace, name)
     end = asyncio.get_running_loop().time() + _RENEWED_WITHIN
     while asyncio.get_running_loop().time() < end:
         await asyncio.sleep(_POLL_SECONDS)

@@ -68,7 +68,7 @@ class Sealed(PayloadCodec):
     async def encode(self, payloads: Sequence[Payload]) -> list[Payload]:
         if self._active is None:
             return list(payloads)
-        return [self._seal(self._active, each) for each in payloads]  # by a key that is kept though its file may go
+        return [self._seal(self._active, each) for each in payloads]  # the key stays in memory if its file goes
 
     async def decode(self, payloads: Sequence[Payload]) -> list[Payload]:
         return [
@@ -84,7 +84,7 @@ class Sealed(PayloadCodec):
         name = payload.metadata[_KEY_ID]
         key_id = name.decode(errors="replace")
         if key_id not in self._keys:
-            self._keys = {**self._keys, **await self._there()}
+            self._keys = {**self._keys, **await self._reload()}
         if (key := self._keys.get(key_id)) is None:
             raise CannotOpen(
                 f"a payload is encrypted with key {key_id!r}, and {self._folder} has no file of that name: put it back"
@@ -97,12 +97,12 @@ class Sealed(PayloadCodec):
                 f"a payload is not encrypted with what is in {self._folder / key_id} now: put the former key back"
             ) from None
 
-    async def _there(self) -> Mapping[str, bytes]:
+    async def _reload(self) -> Mapping[str, bytes]:
         """Reloads the keys. Returns none on failure, so that the caller reports the payload's missing key."""
         try:
             return await asyncio.to_thread(read_keys, self._folder)
         except BadKeys as error:
-            _log.warning("the payload keys could not be read anew: %s", error)
+            _log.warning("the payload keys could not be reloaded: %s", error)
             return {}
 
 

@@ -61,7 +61,7 @@ class Polling:
         return next((why for why in answers if why), "")
 
     async def _ask_about(self, word: str, queue: TaskQueueType.ValueType) -> str:
-        client = self._worker.client  # another one once what lets us in was rotated
+        client = self._worker.client  # replaced when the TLS files are rotated
         request = DescribeTaskQueueRequest(
             namespace=client.namespace,
             task_queue=TaskQueue(name=self._worker.task_queue),

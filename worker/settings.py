@@ -68,23 +68,25 @@ class ConnectionSettings(BaseSettings):
     temporal_address: Address = Field("localhost:7233", description="the Temporal frontend, HOST:PORT")
     temporal_namespace: str = Field("default", description="the Temporal namespace, which must exist")
     task_queue: str = Field("c5c3-orders", description="the task queue that the workers poll and the watcher starts on")
-    temporal_tls: bool = Field(False, description="whether to speak TLS; certificates or an API key imply it")
+    temporal_tls: bool = Field(False, description="whether to use TLS; certificates or an API key imply it")
     temporal_tls_ca: FilePath | None = Field(None, description="a PEM file with the authority of the server")
     temporal_tls_cert: FilePath | None = Field(None, description="a PEM file with our client certificate")
     temporal_tls_key: FilePath | None = Field(None, description="a PEM file with the client certificate's key")
     temporal_tls_server_name: str | None = Field(
-        None, description="the name in the server's certificate, where it is not the address's"
+        None, description="the name in the server's certificate, if it differs from the address"
     )
     temporal_api_key: SecretStr | None = Field(None, description="the API key of a server that asks for one")
     temporal_api_key_file: FilePath | None = Field(None, description="a file that holds the API key")
     payload_keys_dir: DirectoryPath | None = Field(
         None,
-        description="a folder with the keys that encrypt what Temporal keeps, a file each; without it none do",
+        description="a folder with the payload encryption keys, one per file; without it payloads are not encrypted",
     )
     payload_key: str | None = Field(
         None, description=f"the file name of the key for new payloads, where there are several; or {NONE}"
     )
-    log_level: Literal["debug", "info", "warning", "error"] = Field("info", description="the least severe log line")
+    log_level: Literal["debug", "info", "warning", "error"] = Field(
+        "info", description="the least severe level that is logged"
+    )
     otlp_endpoint: Annotated[str, AfterValidator(_http_url)] | None = Field(
         None, description="the OTLP/HTTP collector that traces go to; without it none are sent"
     )
@@ -138,7 +140,7 @@ class WorkerSettings(ConnectionSettings):
     # K-ORC and this process both work serially, so more activities would only wait, time out and restart. Waiting in
     # Temporal's queue is free, and that queue is fair between control planes.
     max_concurrent_activities: int = Field(16, ge=1, le=10_000, description="how many steps run at once")
-    max_concurrent_workflow_tasks: int = Field(50, ge=2, le=1000, description="how many orders are decided at once")
+    max_concurrent_workflow_tasks: int = Field(50, ge=2, le=1000, description="how many workflow tasks run at once")
     max_cached_workflows: int = Field(1000, ge=0, le=100_000, description="how many orders are kept in memory")
     graceful_shutdown_seconds: int = Field(
         30, gt=LONGEST_STEP_SECONDS, le=600, description="how long running steps may take to finish at a shutdown"
@@ -196,15 +198,15 @@ def _unknown(name: str, settings: type[BaseSettings]) -> str:
 
 
 def _sentence(settings: type[BaseSettings], detail: dict[str, Any]) -> str:
-    said = str(detail["msg"]).removeprefix("Value error, ")
+    message = str(detail["msg"]).removeprefix("Value error, ")
     field = settings.model_fields.get(str(detail["loc"][0])) if detail["loc"] else None
     if field is None:
-        return said + "."
+        return message + "."
     name = PREFIX + str(detail["loc"][0]).upper()
     if detail["type"] == "missing":
         return f"{name} is not set: it is {field.description}."
     value = "" if _secret(field) else f" {_shown(detail['input'])!r}"
-    return f"{name}{value} cannot be used ({said[:1].lower()}{said[1:]}): it is {field.description}."
+    return f"{name}{value} cannot be used ({message[:1].lower()}{message[1:]}): it is {field.description}."
 
 
 def _secret(field: FieldInfo) -> bool:

@@ -39,7 +39,7 @@ from worker.release import version
 from worker.settings import ConnectionSettings
 from worker.spans import Spans
 
-_SELDOM_SECONDS = 60.0
+_REPEAT_SECONDS = 60.0
 _TEMPORAL_EXTRAS = (
     "temporal_activity", "temporal_workflow", "temporal_log", "__temporal_error_identifier", "taskName",
     "color_message",
@@ -89,7 +89,7 @@ def start(settings: ConnectionSettings, service: str) -> Telemetry:
 def temporal_runtime(metrics: PrometheusConfig) -> Runtime:
     """A Temporal runtime that serves its own metrics and forwards its warnings to Python logging."""
     log = logging.getLogger("temporal")
-    log.addFilter(_Seldom())
+    log.addFilter(_RateLimit())
     logs = LoggingConfig(
         filter=TelemetryFilter(core_level="WARN", other_level="ERROR"),
         forwarding=LogForwardingConfig(log, prepend_target_on_message=False),
@@ -148,18 +148,18 @@ def add_context(record: logging.LogRecord) -> bool:
     return True
 
 
-class _Seldom(logging.Filter):
+class _RateLimit(logging.Filter):
     """Limits each message to once a minute. During an outage, Temporal's core logs every failed poll."""
 
     def __init__(self) -> None:
         super().__init__()
-        self._said: dict[str, float] = {}
+        self._logged_at: dict[str, float] = {}
 
     def filter(self, record: logging.LogRecord) -> bool:
         what = re.sub(r"\d+", "#", record.getMessage().partition(" {")[0])
-        if record.created - self._said.get(what, 0.0) < _SELDOM_SECONDS:
+        if record.created - self._logged_at.get(what, 0.0) < _REPEAT_SECONDS:
             return False
-        self._said[what] = record.created
+        self._logged_at[what] = record.created
         return True
 
 

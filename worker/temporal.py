@@ -98,7 +98,7 @@ async def connect(
                     f" ({_short(error)}): is that its address?"
                 ) from None
             _log.warning(
-                "waiting for Temporal at %s%s, next look in %g s: %s",
+                "waiting for Temporal at %s%s, retrying in %g s: %s",
                 settings.temporal_address,
                 credentials.hint(error, shown),
                 pause,
@@ -127,12 +127,12 @@ async def follow_credentials(settings: ConnectionSettings, client: Client, use: 
                 _log.info("the TLS files have changed: connected to Temporal with the new ones")
             elif now.api_key != held.api_key:
                 client.api_key = now.api_key
-                _log.info("the API key has changed: Temporal is shown the new one")
+                _log.info("the API key has changed: using the new one")
         except (BadCredentials, TemporalUnusable) as error:
-            _log.warning("what lets us in at Temporal has changed and cannot be used, the former stays: %s", error)
+            _log.warning("the new Temporal credentials cannot be used, keeping the previous ones: %s", error)
         except Exception as error:
             # Keep polling after any error, or a certificate could expire unnoticed.
-            _log.warning("what lets us in at Temporal could not be looked at: %s", type(error).__name__)
+            _log.warning("the Temporal credentials could not be checked: %s", type(error).__name__)
 
 
 async def check_search_attributes(client: Client) -> None:

@@ -106,7 +106,7 @@ def _attributes(info: activity.Info) -> dict[str, str | int]:
     attributes: dict[str, str | int] = {"attempt": info.attempt}
     if info.workflow_id and info.workflow_run_id:
         attributes |= {"workflow_id": info.workflow_id, "run_id": info.workflow_run_id}
-        with suppress(ValueError):  # not an order's workflow: its id is all there is to say
+        with suppress(ValueError):  # not an order's workflow, so only the ids are recorded
             attributes |= OrderRef.parse(info.workflow_id).model_dump()
     return attributes
 

@@ -36,14 +36,14 @@ class WorkflowTracing(WorkflowInboundInterceptor):
     def __init__(self, next: WorkflowInboundInterceptor) -> None:
         super().__init__(next)
         self.trigger: Payload | None = None
-        self._subscriptions = False
+        self._triggered = False
         self._received_at: datetime | None = None
 
     def init(self, outbound: WorkflowOutboundInterceptor) -> None:
         super().init(_Outbound(outbound, self))
 
     async def execute_workflow(self, input: ExecuteWorkflowInput) -> Any:
-        if not self._subscriptions:  # signals that came with the start, or before it, are handled first and are newer
+        if not self._triggered:  # signals that came with the start, or before it, are handled first and are newer
             self._signalled(input.headers)
         return await super().execute_workflow(input)
 
@@ -58,7 +58,7 @@ class WorkflowTracing(WorkflowInboundInterceptor):
     def _signalled(self, headers: Mapping[str, Payload]) -> None:
         """A signal without a header, such as the command line's, also ends the previous trace."""
         self.trigger = headers.get(HEADER)
-        self._subscriptions = True
+        self._triggered = True
         self._received_at = workflow.now()
 
     def cause(self) -> Payload:

@@ -23,22 +23,22 @@ _FIRST_POLL_SECONDS = 3.0  # a deployment is there once its first worker has pol
 
 async def follow(client: Callable[[], Client], deployment: str, build: str) -> None:
     """Polls the routing for the worker's lifetime, always with its current client."""
-    said, served = "", False
+    logged, served = "", False
     pause = _FIRST_POLL_SECONDS
     while True:
         await asyncio.sleep(pause)
         try:
-            level, words = await _routing(client(), deployment, build, served)
+            level, message = await _routing(client(), deployment, build, served)
         except RPCError as error:
             if error.status in (RPCStatusCode.UNIMPLEMENTED, RPCStatusCode.PERMISSION_DENIED):
-                _log.warning("Temporal does not say which worker version is current: %s", error.message)
+                _log.warning("Temporal does not report which worker version is current: %s", error.message)
                 return
             if error.status == RPCStatusCode.NOT_FOUND:
                 continue
-            level, words = logging.WARNING, "Temporal does not say which worker version is current just now"
-        if words != said:
-            _log.log(level, "%s", words)
-            said, served = words, served or level == logging.INFO
+            level, message = logging.WARNING, "Temporal does not report which worker version is current just now"
+        if message != logged:
+            _log.log(level, "%s", message)
+            logged, served = message, served or level == logging.INFO
         pause = _POLL_SECONDS
 
 
@@ -59,7 +59,7 @@ async def _routing(client: Client, deployment: str, build: str, served: bool) ->
         return logging.INFO, f"{mine} gets no more orders: {instead} current"
     where = f"--address {client.service_client.config.target_host} --namespace {client.namespace}"
     return logging.WARNING, (
-        f"{mine} gets no orders, for {instead} current: run"
+        f"{mine} gets no orders, because {instead} current: run"
         f" `temporal worker deployment set-current-version {where} --deployment-name {deployment} --build-id {build}`"
         " unless a worker controller does"
     )

@@ -44,14 +44,14 @@ spec:
             metadata:
               type: object
             spec:
-              description: What is ordered.
+              description: The desired state.
               type: object
               required: [controlPlaneRef, userRef, projectRef]
               properties:
                 controlPlaneRef:
                   description: >-
                     The ControlPlane that the credential is made in; both orders that are named here must name
-                    the same one. It need not exist yet: an order that names an absent one waits and says so.
+                    the same one. It need not exist yet: an order that names an absent one waits and reports it.
                     Neither half can change after creation; delete and re-create the order to move it.
                   type: object
                   required: [name]
@@ -151,12 +151,12 @@ spec:
                         duration(self.gracePeriod) < duration(self.interval)
                       message: rotation.gracePeriod must be shorter than rotation.interval
             status:
-              description: What the operator reports. Written by the operator alone.
+              description: The observed state. Written by the operator alone.
               type: object
               properties:
                 conditions:
                   description: >-
-                    What the operator found out, one entry per type. CredentialReady and DeliveryReady say how
+                    The conditions, one entry per type. CredentialReady and DeliveryReady say how
                     far each is; Ready sums up.
                   type: array
                   x-kubernetes-list-type: map
@@ -167,7 +167,7 @@ spec:
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
                       type:
-                        description: What the finding is about.
+                        description: The type of the condition.
                         type: string
                         maxLength: 316
                         pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -197,7 +197,7 @@ spec:
                         type: string
                         format: date-time
                 observedGeneration:
-                  description: The metadata.generation that the operator last looked at.
+                  description: The metadata.generation that the operator last reconciled.
                   type: integer
                   format: int64
                 credentialID:

@@ -42,14 +42,14 @@ spec:
             metadata:
               type: object
             spec:
-              description: What is ordered.
+              description: The desired state.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
                     The ControlPlane that the project is created in. It need not exist yet: an order that
-                    names an absent one waits and says so. Neither half can change after creation; delete and
+                    names an absent one waits and reports it. Neither half can change after creation; delete and
                     re-create the order to move it.
                   type: object
                   required: [name]
@@ -85,14 +85,14 @@ spec:
                   maxLength: 255
                   pattern: ^[^,]+$
             status:
-              description: What the operator reports. Written by the operator alone.
+              description: The observed state. Written by the operator alone.
               type: object
               # Flux and other users of kstatus take an object without a status for healthy.
               default: {observedGeneration: -1}
               properties:
                 conditions:
                   description: >-
-                    What the operator found out, one entry per type. ProjectReady says how far the project is;
+                    The conditions, one entry per type. ProjectReady says how far the project is;
                     Ready sums up.
                   type: array
                   x-kubernetes-list-type: map
@@ -103,7 +103,7 @@ spec:
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
                       type:
-                        description: What the finding is about.
+                        description: The type of the condition.
                         type: string
                         maxLength: 316
                         pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -133,7 +133,7 @@ spec:
                         type: string
                         format: date-time
                 observedGeneration:
-                  description: The metadata.generation that the operator last looked at.
+                  description: The metadata.generation that the operator last reconciled.
                   type: integer
                   format: int64
                 projectID:

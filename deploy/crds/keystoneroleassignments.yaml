@@ -42,14 +42,14 @@ spec:
             metadata:
               type: object
             spec:
-              description: What is ordered.
+              description: The desired state.
               type: object
               required: [controlPlaneRef, userRef, projectRef, role]
               properties:
                 controlPlaneRef:
                   description: >-
                     The ControlPlane that the role is assigned in; both orders that are named here must name
-                    the same one. It need not exist yet: an order that names an absent one waits and says so.
+                    the same one. It need not exist yet: an order that names an absent one waits and reports it.
                     Neither half can change after creation; delete and re-create the order to move it.
                   type: object
                   required: [name]
@@ -115,12 +115,12 @@ spec:
                     - rule: self == oldSelf
                       message: role is immutable; delete and re-create the KeystoneRoleAssignment to assign another role
             status:
-              description: What the operator reports. Written by the operator alone.
+              description: The observed state. Written by the operator alone.
               type: object
               properties:
                 conditions:
                   description: >-
-                    What the operator found out, one entry per type. AssignmentReady says how far the
+                    The conditions, one entry per type. AssignmentReady says how far the
                     assignment is; Ready sums up.
                   type: array
                   x-kubernetes-list-type: map
@@ -131,7 +131,7 @@ spec:
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
                       type:
-                        description: What the finding is about.
+                        description: The type of the condition.
                         type: string
                         maxLength: 316
                         pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -161,7 +161,7 @@ spec:
                         type: string
                         format: date-time
                 observedGeneration:
-                  description: The metadata.generation that the operator last looked at.
+                  description: The metadata.generation that the operator last reconciled.
                   type: integer
                   format: int64
                 roleID:

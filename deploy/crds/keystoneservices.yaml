@@ -44,14 +44,14 @@ spec:
             metadata:
               type: object
             spec:
-              description: What is registered. At least one of catalog and account; either may be added or removed whole later.
+              description: The desired registration. At least one of catalog and account; either may be added or removed whole later.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
                     The ControlPlane to register with. It need not exist yet: a registration that names an absent one
-                    waits and says so. Cannot change after creation; delete and re-create the object to move it.
+                    waits and reports it. Cannot change after creation; delete and re-create the object to move it.
                   type: object
                   required: [name]
                   properties:
@@ -204,14 +204,14 @@ spec:
                 - rule: has(self.catalog) || has(self.account)
                   message: at least one of spec.catalog or spec.account must be set
             status:
-              description: What the operator reports. Written by the operator alone.
+              description: The observed state. Written by the operator alone.
               type: object
               # Flux and other users of kstatus take an object without a status for healthy.
               default: {observedGeneration: -1}
               properties:
                 conditions:
                   description: >-
-                    What the operator found out, one entry per type. CatalogReady and AccountReady say how far the two
+                    The conditions, one entry per type. CatalogReady and AccountReady say how far the two
                     blocks are, and are True for one that is not declared; Ready sums up.
                   type: array
                   x-kubernetes-list-type: map
@@ -222,7 +222,7 @@ spec:
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
                       type:
-                        description: What the finding is about.
+                        description: The type of the condition.
                         type: string
                         maxLength: 316
                         pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -252,11 +252,11 @@ spec:
                         type: string
                         format: date-time
                 observedGeneration:
-                  description: The metadata.generation that the operator last looked at.
+                  description: The metadata.generation that the operator last reconciled.
                   type: integer
                   format: int64
                 catalog:
-                  description: What became of the catalog block. Absent while that is not declared.
+                  description: The state of the catalog block. Absent while that is not declared.
                   type: object
                   properties:
                     serviceID:
@@ -282,7 +282,7 @@ spec:
                             type: string
                             maxLength: 1024
                 account:
-                  description: What became of the account block. Absent while that is not declared.
+                  description: The state of the account block. Absent while that is not declared.
                   type: object
                   properties:
                     secretName:

@@ -30,7 +30,7 @@ spec:
             Orders one schema on the MariaDB that the services of a ControlPlane share, and a credential for it: a
             Secret <name>-credentials beside the order, with host, port, database, username and password (and ca.crt
             where the database speaks TLS). The ControlPlane has to assign this namespace to its owner
-            (spec.namespaceAssignments). The credential is replaced every 24 hours and works for 48, so whoever uses it
+            (spec.namespaceAssignments). The credential is replaced every 24 hours and works for 48, so its consumer
             reads the Secret at least daily. Deleting the order revokes the credential; deletionPolicy says what
             becomes of the schema.
           type: object
@@ -45,14 +45,14 @@ spec:
             metadata:
               type: object
             spec:
-              description: What is ordered.
+              description: The desired state.
               type: object
               required: [controlPlaneRef]
               properties:
                 controlPlaneRef:
                   description: >-
                     The ControlPlane whose shared MariaDB holds the schema. It need not exist yet: an order that
-                    names an absent one waits and says so. Neither half can change after creation; delete and
+                    names an absent one waits and reports it. Neither half can change after creation; delete and
                     re-create the order to move it.
                   type: object
                   required: [name]
@@ -89,19 +89,19 @@ spec:
                 deletionPolicy:
                   description: >-
                     What becomes of the schema when the order is deleted: Retain keeps it with all that is in it,
-                    Delete drops it. What the order says at that moment counts.
+                    Delete drops it. The value at the time of deletion applies.
                   type: string
                   enum: [Retain, Delete]
                   default: Retain
             status:
-              description: What the operator reports. Written by the operator alone.
+              description: The observed state. Written by the operator alone.
               type: object
               # Flux and other users of kstatus take an object without a status for healthy.
               default: {observedGeneration: -1}
               properties:
                 conditions:
                   description: >-
-                    What the operator found out, one entry per type. DatabaseReady says how far schema and
+                    The conditions, one entry per type. DatabaseReady says how far schema and
                     credential are, DeliveryReady how far the Secret beside the order is; Ready sums up.
                   type: array
                   x-kubernetes-list-type: map
@@ -112,7 +112,7 @@ spec:
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
                       type:
-                        description: What the finding is about.
+                        description: The type of the condition.
                         type: string
                         maxLength: 316
                         pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -142,7 +142,7 @@ spec:
                         type: string
                         format: date-time
                 observedGeneration:
-                  description: The metadata.generation that the operator last looked at.
+                  description: The metadata.generation that the operator last reconciled.
                   type: integer
                   format: int64
                 databaseName:

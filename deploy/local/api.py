@@ -97,8 +97,8 @@ class Api:
         return served and _path(served, namespace or "default", name)
 
     def _find(self, fits: Any) -> Resource | None:
-        for look in (False, True):
-            if look or self.server not in _served:
+        for refresh in (False, True):
+            if refresh or self.server not in _served:
                 _served[self.server] = self._discover()
             if found := next((r for r in _served[self.server] if fits(r)), None):
                 return found

@@ -74,7 +74,7 @@ def _apply(stack: Stack, cluster: str, objects: Sequence[Object], seconds: float
 async def served(stack: Stack, cluster: str, resources: Sequence[str], seconds: float = 30) -> None:
     """Waits until discovery lists these kinds, which lags behind the creation of their CRDs."""
 
-    def look() -> None:
+    def poll() -> None:
         deadline = time.monotonic() + seconds
         api = Api(kubeconfig(stack, cluster))
         for resource in resources:
@@ -83,7 +83,7 @@ async def served(stack: Stack, cluster: str, resources: Sequence[str], seconds: 
                     raise PartError(f"the {cluster} cluster does not serve {resource} after {seconds:.0f} s")
                 time.sleep(0.1)
 
-    await asyncio.to_thread(look)
+    await asyncio.to_thread(poll)
 
 
 def _title(one: Object) -> str:
@@ -168,9 +168,9 @@ async def wait(
         if predicate(seen):
             return seen
         if time.monotonic() > deadline:
-            told = json.dumps((seen or {}).get("status", "no status")) if seen else "it does not exist"
+            status = json.dumps((seen or {}).get("status", "no status")) if seen else "it does not exist"
             raise PartError(
-                f"{resource} {namespace or ''}/{name} was not as awaited after {seconds:.0f} s: {told[:800]}"
+                f"{resource} {namespace or ''}/{name} was not as awaited after {seconds:.0f} s: {status[:800]}"
             )
         await asyncio.sleep(0.15)
 
@@ -243,11 +243,11 @@ async def answers(url: str, context: ssl.SSLContext | None = None, seconds: floa
     # No proxy of the environment: everything is on loopback.
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
 
-    def look() -> bool:
+    def poll() -> bool:
         try:
             with opener.open(url, timeout=seconds) as page:
                 return bool(page.status == 200)
         except (OSError, http.client.HTTPException):
             return False
 
-    return await asyncio.to_thread(look)
+    return await asyncio.to_thread(poll)

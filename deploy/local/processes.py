@@ -51,8 +51,8 @@ def digest(process: Process) -> str:
     """A digest of the process definition. Includes the program's size and mtime, so a rebuild restarts it."""
     program = Path(process.argv[0])
     stamp = [program.stat().st_size, program.stat().st_mtime_ns] if program.exists() else []
-    told = [list(process.argv), sorted(process.env.items()), str(process.cwd), process.version, stamp]
-    return hashlib.sha256(json.dumps(told).encode()).hexdigest()[:16]
+    inputs = [list(process.argv), sorted(process.env.items()), str(process.cwd), process.version, stamp]
+    return hashlib.sha256(json.dumps(inputs).encode()).hexdigest()[:16]
 
 
 def note_path(stack: Stack, part: str) -> Path:

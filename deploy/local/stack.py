@@ -103,7 +103,7 @@ def chosen(names: Iterable[str] | None) -> list[Part]:
 def core(parts: Iterable[Part]) -> set[str]:
     """The parts that `up` waits for: all except those marked `later` and their dependents."""
     late: set[str] = set()
-    for part in parts:  # needs come before who needs them
+    for part in parts:  # dependencies come first
         if part.later or late.intersection(part.needs):
             late.add(part.name)
     return {part.name for part in parts} - late
@@ -162,7 +162,7 @@ async def down(instance: str = DEFAULT, forget: bool = False, progress: Progress
         level = [name for name in left if name not in needed]
         await asyncio.gather(*(_end(stack, name, progress) for name in level))
         left = {name: part for name, part in left.items() if name not in level}
-    await processes.end(stack)  # what an older version started, or a run that was just being killed
+    await processes.end(stack)  # leftovers of an older version or of a killed run
     if forget:
         await asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True)
 

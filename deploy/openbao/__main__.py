@@ -39,7 +39,7 @@ def parser() -> argparse.ArgumentParser:
             step.add_argument("--key", required=True, help="file: key of the client certificate")
             step.add_argument("--token-file", required=True, help="file with the token, - for standard input")
         if name in ("setup-auth", "setup-policies", "all"):
-            step.add_argument("--overwrite", action="store_true", help="write what is there already, too")
+            step.add_argument("--overwrite", action="store_true", help="also replace existing roles and policies")
         if name in ("setup-auth", "all"):
             step.add_argument("--kubernetes-host", default=Reviewer.host, help="the management cluster's API server")
             step.add_argument("--kubernetes-ca", help="file: its authority, where OpenBao does not run in that cluster")

@@ -225,7 +225,7 @@ async def test_a_reconciliation_is_asked_for_and_shown(scene: Scene) -> None:
     assert (said.json["found"]["phase"], said.json["found"]["ready"]) == ("being torn down", False)
     passes = await scene.lost.passes()
     said = await scene.run("resync", "KeystoneProject", place_of(scene.lost), "--no-wait")
-    assert (said.code, "asked for" in said.out) == (0, True)
+    assert (said.code, "reconciliation requested" in said.out) == (0, True)
     await until(scene.lost.passes, lambda now: now == passes + 1, 10)
     told = json.loads((await scene.run("explain", "KeystoneProject", place_of(scene.lost), "-o", "json")).out)
     causes = [cause for one in told["run"]["passes"] for cause in one["causes"]]

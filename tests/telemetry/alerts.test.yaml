@@ -12,7 +12,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations: &worker_not_polling
               summary: No worker serves orders.
-              description: For three minutes no worker was scraped of which Temporal says that it polls. Orders keep what they have; nothing new is provisioned, repaired or taken back until one is.
+              description: For three minutes no scraped worker was listed by Temporal as polling. Orders keep what they have; nothing new is provisioned, repaired or taken back until one is.
               runbook_url: docs/runbook.md#c5c3workernotpolling
       - {eval_time: 2m, alertname: C5C3WorkerNotPolling, exp_alerts: []}
       - eval_time: 4m
@@ -21,7 +21,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations: &no_active_watcher
               summary: No watcher is active.
-              description: For three minutes no watcher held the Lease. Changes of orders and of what they depend on are not heard; they are heard all at once when a watcher is back.
+              description: For three minutes no watcher held the Lease. Changes of orders and their dependencies are not received; they are picked up when a watcher is back.
               runbook_url: docs/runbook.md#c5c3noactivewatcher
       - {eval_time: 2m, alertname: C5C3NoActiveWatcher, exp_alerts: []}
 
@@ -112,8 +112,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: Temporal takes no rings.
-              description: News of an order has waited 4m 0s for Temporal to take it. It is kept and tried again; orders are not served meanwhile.
+              summary: Temporal accepts no signals.
+              description: A signal for an order has waited 4m 0s for Temporal to take it. It is kept and tried again; orders are not served meanwhile.
               runbook_url: docs/runbook.md#c5c3ringsnottaken
       - {eval_time: 2m, alertname: C5C3RingsNotTaken, exp_alerts: []}
       - eval_time: 6m
@@ -121,8 +121,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: edge-1, kind: Secret}
             exp_annotations:
-              summary: Changes of Secret on cluster edge-1 are not heard.
-              description: The stream has been silent for 6m 0s; a healthy one says something every minute.
+              summary: Changes of Secret on cluster edge-1 are not received.
+              description: The stream has been silent for 6m 0s; a healthy one receives an event every minute.
               runbook_url: docs/runbook.md#c5c3streamstale
       - {eval_time: 4m, alertname: C5C3StreamStale, exp_alerts: []}
       - eval_time: 6m
@@ -131,7 +131,7 @@ tests:
           - exp_labels: {severity: warning, cluster: edge-1}
             exp_annotations:
               summary: The registration of cluster edge-1 cannot be used.
-              description: No order on that cluster is heard of. The watcher's log says what is wrong with the Secret.
+              description: No order on that cluster is watched. The watcher's log names the problem with the Secret.
               runbook_url: docs/runbook.md#c5c3targetclusterunusable
       - {eval_time: 4m, alertname: C5C3TargetClusterUnusable, exp_alerts: []}
       - eval_time: 6m
@@ -175,7 +175,7 @@ tests:
           - exp_labels: {severity: warning, kind: User}
             exp_annotations:
               summary: 2 User objects name an order that is gone.
-              description: Nobody takes them back. What they stand for in Keystone, OpenBao or MariaDB goes on existing, untracked.
+              description: No teardown will remove them. Their resources in Keystone, OpenBao or MariaDB remain, untracked.
               runbook_url: docs/runbook.md#c5c3childrenwithoutorder
       - {eval_time: 14m, alertname: C5C3ChildrenWithoutOrder, exp_alerts: []}
       - eval_time: 8m
@@ -192,8 +192,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, kind: MariaDBDatabase}
             exp_annotations:
-              summary: 50% of the passes over MariaDBDatabases end in an error.
-              description: A pass ends in an error when a step could not find out or do what it is for, though tried again.
+              summary: 50% of the reconciliations of MariaDBDatabases end in an error.
+              description: A reconciliation ends in an error when a step still fails after its retries.
               runbook_url: docs/runbook.md#c5c3errorratehigh
       - eval_time: 20m
         alertname: C5C3RunsFailing

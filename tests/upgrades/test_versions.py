@@ -21,7 +21,7 @@ async def test_a_version_gets_no_order_until_it_is_current_and_then_every_one(ro
     world = rollout.world
     await world.plane()
     first = await rollout.worker("1")
-    await first.logs("gets no orders, for workers without a version are current")
+    await first.logs("gets no orders, because workers without a version are current")
     early = await world.order("early")
     await asyncio.sleep(3)
     assert await world.conditions(early) == {}
@@ -31,7 +31,7 @@ async def test_a_version_gets_no_order_until_it_is_current_and_then_every_one(ro
     orders = await in_every_state(rollout)
 
     second = await rollout.worker("2", "guarded")
-    await second.logs("gets no orders, for version 1 is current")
+    await second.logs("gets no orders, because version 1 is current")
     await touched(rollout, early)
     assert set(await rollout.served_by(early)) == {"1"}
     await one_is_in_a_step(rollout, orders)

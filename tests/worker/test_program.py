@@ -58,7 +58,7 @@ async def test_ready_when_it_polls_and_a_step_finishes_after_sigterm(
     program.signal(signal.SIGTERM)
     assert await program.ended() == 0
     assert (program.folder / "ended").exists()
-    assert "told to stop: running steps have 30 s to finish" in program.messages()
+    assert "stop requested: running steps have 30 s to finish" in program.messages()
     assert program.messages()[-1] == "stopped, no step is running"
     # Its result has reached Temporal: the next worker has no second attempt to make.
     async for event in handle.fetch_history_events():
@@ -83,10 +83,10 @@ async def test_the_real_one_waits_for_temporal_and_says_what_it_does(program: Pr
     port = free_port()
     await program.start(C5C3_TEMPORAL_ADDRESS=f"127.0.0.1:{port}")
     await program.says(503, f"waiting for Temporal at 127.0.0.1:{port}")
-    await program.logs(f"waiting for Temporal at 127.0.0.1:{port}, next look in 1 s")
+    await program.logs(f"waiting for Temporal at 127.0.0.1:{port}, retrying in 1 s")
     program.signal(signal.SIGTERM)
     assert await program.ended() == 0
-    assert program.messages()[-1] == "told to stop before the start was complete"
+    assert program.messages()[-1] == "stop requested during startup"
 
 
 async def test_the_real_one_becomes_ready_and_stops_at_once_when_idle(program: Program) -> None:

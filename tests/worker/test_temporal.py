@@ -48,7 +48,7 @@ async def test_a_search_attribute_of_another_type(temporal_env: WorkflowEnvironm
 async def test_waits_for_a_server_and_says_so(caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.WARNING), pytest.raises(TimeoutError):
         await asyncio.wait_for(connect(ConnectionSettings(temporal_address="127.0.0.1:9"), identity="test"), 1.5)
-    assert "waiting for Temporal at 127.0.0.1:9, next look in 1 s" in caplog.messages[0]
+    assert "waiting for Temporal at 127.0.0.1:9, retrying in 1 s" in caplog.messages[0]
 
 
 async def _run(command: str) -> None:

@@ -111,23 +111,25 @@ class _Place(click.ParamType[OrderRef]):
 
 
 _COMMON = (
-    click.option("-o", "--output", type=click.Choice(["text", "json"]), default="text", help="For people or machines."),
-    click.option("--kubeconfig", type=click.Path(path_type=Path, dir_okay=False), help="Else KUBECONFIG's, or yours."),
+    click.option("-o", "--output", type=click.Choice(["text", "json"]), default="text", help="Output format."),
+    click.option(
+        "--kubeconfig", type=click.Path(path_type=Path, dir_okay=False), help="Default: KUBECONFIG, or ~/.kube/config."
+    ),
     click.option("--context", help="The kubeconfig's context of the management cluster."),
     click.option(
         "--temporal-address",
         metavar="HOST:PORT",
         envvar=["C5C3_TEMPORAL_ADDRESS", "TEMPORAL_ADDRESS"],
-        help="Else localhost:7233.",
+        help="Default: localhost:7233.",
     ),
     click.option(
         "--temporal-namespace",
         metavar="NAME",
         envvar=["C5C3_TEMPORAL_NAMESPACE", "TEMPORAL_NAMESPACE"],
-        help="Else default.",
+        help="Default: the namespace 'default'.",
     ),
-    click.option("--temporal-ui", metavar="URL", envvar="TEMPORAL_UI", help="Where the Temporal UI is, for links."),
-    click.option("--task-queue", metavar="NAME", help="The workers' task queue, else c5c3-orders."),
+    click.option("--temporal-ui", metavar="URL", envvar="TEMPORAL_UI", help="URL of the Temporal UI, for links."),
+    click.option("--task-queue", metavar="NAME", help="The workers' task queue. Default: c5c3-orders."),
 )
 _ORDER = (click.argument("kind", type=_Kind()), click.argument("place", type=_Place(), metavar=_Place.name))
 _PATIENCE = click.option("--timeout", default=60.0, show_default=True, help="Seconds to wait for the answer.")
@@ -140,7 +142,7 @@ _PATIENCE = click.option("--timeout", default=60.0, show_default=True, help="Sec
     click.option("-A", "--all-namespaces", is_flag=True, help="Orders in all namespaces (the default)."),
     click.option("--cluster", default="all", show_default=True, help="management, a target cluster's name, or all."),
     click.option("--not-ready", is_flag=True, help="Only orders that are not Ready."),
-    click.option("--reason", help="Only orders of which some condition reads this reason."),
+    click.option("--reason", help="Only orders with this reason on a condition."),
 )
 async def list_(
     reach: Reach,
@@ -182,7 +184,7 @@ async def explain_(reach: Reach, *, kind: OrderKind, place: OrderRef, output: st
     return 0 if found.order and not found.unread else 1
 
 
-@command("resync", *_ORDER, _PATIENCE, click.option("--no-wait", is_flag=True, help="Ask for a pass, await none."))
+@command("resync", *_ORDER, _PATIENCE, click.option("--no-wait", is_flag=True, help="Do not wait for the result."))
 async def resync(reach: Reach, *, kind: OrderKind, place: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
     """Reconcile an order now and show the result."""
     ref = place.model_copy(update={"kind": kind.name})
@@ -210,8 +212,8 @@ async def refresh(reach: Reach, *, place: OrderRef, timeout: float, output: str)
 
 @command(
     "doctor",
-    click.option("--operator-namespace", metavar="NAME", help="The product's own namespace, else c5c3-system."),
-    click.option("--service-account", metavar="NAME", default="", help=f"Its ServiceAccount there, else {ACCOUNT}."),
+    click.option("--operator-namespace", metavar="NAME", help="The product's namespace. Default: c5c3-system."),
+    click.option("--service-account", metavar="NAME", default="", help=f"Its ServiceAccount. Default: {ACCOUNT}."),
     click.option("--stuck-after", default=600.0, show_default=True, help="Seconds that a deletion may take."),
 )
 async def doctor_(reach: Reach, *, service_account: str, stuck_after: float, output: str) -> int:

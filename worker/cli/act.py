@@ -151,10 +151,10 @@ async def _no_answer(client: Client, task_queue: str, ref: OrderRef, seconds: fl
 
 def show_reconciliation(out: Console, found: Resynced) -> None:
     if found.found is None:
-        out.print(f"{found.order}: a pass is asked for")
+        out.print(f"{found.order}: reconciliation requested")
         return
     described = found.found
-    out.print(f"{found.order} is {described.phase}; the pass found:")
+    out.print(f"{found.order} is {described.phase}; the reconciliation found:")
     table = show.grid("", "", last="", fold=True)
     for each in described.verdicts:
         table.add_row(*map(show.said, (each.type, str(each.status), f"{each.reason}: {each.message}")))
@@ -165,7 +165,7 @@ def show_reconciliation(out: Console, found: Resynced) -> None:
     show.put(out, table)
     due = described.next_look_seconds
     soon = f"in {due:g} s, or " if due is not None else ""
-    out.print(f"it is looked at again {soon}when something it depends on moves")
+    out.print(f"it is checked again {soon}when a dependency changes")
 
 
 def show_rotation(out: Console, found: Rotation) -> None:

@@ -87,10 +87,10 @@ async def explained(reach: Reach, ref: OrderRef) -> Explained:
 
 def _conditions(kind: str, raw: Object) -> tuple[ExplainedCondition, ...]:
     generation = raw["metadata"].get("generation") or 0
-    said = []
+    conditions = []
     for each in orders.conditions_of(raw):
         row = remedy(kind, each.type, each.reason) if each.status != "True" else None
-        said.append(
+        conditions.append(
             ExplainedCondition(
                 type=each.type,
                 status=each.status,
@@ -102,7 +102,7 @@ def _conditions(kind: str, raw: Object) -> tuple[ExplainedCondition, ...]:
                 help=row.help if row else "",
             )
         )
-    return tuple(said)
+    return tuple(conditions)
 
 
 async def _children(
@@ -146,7 +146,7 @@ def shown(out: Console, found: Explained) -> None:
         _section(out, "Conditions")
         table = show.grid("", "", "", last="", fold=True)
         for each in found.conditions:
-            words = f"{each.reason}: {each.message}" + (" (said of an earlier generation)" if each.stale else "")
+            words = f"{each.reason}: {each.message}" + (" (from an earlier generation)" if each.stale else "")
             table.add_row(*map(show.said, (each.type, each.status, age(each.since), words)))
         show.put(out, table)
     _help(out, found)
@@ -208,9 +208,9 @@ def _shown_run(out: Console, run: Run | None) -> None:
             f"no worker has taken up what is next, for {age(run.untaken)} now: `doctor` says whether one is there"
         )
     elif not run.pending and run.status == "Running":
-        out.print("waits for a ring: nothing is left to do until something it depends on moves")
+        out.print("waits for a signal: nothing to do until a dependency changes")
     for one in run.passes:
-        _section(out, f"Pass {age(one.at)} ago, because of {', '.join(one.causes) or 'its own look'}")
+        _section(out, f"Reconciliation {age(one.at)} ago, because of {', '.join(one.causes) or 'polling'}")
         table = show.grid("", "", "", last="", fold=True)
         for step in one.steps:
             tries = f"{step.attempts} tries" if step.attempts > 1 else ""

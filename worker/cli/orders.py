@@ -114,8 +114,8 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
     conditions = conditions_of(raw)
     ready = find(conditions, "Ready")
     unready = next((each for each in conditions if each.type != "Ready" and each.status != "True"), None)
-    said = unready or ready
-    reason, message = (said.reason, said.message) if said else ("-", _NO_STATUS)
+    condition = unready or ready
+    reason, message = (condition.reason, condition.message) if condition else ("-", _NO_STATUS)
     if meta.deletion_timestamp and ready is not None and unready is None:
         reason, message = "Deleting", ready.message
     elif unready is not None and ready is not None and _is_a_note(ready, conditions):

@@ -178,7 +178,7 @@ async def _step(client: Client, scheduled: HistoryEvent, end: HistoryEvent | Non
     elif end.HasField("activity_task_timed_out_event_attributes"):
         failed, outcome = True, "no answer in time"
     elif end.HasField("activity_task_canceled_event_attributes"):
-        outcome = "ended by a ring"
+        outcome = "ended by a signal"
     return step.model_copy(update={"seconds": seconds, "failed": failed, "outcome": outcome})
 
 
@@ -192,10 +192,10 @@ def _words(name: str, result: Any) -> str:
         return "done"
     found = result.get("found") or {}
     verdicts = [*(result.get("refused") or result.get("held") or result.get("verdicts") or found.get("verdicts") or ())]
-    said = [f"{each['type']} {each['status']} {each['reason']}" for each in verdicts]
-    said += [f"left: {each}" for each in result.get("left") or ()]
-    said += [str(result["trouble"])] if result.get("trouble") else []
-    return "; ".join(said) or str(result.get("state") or "done")
+    parts = [f"{each['type']} {each['status']} {each['reason']}" for each in verdicts]
+    parts += [f"left: {each}" for each in result.get("left") or ()]
+    parts += [str(result["trouble"])] if result.get("trouble") else []
+    return "; ".join(parts) or str(result.get("state") or "done")
 
 
 async def _pending(client: Client, each: PendingActivityInfo, steps: Sequence[Step]) -> Step:

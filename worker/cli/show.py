@@ -24,8 +24,8 @@ COLOURS = {"ok": "green", "warn": "yellow", "fail": "red", "True": "green", "Fal
 
 def console() -> Console:
     """Stdout: as wide as the terminal, or COLUMNS; into a pipe or a file nothing is cut and nothing coloured."""
-    told = os.environ.get("COLUMNS", "")
-    width = int(told) if told.isdigit() else None if sys.stdout.isatty() else _UNCUT
+    columns = os.environ.get("COLUMNS", "")
+    width = int(columns) if columns.isdigit() else None if sys.stdout.isatty() else _UNCUT
     return Console(width=width, highlight=False, markup=False, soft_wrap=False)
 
 

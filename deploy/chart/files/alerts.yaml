@@ -10,7 +10,7 @@ groups:
         annotations:
           summary: No worker serves orders.
           description: >-
-            For three minutes no worker was scraped of which Temporal says that it polls. Orders keep what they have;
+            For three minutes no scraped worker was listed by Temporal as polling. Orders keep what they have;
             nothing new is provisioned, repaired or taken back until one is.
           runbook_url: docs/runbook.md#c5c3workernotpolling
 
@@ -21,8 +21,8 @@ groups:
         annotations:
           summary: No watcher is active.
           description: >-
-            For three minutes no watcher held the Lease. Changes of orders and of what they depend on are not heard; they
-            are heard all at once when a watcher is back.
+            For three minutes no watcher held the Lease. Changes of orders and their dependencies are not received; they
+            are picked up when a watcher is back.
           runbook_url: docs/runbook.md#c5c3noactivewatcher
 
       - alert: C5C3RingsNotTaken
@@ -30,9 +30,9 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: Temporal takes no rings.
+          summary: Temporal accepts no signals.
           description: >-
-            News of an order has waited {{ $value | humanizeDuration }} for Temporal to take it. It is kept and tried
+            A signal for an order has waited {{ $value | humanizeDuration }} for Temporal to take it. It is kept and tried
             again; orders are not served meanwhile.
           runbook_url: docs/runbook.md#c5c3ringsnottaken
 
@@ -41,9 +41,9 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: Changes of {{ $labels.kind }} on cluster {{ $labels.cluster }} are not heard.
+          summary: Changes of {{ $labels.kind }} on cluster {{ $labels.cluster }} are not received.
           description: >-
-            The stream has been silent for {{ $value | humanizeDuration }}; a healthy one says something every minute.
+            The stream has been silent for {{ $value | humanizeDuration }}; a healthy one receives an event every minute.
           runbook_url: docs/runbook.md#c5c3streamstale
 
       - alert: C5C3TargetClusterUnusable
@@ -52,7 +52,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The registration of cluster {{ $labels.cluster }} cannot be used.
-          description: No order on that cluster is heard of. The watcher's log says what is wrong with the Secret.
+          description: No order on that cluster is watched. The watcher's log names the problem with the Secret.
           runbook_url: docs/runbook.md#c5c3targetclusterunusable
 
       - alert: C5C3ClusterRegisteredTwice
@@ -106,7 +106,7 @@ groups:
         annotations:
           summary: '{{ $value }} {{ $labels.kind }} objects name an order that is gone.'
           description: >-
-            Nobody takes them back. What they stand for in Keystone, OpenBao or MariaDB goes on existing, untracked.
+            No teardown will remove them. Their resources in Keystone, OpenBao or MariaDB remain, untracked.
           runbook_url: docs/runbook.md#c5c3childrenwithoutorder
 
       - alert: C5C3OpenBaoUnreachable
@@ -136,8 +136,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the passes over {{ $labels.kind }}s end in an error.'
-          description: A pass ends in an error when a step could not find out or do what it is for, though tried again.
+          summary: '{{ $value | humanizePercentage }} of the reconciliations of {{ $labels.kind }}s end in an error.'
+          description: A reconciliation ends in an error when a step still fails after its retries.
           runbook_url: docs/runbook.md#c5c3errorratehigh
 
       - alert: C5C3RunsFailing

@@ -11,7 +11,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end }}
 
-{{- /* A file of the chart that must be there: an empty rule or dashboard would say that all is well. */}}
+{{- /* A required file of the chart. Empty alert rules or an empty dashboard would hide problems. */}}
 {{- define "c5c3.file" -}}
 {{- $text := .root.Files.Get .path }}
 {{- if not $text }}{{ fail (printf "the chart has no %s: package it anew from deploy/chart" .path) }}{{ end }}

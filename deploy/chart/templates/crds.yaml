@@ -1,4 +1,4 @@
-{{- /* The kinds of orders and their admission policy, a part of their rules. They are templates, for Helm never upgrades what is in a folder crds/. */}}
+{{- /* The kinds of orders and their admission policy, a part of their rules. They are templates, because Helm never upgrades the files in crds/. */}}
 {{- if .Values.crds.install }}
 {{- $root := . }}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}

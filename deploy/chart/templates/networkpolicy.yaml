@@ -2,7 +2,7 @@
 {{- $policy := .Values.networkPolicy }}
 {{- $collector := urlParse .Values.otlp.endpoint }}
 {{- $ports := list }}
-{{- /* A number of the values is a float here, one that is written here is not: `uniq` takes 80 and 80 for two. */}}
+{{- /* Numbers from values are floats and literals are integers. Without `int`, `uniq` would keep both. */}}
 {{- range concat $policy.apiServerPorts $policy.openBaoPorts $policy.extraEgressPorts }}
 {{- $ports = append $ports (int .) }}
 {{- end }}

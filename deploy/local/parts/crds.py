@@ -76,10 +76,10 @@ class Crds(Part):
 
     def _digest(self) -> str:
         pinned = programs.MODULES / "operators" / "go.mod"
-        told = hashlib.sha256(repr((SOURCES, LABEL, ONLY)).encode())
+        digest = hashlib.sha256(repr((SOURCES, LABEL, ONLY)).encode())
         for file in (pinned, *(f for folder in OURS for f in sorted(folder.glob("*.yaml")))):
-            told.update(file.read_bytes())
-        return told.hexdigest()[:12]
+            digest.update(file.read_bytes())
+        return digest.hexdigest()[:12]
 
     def _file(self, stack: Stack) -> Path:
         return stack.home / "programs" / f"crds-{self._digest()}.json"

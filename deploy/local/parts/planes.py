@@ -149,10 +149,10 @@ class Planes(Part):
         await kube.apply(stack, "management", [*database, *(o for plane in both for o in supplied(stack, plane))])
         await asyncio.gather(
             set_conditions(stack, "MariaDB", "openstack", MARIADB, {"Ready": ("Ready", "Running")}),
-            *(self._settle(stack, plane) for plane in both),
+            *(self._mark_ready(stack, plane) for plane in both),
         )
 
-    async def _settle(self, stack: Stack, plane: Plane) -> None:
+    async def _mark_ready(self, stack: Stack, plane: Plane) -> None:
         """Waits for the imports, like the plane's operator, then marks the credentials ready."""
         imports = (("domains", f"{plane.name}-domain-default"), ("users", f"{plane.name}-user-admin"))
         available = kube.condition("Available")

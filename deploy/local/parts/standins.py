@@ -50,8 +50,8 @@ class StandIn(Part):
             "STANDIN_LONGEST_PAUSE": "30",
             **self.settings(stack),
         }
-        told = hashlib.sha256(b"".join(file.read_bytes() for file in sorted(SOURCES.glob("*.py"))))
-        return Process(argv, env, version=told.hexdigest())
+        digest = hashlib.sha256(b"".join(file.read_bytes() for file in sorted(SOURCES.glob("*.py"))))
+        return Process(argv, env, version=digest.hexdigest())
 
     async def ready(self, stack: Stack) -> bool:
         """Whether kopf runs."""

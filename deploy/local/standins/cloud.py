@@ -95,7 +95,7 @@ class Cloud:
                 aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=self._tls), timeout=timeout) as session,
                 session.request(method, url, json=body, headers=headers) as answer,
             ):
-                return answer.status, await answer.text(), answer.headers  # whose names have no case
+                return answer.status, await answer.text(), answer.headers  # header names are case-insensitive
         except aiohttp.ClientConnectorCertificateError:
             cause = "tls: failed to verify certificate: x509: certificate signed by unknown authority"
         except aiohttp.ClientConnectorDNSError as error:

@@ -43,7 +43,7 @@ class Unconnected(Exception):
     """No connection to the server; the text is the operator's."""
 
 
-async def look(key: Key) -> float | None:
+async def reconcile(key: Key) -> float | None:
     seen = await cluster.get(DATABASES, *key)
     if seen is None:
         return GONE
@@ -70,8 +70,8 @@ async def look(key: Key) -> float | None:
     if FINALIZER not in seen["metadata"].get("finalizers", []):
         await _finalizers(seen, [*seen["metadata"].get("finalizers", []), FINALIZER])
     await _report(seen, "True", "Created", "Created")
-    again = _seconds(spec["requeueInterval"]) if "requeueInterval" in spec else REQUEUE
-    return again + random.uniform(0, REQUEUE_OFFSET)
+    interval = _seconds(spec["requeueInterval"]) if "requeueInterval" in spec else REQUEUE
+    return interval + random.uniform(0, REQUEUE_OFFSET)
 
 
 async def _delete(seen: Object, server: Object | None) -> float | None:
@@ -161,13 +161,13 @@ async def _report(seen: Object, status: str, reason: str, message: str) -> None:
     await cluster.patch(DATABASES, meta["namespace"], meta["name"], {"status": {"conditions": [ready]}}, "status")
 
 
-rings = Rings(look)
+queue = Rings(reconcile)
 
 
 @kopf.on.event(GROUP, VERSION, "databases")
 async def database_moved(body: kopf.Body, **_: Any) -> None:
     """The only trigger for a Database. Like the operator, the stand-in does not enqueue it on MariaDB events."""
-    rings.ring(key_of(body))
+    queue.ring(key_of(body))
 
 
 async def provide(key: Key) -> float | None:

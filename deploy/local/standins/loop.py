@@ -108,10 +108,10 @@ class Cluster:
         headers = {"Content-Type": content} if method == "PATCH" else {}
         answer = await self._client.call_api(method, url, headers, body, _request_timeout=20)
         text: bytes = await answer.response.read()
-        told = json.loads(text or b"{}")
+        parsed = json.loads(text or b"{}")
         if answer.status >= 400:
-            raise ClusterError(answer.status, str(told.get("message", "")))
-        return dict(told)
+            raise ClusterError(answer.status, str(parsed.get("message", "")))
+        return dict(parsed)
 
 
 class Rings:
@@ -120,37 +120,37 @@ class Rings:
     `reconcile` returns the requeue delay in seconds, None to wait for an event, or GONE to forget the object.
     """
 
-    def __init__(self, look: Callable[[Key], Awaitable[float | None]]) -> None:
-        self._look = look
-        self._bells: dict[Key, asyncio.Event] = {}
+    def __init__(self, reconcile: Callable[[Key], Awaitable[float | None]]) -> None:
+        self._reconcile = reconcile
+        self._wakeups: dict[Key, asyncio.Event] = {}
         self._tasks: set[asyncio.Task[None]] = set()
 
     def ring(self, key: Key) -> None:
-        if key in self._bells:
-            self._bells[key].set()
+        if key in self._wakeups:
+            self._wakeups[key].set()
             return
-        self._bells[key] = asyncio.Event()
-        task = asyncio.create_task(self._tend(key))
+        self._wakeups[key] = asyncio.Event()
+        task = asyncio.create_task(self._run(key))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _tend(self, key: Key) -> None:
-        bell, failures = self._bells[key], 0
+    async def _run(self, key: Key) -> None:
+        wakeup, failures = self._wakeups[key], 0
         while True:
-            bell.clear()
+            wakeup.clear()
             try:
-                pause = await self._look(key)
+                pause = await self._reconcile(key)
                 failures = 0
             except Exception as error:
                 _log.warning("%s/%s: %s", *key, error)
                 pause = min(LONGEST_PAUSE, FIRST_PAUSE * 2 ** min(failures, 30))
                 failures += 1
-            if pause == GONE and not bell.is_set():
-                del self._bells[key]
+            if pause == GONE and not wakeup.is_set():
+                del self._wakeups[key]
                 return
             try:
                 async with asyncio.timeout(pause):
-                    await bell.wait()
+                    await wakeup.wait()
             except TimeoutError:
                 pass
 

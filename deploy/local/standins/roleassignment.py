@@ -66,7 +66,7 @@ class Terminal(Exception):
         self.reason = reason
 
 
-async def look(key: Key) -> float | None:
+async def reconcile(key: Key) -> float | None:
     seen = known.get(key)
     if seen is None:
         return GONE
@@ -111,7 +111,7 @@ async def _made(seen: Object) -> Object:
         if found := await _listed(cloud, await _dependencies(seen)):
             return found
     except Waiting:
-        pass  # the same wait is reported below, where what is there already is guarded
+        pass  # the same wait is reported below, after the ready dependencies are guarded
     ids = await _dependencies(seen, guard=True)
     try:
         await cloud.request("PUT", _path(ids), 204)
@@ -165,14 +165,14 @@ async def _listed(cloud: Cloud, ids: Object) -> Object | None:
     if len(found) > 1:
         raise Terminal("InvalidConfiguration", "found more than one matching OpenStack resource during adoption")
     one = found[0]
-    told = {
+    values = {
         "roleID": one["role"],
         "userID": one.get("user"),
         "groupID": one.get("group"),
         "projectID": one["scope"].get("project"),
         "domainID": one["scope"].get("domain"),
     }
-    return {field: value["id"] for field, value in told.items() if value}
+    return {field: value["id"] for field, value in values.items() if value}
 
 
 async def _cloud(seen: Object) -> Cloud:
@@ -183,11 +183,11 @@ async def _cloud(seen: Object) -> Cloud:
         raise Waiting(f"Waiting for Secret/{ref['secretName']} to be created")
     await _with_finalizer(KINDS["Secret"], secret, MANAGER)
     data = {name: base64.b64decode(value).decode() for name, value in (secret.get("data") or {}).items()}
-    told = (data.get("clouds.yaml", ""), data.get("cacert", ""), ref["cloudName"])
-    if told not in clouds:
-        clouds[told] = Cloud(told[0], told[1] or None, told[2])
-    await clouds[told].connect()
-    return clouds[told]
+    values = (data.get("clouds.yaml", ""), data.get("cacert", ""), ref["cloudName"])
+    if values not in clouds:
+        clouds[values] = Cloud(values[0], values[1] or None, values[2])
+    await clouds[values].connect()
+    return clouds[values]
 
 
 async def _dependencies(seen: Object, *, guard: bool = False) -> Object:
@@ -272,7 +272,7 @@ async def _report(seen: Object, ids: Object | None, progressing: tuple[str, str,
     await cluster.apply(RESOURCE, seen, f"{MANAGER}/status", body, "status")
 
 
-rings = Rings(look)
+queue = Rings(reconcile)
 
 
 async def release(key: Key) -> float | None:
@@ -296,7 +296,7 @@ guards = Rings(release)
 async def assignment_moved(body: kopf.Body, type: str | None, **_: Any) -> None:
     """Enqueues the assignment and, once it is deleted, the release of its dependencies."""
     key = key_of(body)
-    rings.ring(key)
+    queue.ring(key)
     if type != "DELETED":
         known[key] = dict(body)
         return
@@ -319,7 +319,7 @@ async def used_moved(body: kopf.Body, type: str | None, **_: Any) -> None:
     if now is not None and _usable(now) and (before is None or _usable(before) != _usable(now)):
         for other, seen in list(known.items()):
             if other[0] == namespace and (kind, name) in set(_uses(seen)):
-                rings.ring(other)
+                queue.ring(other)
     meta = body["metadata"]
     if type != "DELETED" and "deletionTimestamp" in meta and FINALIZER in meta.get("finalizers", []):
         guards.ring((f"{kind}/{namespace}", name))

@@ -1,4 +1,4 @@
-{{- /* The roles of deploy/rbac/target.yaml. What is bound there in every namespace is bound here in those that are named. */}}
+{{- /* The roles of deploy/rbac/target.yaml. Its cluster-wide bindings become bindings in the listed namespaces. */}}
 {{- $named := include "access.namespaces" . }}
 {{- if eq .Values.everyNamespace (not (empty $named)) }}
 {{- fail "Set assignedNamespaces to the namespaces whose orders are served here, or everyNamespace to true." }}

@@ -53,11 +53,11 @@ async def children(clusters: Clusters, registry: Registry) -> list[Check]:
     ]
     refs = {ref for *_, ref in suspects}
     answers = dict(
-        zip(refs, await asyncio.gather(*(_whether(clusters, registry[ref.kind], ref) for ref in refs)), strict=True)
+        zip(refs, await asyncio.gather(*(_why_gone(clusters, registry[ref.kind], ref) for ref in refs)), strict=True)
     )
     found = [warn(AREA, f"you may not list {', '.join(kinds)} in {place}", ASK) for place, kinds in hidden.items()]
     for cluster, kind, item, ref in suspects:
-        if (gone := answers[ref]) and await _still(cluster, kind, item):
+        if (gone := answers[ref]) and await _still_exists(cluster, kind, item):
             found.append(_left(cluster, kind, item, ref, gone))
     return found or [ok(AREA, f"no child and no claim is left without its order ({len(suspects)} looked at)")]
 
@@ -67,7 +67,7 @@ async def _beside_keystones(clusters: Clusters, kinds: tuple[Kind, ...]) -> list
     found: list[Place] = []
     for plane in await planes_of(clusters):
         if plane.keystone_cluster:
-            with suppress(Unregistered, BadKubeconfig, ClusterError):  # said where planes are looked at
+            with suppress(Unregistered, BadKubeconfig, ClusterError):  # reported by the checks of planes
                 cluster = await clusters.get(plane.keystone_cluster)
                 found.append((cluster, plane.keystone_namespace, kinds))
     return found
@@ -84,7 +84,7 @@ async def _labelled(cluster: Cluster, kind: Kind, order: OrderKind, namespace: s
         if error.status == 403:
             return None
         if cluster.name:
-            return []  # said where target clusters are looked at
+            return []  # reported by the checks of target clusters
         raise
     return list(listed["items"])
 
@@ -93,7 +93,7 @@ def _order_of(order: OrderKind, item: Object) -> OrderRef | None:
     return order_named(order.name, item["metadata"].get("labels") or {}, at_home=not order.on_targets)
 
 
-async def _whether(clusters: Clusters, order: OrderKind, ref: OrderRef) -> str:
+async def _why_gone(clusters: Clusters, order: OrderKind, ref: OrderRef) -> str:
     """The reason why the order counts as gone. Empty if it exists or cannot be read."""
     try:
         home = await clusters.get(ref.cluster)
@@ -103,7 +103,7 @@ async def _whether(clusters: Clusters, order: OrderKind, ref: OrderRef) -> str:
             return ""
         return f"its cluster {ref.cluster} is not registered any more"
     except (BadKubeconfig, ClusterError):
-        return ""  # said where target clusters are looked at
+        return ""  # reported by the checks of target clusters
     return "" if live else "its order is gone"
 
 
@@ -116,7 +116,7 @@ async def _renamed(clusters: Clusters, ref: OrderRef) -> bool:
     return any((each.get("spec") or {}).get("holderIdentity") != ref.workflow_id for each in claims["items"])
 
 
-async def _still(cluster: Cluster, kind: Kind, item: Object) -> bool:
+async def _still_exists(cluster: Cluster, kind: Kind, item: Object) -> bool:
     meta = item["metadata"]
     listed = await cluster.list(kind, meta["namespace"], name=meta["name"], metadata_only=True)
     return any(each["metadata"]["uid"] == meta["uid"] for each in listed["items"])

@@ -62,8 +62,8 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
             warn(AREA, f"{plane.key} is paused: nothing is written for its orders", "remove its c5c3.io/paused")
         )
     if not plane.admin_credential_ready:
-        said = find(plane.status.conditions, "AdminCredentialReady")
-        words = f": {said.message or said.reason}" if said else ""
+        condition = find(plane.status.conditions, "AdminCredentialReady")
+        words = f": {condition.message or condition.reason}" if condition else ""
         remedy = f"kubectl -n {plane.namespace} describe controlplane {plane.metadata.name}"
         found.append(fail(AREA, f"{plane.key}: AdminCredentialReady is not True{words}", remedy))
     secrets = {plane.cred_ref["secretName"], plane.managed_cred_ref["secretName"]}
@@ -141,7 +141,7 @@ async def _openbao(management: Cluster, planes: list[ControlPlane]) -> list[Chec
 
 
 _DECLINES = "OpenBao at {} listens, and tells nothing without a client certificate"
-_SAYS = {501: "is not initialized", 503: "is sealed"}
+_UNHEALTHY = {501: "is not initialized", 503: "is sealed"}
 
 
 async def health(server: str) -> list[Check]:
@@ -160,8 +160,10 @@ async def health(server: str) -> list[Check]:
         return [warn(AREA, text, "run this in the worker's pod, where that name is known")]
     except (aiohttp.ClientError, OSError):
         return [ok(AREA, _DECLINES.format(server))]
-    if status in _SAYS:
-        return [fail(AREA, f"OpenBao at {server} {_SAYS[status]}", "bao operator unseal (docs of your installation)")]
+    if status in _UNHEALTHY:
+        return [
+            fail(AREA, f"OpenBao at {server} {_UNHEALTHY[status]}", "bao operator unseal (docs of your installation)")
+        ]
     if status >= 400:
         return [warn(AREA, f"OpenBao at {server} answers its health with {status}", "see its log")]
     return [ok(AREA, f"OpenBao at {server} is unsealed"), *versions.OPENBAO.checks(_version(body), server)]

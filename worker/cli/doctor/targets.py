@@ -20,7 +20,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.reconcile.kind import Registry
 
 AREA = "targets"
-_WIDEN = "add it to the list under the key namespaces of the Secret {}: changes of Databases there are not heard of"
+_WIDEN = "add it to the list under the key namespaces of the Secret {}: changes of Databases there are not watched"
 
 
 async def checks(clusters: Clusters, registry: Registry) -> list[Check]:
@@ -28,7 +28,7 @@ async def checks(clusters: Clusters, registry: Registry) -> list[Check]:
     if not names:
         return [ok(AREA, "no target cluster is registered")]
     planes: list[ControlPlane] = []
-    with suppress(ClusterError):  # said where planes are looked at
+    with suppress(ClusterError):  # reported by the checks of planes
         planes = await planes_of(clusters)
     found = await asyncio.gather(*(_one(clusters, registry, name, planes) for name in names))
     return [check for one in found for check in one]

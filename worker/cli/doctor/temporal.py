@@ -61,13 +61,13 @@ async def _workers(client: Client, task_queue: str) -> Check:
         try:
             await client.get_workflow_handle(run.id).query("describe", rpc_timeout=_ANSWER)
         except CannotOpen:
-            pass  # somebody answered, to whoever has the key
+            pass  # a worker responded, with an encrypted payload
         except (RPCError, WorkflowQueryFailedError) as error:
             if isinstance(error, RPCError) and error.status == RPCStatusCode.NOT_FOUND:
                 break  # it ended just now
-            said = error.message if isinstance(error, RPCError) else str(error)
+            message = error.message if isinstance(error, RPCError) else str(error)
             return fail(
-                AREA, f"no worker answers for {run.id} ({said}); the last to poll {task_queue}: {names}", _START
+                AREA, f"no worker answers for {run.id} ({message}); the last to poll {task_queue}: {names}", _START
             )
         return ok(AREA, f"workers poll {task_queue} and answer ({time.monotonic() - began:.2f} s): {names}")
     return ok(AREA, f"workers poll {task_queue}: {names}")
@@ -85,7 +85,7 @@ async def runs_of(client: Client, task_queue: str, listed: Listed) -> list[Check
         fail(
             AREA,
             f"{ref.kind} {ref.key}{f' on {ref.cluster}' if ref.cluster else ''} has no run: nobody serves it",
-            "see that the watcher runs and that its /readyz is 200; it rings every order when it starts",
+            "see that the watcher runs and that its /readyz is 200; it signals every order when it starts",
         )
         for ref in alone
     ]
@@ -99,7 +99,7 @@ async def runs_of(client: Client, task_queue: str, listed: Listed) -> list[Check
 
 
 _END = (
-    "the watcher rings it at its next start, and it ends; or: temporal workflow signal --workflow-id {} --name resync"
+    "the watcher signals it at its next start, and it ends; or: temporal workflow signal --workflow-id {} --name resync"
 )
 
 
