@@ -1,1 +1,1 @@
-"""The half that touches the world. No judgement lives here: what a reading means is decided in `workflows`."""
+"""All I/O of the steps: the clients, reads and writes. The decisions are made in `workflows`."""

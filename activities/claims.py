@@ -1,6 +1,6 @@
-"""Claims: one Lease per identity that is about to be created in Keystone, so that two orders never both create it.
+"""Claims: one Lease per identity, so that two orders never create the same one.
 
-Creation of the Lease is the atomic test; it is marked like a child and goes with the children (contracts 14.3).
+Creating the Lease is the atomic test. It is labelled like a child and deleted with the children.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from workflows.reconcile.naming import EXACT
 
 
 async def claim(cluster: Cluster, namespace: str, name: str, holder: str, labels: Mapping[str, str]) -> str | None:
-    """Claims, and answers who holds the claim now; None when it vanished between the two looks: ask again."""
+    """Tries to claim the name and returns its holder. None means that the Lease has just vanished: try again."""
     body = {
         "metadata": {"name": name, "namespace": namespace, "labels": dict(labels)},
         "spec": {"holderIdentity": holder, "acquireTime": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")},
@@ -28,13 +28,13 @@ async def claim(cluster: Cluster, namespace: str, name: str, holder: str, labels
 
 
 async def holder_of(cluster: Cluster, namespace: str, name: str) -> str | None:
-    """Who holds the claim, None when nobody does."""
+    """The holder of the claim, or None if the name is unclaimed."""
     live = await cluster.get(LEASE, namespace, name)
     return str((live.get("spec") or {}).get("holderIdentity") or "") if live else None
 
 
 async def holder_of_all(cluster: Cluster, namespace: str, name: str) -> str | None:
-    """Who holds the claim for all spellings of a name; None if it stands for one spelling, or nobody holds it."""
+    """The holder of a claim on all spellings of a name. None if the claim is absent or covers only one spelling."""
     live = await cluster.get(LEASE, namespace, name)
     if live is None or EXACT in (live["metadata"].get("labels") or {}):
         return None
@@ -42,10 +42,10 @@ async def holder_of_all(cluster: Cluster, namespace: str, name: str) -> str | No
 
 
 async def relabel(cluster: Cluster, namespace: str, name: str, labels: Mapping[str, str | None]) -> None:
-    """Changes whose child the claim is; None takes a label off. It stays its holder's."""
+    """Changes the claim's labels, not its holder. A value of None removes the label."""
     await cluster.patch(LEASE, namespace, name, {"metadata": {"labels": dict(labels)}})
 
 
 async def drop(cluster: Cluster, namespace: str, labels: Mapping[str, str], keep: Collection[str] = ()) -> None:
-    """Drops every claim that carries the labels, but for those of these names."""
+    """Deletes every claim with these labels, except the names in `keep`."""
     await cluster.delete_all(LEASE, namespace, labels, keep)

@@ -1,8 +1,8 @@
-"""One Kubernetes API server: the requests we make of it, over the official client used as transport only.
+"""The client for one Kubernetes API server. The official client serves only as its transport.
 
-Plain dicts in and out, explicit content types and time limits, a static table of kinds: no discovery, no generated
-models (they refuse unknown fields), no request without a limit. An absent object is `None` only when the server
-named that object in its answer; every other 404 is an error.
+Objects are plain dicts, because the generated models reject unknown fields. Kinds come from a static table instead of
+discovery, and every request has a time limit. A 404 means "absent" only if the response names the object. Any other 404
+is an error.
 """
 
 from __future__ import annotations
@@ -30,30 +30,30 @@ from workflows.reconcile import naming
 Object = dict[str, Any]
 
 FIELD_MANAGER = naming.FIELD_MANAGER
-"""Field manager of every apply: the reference operator's, so that orders move between the two (contracts 3)."""
+"""The field manager of every apply. It is the reference operator's, so that orders can move between the two."""
 
 REQUEST_SECONDS = 10.0
 _APPLY = "application/apply-patch+yaml"
 
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
-"""Annotation of the bookmark after which a watch has told all that was there."""
+"""Annotation of the bookmark that ends a watch's initial events."""
 
 INITIAL_SECONDS = 5.0
 """How long each of the initial events of a watch may take, the closing bookmark included."""
 
 RENEWED_SECONDS = 10.0
-"""How long a login that was read anew after a refusal is not read again."""
+"""Minimum interval between two reloads of rejected credentials."""
 
 SILENCES = 3
-"""So many requests in a row without an answer show that a target cluster does not answer at all."""
+"""A target cluster counts as down after this many consecutive requests without a response."""
 
 SILENT_SECONDS = 10.0
-"""How long a cluster that does not answer is not asked; then one request tries it."""
+"""Interval between trial requests to a cluster that is down."""
 
 SILENT = "Silent"
-"""Reason of the error by which a watch ends on which nothing was heard for too long."""
+"""Error reason of a watch that received nothing for too long."""
 
-# An API server takes objects that are nested 10,000 levels deep, from anybody; their kind is to be heard all the same.
+# Any user can store an object nested 10,000 levels deep. It must not break the lists and watches of its kind.
 sys.setrecursionlimit(max(sys.getrecursionlimit(), 25_000))
 
 _NAME = re.compile("[a-z0-9]([-a-z0-9.]*[a-z0-9])?")
@@ -69,14 +69,14 @@ _tracer = trace.get_tracer("c5c3.cluster")
 class Cluster:
     """One API server.
 
-    name     the registered target cluster's, empty for the management cluster
-    watches  those that steps share
-    paging   for whoever goes through long lists side by side: a page's time limit must not run while others are read
-    refused  why the server does not accept our login, by its last answer; empty if it does
+    name     the target cluster's registered name, empty for the management cluster
+    watches  the watches that steps share
+    paging   limits concurrent page reads, so that a page does not time out while others are being read
+    refused  a message if the last response rejected our credentials, otherwise empty
     """
 
     def __init__(self, name: str, api: ApiClient, renew: Callable[[], Awaitable[ApiClient]] | None = None) -> None:
-        """renew  makes a client with the login as it is now: files and plugins may have another one"""
+        """`renew` builds a client with reloaded credentials, because files and plugins may have newer ones."""
         self.name = name
         self.refused = ""
         self._api = api
@@ -100,10 +100,10 @@ class Cluster:
         return str(answer.get("gitVersion", ""))
 
     async def get(self, kind: Kind, namespace: str | None, name: str) -> Object | None:
-        """The object, or None when the server says that this very object does not exist.
+        """The object, or None if the server reports that it does not exist.
 
-        Nor does one whose name cannot be any: orders name their plane as they like, and what is no name would be part
-        of the request's path, or lead to another object.
+        An invalid name returns None without a request. An order can give its plane any name, and an invalid name could
+        alter the request's path and reach another object.
         """
         if not _NAME.fullmatch(name):
             return None
@@ -138,7 +138,7 @@ class Cluster:
         name: str | None = None,
         metadata_only: bool = False,
     ) -> AsyncGenerator[Object]:
-        """The same in pages of 500 objects. The last one's `metadata` has no `continue`."""
+        """Like `list`, in pages of 500 objects. The last page's `metadata` has no `continue`."""
         query = {"limit": "500", **({"labelSelector": selector(labels)} if labels else {})}
         query |= {"fieldSelector": f"metadata.name={name}"} if name else {}
         accept = _METADATA.format("PartialObjectMetadataList") if metadata_only else _WHOLE
@@ -148,10 +148,10 @@ class Cluster:
             more = page["metadata"].get("continue") or None
             query = {**query, "continue": more or ""}
             yield {**page, "items": page.get("items") or []}
-            del page  # before the next one is waited for
+            del page  # free its memory before waiting for the next page
 
     async def apply(self, kind: Kind, body: Object, *, force: bool) -> Object:
-        """Server-side apply as our field manager; the answer is the live object, status included."""
+        """Server-side apply as our field manager. Returns the live object, including its status."""
         meta = body["metadata"]
         full = {"apiVersion": kind.api_version, "kind": kind.kind, **body}
         query = {"fieldManager": FIELD_MANAGER, "force": "true" if force else "false"}
@@ -181,29 +181,29 @@ class Cluster:
     async def delete(
         self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str = ""
     ) -> Object | None:
-        """Asks for the deletion of that very object, and answers what has the name then; None when nothing does.
+        """Deletes the object with this uid. Returns the object that has the name afterwards, if any.
 
-        resource_version  when given, an object that was written since is left, too
+        resource_version  if given, an object that has changed since this version is not deleted
         """
         only = {"uid": uid, **({"resourceVersion": resource_version} if resource_version else {})}
         try:
             answer = await self._request("DELETE", kind, namespace, name, body={"preconditions": only})
         except Conflict:
             _log.debug("not deleted, it is not what was read: %s %s/%s", kind.kind, namespace, name)
-            # Listed, for of some kinds we may not get a single one.
+            # A list, because we have no right to get some kinds.
             found = await self.list(kind, namespace, name=name)
             return next(iter(found["items"]), None)
         except ClusterError as error:
             if error.status != 404 or isinstance(error, NotServed):
                 raise
             return None
-        # An object that nothing holds is gone at once, and the answer is a Status, or the object as it last was.
+        # An object without finalizers is gone at once. The response is then a Status or the object's last state.
         return answer if (answer.get("metadata") or {}).get("finalizers") else None
 
     async def delete_all(
         self, kind: Kind, namespace: str, labels: Mapping[str, str], keep: Collection[str] = ()
     ) -> None:
-        """Asks for the deletion of every object that carries the labels, but for these names, in one request."""
+        """Deletes every object with these labels in one request, except the names in `keep`."""
         query = {"labelSelector": selector(labels)}
         query |= {"fieldSelector": ",".join(f"metadata.name!={name}" for name in keep)} if keep else {}
         await self._request("DELETE", kind, namespace, query=query)
@@ -221,12 +221,11 @@ class Cluster:
         metadata_only: bool = False,
         initial: bool = False,
     ) -> AsyncGenerator[Object]:
-        """Events `{type, object}` after a version, until the server ends the watch after about `seconds`.
+        """Yields events `{type, object}` after a version, until the server ends the watch after about `seconds`.
 
-        Without a version the objects that are there come first; `list_and_watch` also says where they end.
-
-        Bookmarks are asked for and yielded. Silence for longer than `silence` seconds is an error (`status` 0), as
-        is an `ERROR` event: it is raised with the Status' own code, 410 when the version is too old.
+        Without a version, the existing objects come first; `list_and_watch` also marks their end. Bookmarks are yielded
+        too. Raises `ClusterError` with status 0 after `silence` seconds without data, and with the Status' code on an
+        `ERROR` event (410 if the version is too old).
         """
         query = {"watch": "true", "allowWatchBookmarks": "true", "timeoutSeconds": str(seconds)}
         if resource_version:
@@ -269,9 +268,9 @@ class Cluster:
         seconds: int,
         metadata_only: bool = False,
     ) -> AsyncGenerator[Object]:
-        """Events of all that is there, a bookmark annotated `INITIAL_EVENTS_END`, and then what a watch says.
+        """Yields the existing objects, a bookmark annotated `INITIAL_EVENTS_END`, and then the changes.
 
-        One request, where the API server can do that (its feature WatchList); where it refuses, a list and a watch.
+        This takes one request if the API server supports WatchList, otherwise a list and a watch.
         """
         which: dict[str, Any] = {"labels": labels, "name": name, "metadata_only": metadata_only}
         if not self._lists_first:
@@ -285,7 +284,7 @@ class Cluster:
                     marks = event["object"]["metadata"].get("annotations") or {}
                     initial = initial and not (event["type"] == "BOOKMARK" and INITIAL_EVENTS_END in marks)
                     yield event
-            except TimeoutError:  # some servers, and proxies before them, never send the closing bookmark
+            except TimeoutError:  # some servers and proxies never send the closing bookmark
                 pass
             except ClusterError as error:
                 if error.status not in (400, 422):
@@ -343,7 +342,7 @@ class Cluster:
             return result
 
     async def _renew_login(self) -> bool:
-        """Whether there is another login to try. What runs with the former one, a watch for example, runs on."""
+        """Reloads the credentials and returns True if it did. Open requests continue on the previous client."""
         if self._renew is None or time.monotonic() < self._renewed_at + RENEWED_SECONDS:
             return False
         self._renewed_at = time.monotonic()
@@ -354,13 +353,14 @@ class Cluster:
             return False
         self._former.append(self._api)
         self._api = api
-        if len(self._former) > 2:  # a watch on it begins anew
+        if len(self._former) > 2:  # watches on the closed client reconnect
             await self._former.pop(0).close()
         return True
 
     def _refuse_while_silent(self, doing: str) -> None:
-        """Fails at once for a target cluster that does not answer: steps that wait for it would take all the slots of
-        the worker. Every `SILENT_SECONDS` one request goes through.
+        """Fails at once while a target cluster is down, except for one trial request every `SILENT_SECONDS`.
+
+        Otherwise the steps that wait for the cluster would occupy all slots of the worker.
         """
         if not self.name or self._silences < SILENCES:
             return
@@ -388,13 +388,13 @@ class Cluster:
         )  # fmt: skip
         method, url, header_params, payload, _ = serialized
         if content_type == _APPLY:
-            # With a parameter the type is one that the client leaves alone, as it is.
+            # The charset parameter keeps the client from serializing the payload again.
             header_params["Content-Type"], payload = f"{_APPLY}; charset=utf-8", _yaml(body)
         return await self._api.call_api(method, url, header_params, payload, None, _request_timeout=limit)
 
 
 def _yaml(body: Object | None) -> bytes:
-    """JSON that is YAML too: an apply is read as YAML, which knows no surrogate pairs, JSON's way to write an emoji."""
+    """JSON that is also valid YAML. An apply is parsed as YAML, which lacks JSON's surrogate pairs for emoji."""
     text = json.dumps(body, ensure_ascii=False)
     return re.sub(r"[^\x00-\x7e]", lambda found: _escape(ord(found[0])), text).encode()
 
@@ -404,12 +404,12 @@ def _escape(code: int) -> str:
 
 
 def selector(labels: Mapping[str, str | None]) -> str:
-    """A label selector that asks for each key with exactly that value (an empty value is one), or None for any."""
+    """A label selector. Each value must match exactly, even if it is empty. None matches any value."""
     return ",".join(key if value is None else f"{key}={value}" for key, value in labels.items())
 
 
 async def _lines(content: aiohttp.StreamReader) -> AsyncGenerator[bytes]:
-    """Lines of any length: aiohttp's own iteration refuses those over its buffer (4 MiB), which an event may be."""
+    """Yields lines of any length. An event can exceed the 4 MiB limit of aiohttp's own iteration."""
     held = bytearray()
     async for chunk in content.iter_any():
         held += chunk
@@ -436,7 +436,7 @@ def _refusal(doing: str, status: int, data: bytes) -> ClusterError:
     if status == 404 and not details.get("name"):
         return NotServed(doing, status, "NotServed", message)
     if any(cause.get("field") == "metadata.uid" for cause in details.get("causes") or []):
-        # An apply onto another object of the name is refused as a change of its uid, beside whatever else differs.
+        # If the object was re-created, the server rejects the apply as a change of uid, possibly among other causes.
         return Conflict(doing, 409, "Conflict", "another object has the name")
     return (Conflict if status == 409 else ClusterError)(doing, status, reason, message)
 

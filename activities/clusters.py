@@ -1,7 +1,7 @@
-"""Which API servers there are: the management cluster, and the target clusters registered by kubeconfig Secrets.
+"""Clients for the management cluster and for the target clusters that kubeconfig Secrets register.
 
-A kubeconfig names one server and one identity, carried inside it. What would run a program, read a file of this
-machine or ask somebody else for a token is refused: the Secret's author is not the one whose machine this is.
+A target's kubeconfig must embed its credentials. Fields that run a program, read a local file or fetch a token are
+rejected, because the Secret's author must not gain access to this machine.
 """
 
 from __future__ import annotations
@@ -28,13 +28,13 @@ from workflows.api.kinds import SECRET
 from workflows.reconcile.steps import POLL_START_TO_CLOSE
 
 REGISTRATION_LABEL = {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}
-"""Label of a registration Secret (contracts 9.1); its name is the cluster's, its key `kubeconfig`."""
+"""Label of a registration Secret. The Secret is named after the cluster and has the key `kubeconfig`."""
 
 _MEMORY = "/dev/shm" if os.path.isdir("/dev/shm") else None  # noqa: S108  mkstemp makes private files
 
 _RECHECK_SECONDS = 30.0
 _LEFT_SECONDS = POLL_START_TO_CLOSE.total_seconds()
-"""How long a client that was replaced stays open, for the steps that have it."""
+"""How long a replaced client stays open for the steps that still use it."""
 _USER_FIELDS = frozenset({"token", "client-certificate-data", "client-key-data", "username", "password"})
 _CLUSTER_FIELDS = frozenset(
     {"server", "certificate-authority-data", "insecure-skip-tls-verify", "tls-server-name", "disable-compression"}
@@ -42,7 +42,7 @@ _CLUSTER_FIELDS = frozenset(
 
 
 class BadKubeconfig(Exception):
-    """A kubeconfig that cannot be used; the text says why and never quotes it."""
+    """An unusable kubeconfig. The message gives the reason and never quotes the content."""
 
 
 class Unregistered(Exception):
@@ -50,7 +50,7 @@ class Unregistered(Exception):
 
 
 async def connect_management(kubeconfig: Path | None) -> Cluster:
-    """The management cluster: from a kubeconfig file of the operator's, or from the pod's ServiceAccount."""
+    """Connects to the management cluster with a kubeconfig file, or else with the pod's ServiceAccount."""
     if kubeconfig is None:
         configuration = Configuration()
         try:
@@ -72,7 +72,7 @@ async def connect_management(kubeconfig: Path | None) -> Cluster:
 
 
 async def connect_person(kubeconfig: dict[str, Any], context: str | None) -> Cluster:
-    """The management cluster for a person: by any means of a kubeconfig that is their own, paths in it absolute."""
+    """Connects with a user's own kubeconfig. Any login method is allowed, and paths must be absolute."""
     return Cluster("", await _load(kubeconfig, Configuration(), None, context))
 
 
@@ -96,7 +96,7 @@ def kubeconfig_of(secret: Object) -> bytes:
 
 
 class Registration(NamedTuple):
-    """What is read of a registration Secret without its content. They sort by age, the oldest first."""
+    """The metadata of a registration Secret. Registrations sort by age, oldest first."""
 
     created: str
     name: str
@@ -128,7 +128,7 @@ class Clusters:
         self._left: set[asyncio.Task[None]] = set()
 
     async def get(self, name: str) -> Cluster:
-        """Raises `Unregistered`, `BadKubeconfig`, or what reading the Secret raises."""
+        """Raises `Unregistered`, `BadKubeconfig`, or `ClusterError` if the Secret cannot be read."""
         if not name:
             return self.management
         async with self._lock:
@@ -147,7 +147,7 @@ class Clusters:
             return cluster
 
     def _leave(self, name: str) -> None:
-        """Closes the client that is known by the name, once no step can have it any more."""
+        """Forgets the cluster's client, and closes it once no step can still be using it."""
 
         async def close(cluster: Cluster) -> None:
             try:
@@ -161,7 +161,7 @@ class Clusters:
             task.add_done_callback(self._left.discard)
 
     async def registration(self, name: str) -> Object:
-        """The Secret that registers a target cluster. Raises `Unregistered`, or what reading it raises."""
+        """The Secret that registers a target cluster. Raises `Unregistered` or `ClusterError`."""
         secret = await self.management.get(SECRET, self._namespace, name)
         if secret is None or not _registers(secret):
             raise Unregistered(f"no Secret {self._namespace}/{name} registers a cluster of this name")
@@ -205,10 +205,10 @@ def _refuse_foreign_means(name: str, content: Any) -> None:
 
 
 async def _load(content: Any, configuration: Configuration, base: Path | None, context: str | None = None) -> ApiClient:
-    """A client for the kubeconfig. The loader makes files of what is inside it, so it is given ones without a name."""
+    """Builds a client. Embedded keys are passed as anonymous files, or the loader would write them to disk."""
     with ExitStack() as files:
         try:
-            # What a login plugin answers the loader can only put into a file with a name: it gets one in memory.
+            # The loader can store a login plugin's output only in a named file, so it gets a directory in memory.
             loader = kube_config.KubeConfigLoader(
                 config_dict=_without_data(content, files),
                 config_base_path=base and str(base),
@@ -226,7 +226,7 @@ async def _load(content: Any, configuration: Configuration, base: Path | None, c
 
 
 def _without_data(content: Any, files: ExitStack) -> Any:
-    """The kubeconfig with everything that it holds as data, but would be read as a file, in a file."""
+    """A copy of the kubeconfig with its embedded certificates and keys moved into anonymous files."""
     content = copy.deepcopy(content)
     for section, key, names in (
         ("clusters", "cluster", ("certificate-authority",)),
@@ -248,8 +248,8 @@ def _proxy_for(server: str) -> str | None:
 
 def _client(configuration: Configuration) -> ApiClient:
     configuration.connection_pool_maxsize = 500  # every watch and every request in flight holds a connection
-    # Left to itself, aiohttp asks the environment for a proxy and the home for a .netrc in threads, with every request:
-    # three quarters of what a request costs, and a login that is not ours.
+    # By default aiohttp looks up the proxy and ~/.netrc in threads on every request. That is three quarters of
+    # a request's cost, and could pick up unrelated credentials.
     configuration.proxy = configuration.proxy or _proxy_for(configuration.host)
     configuration.client_session_kwargs = {"trust_env": False}
     api = ApiClient(configuration=configuration)

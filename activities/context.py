@@ -26,7 +26,7 @@ class StepContext:
     """Everything that a step works with. A kind may subclass it to add accessors for its spec.
 
     home     the order's cluster
-    pen      None in a read-only check and for a paused order: the step then only reads
+    guard    None in a read-only check and for a paused order: the step then only reads
     earlier  in a read-only check, the objects that earlier steps have read
     """
 

@@ -1,6 +1,6 @@
-"""What can go wrong between us and the world, in three kinds: retried, final, expected.
+"""The errors of activities, and how Temporal treats each: retried, final or expected.
 
-No error here carries a request body, a header or a token: its text may end in a history, a log, a condition.
+No error carries a request body, a header or a token, because its text may reach a history, a log or a condition.
 """
 
 from __future__ import annotations
@@ -18,26 +18,26 @@ from workflows.reconcile.steps import MOVED, OPENBAO, RETRY
 
 _log = logging.getLogger(__name__)
 
-# 409 is decided by the caller; these heal without anybody changing a request of ours.
+# Transient statuses: the same request may succeed later. Callers decide what a 409 means.
 _PASSING = frozenset({408, 409, 410, 429, 500, 502, 503, 504})
-# OpenBao's, of a node that is not the active one (yet).
+# Statuses from an OpenBao node that is not active, or not yet.
 _STANDBY = frozenset({307, 308, 412, 472, 473})
 
 
 class Failure(Exception):
-    """What a step may fail with.
+    """Base class of a step's errors.
 
-    known  status fields that it had found out by then, to be reported all the same
+    known  status fields that the step determined before it failed; they are still reported
     """
 
     known: Mapping[str, Any] = MappingProxyType({})
 
 
 class ClusterError(Failure):
-    """An API server refused, or could not be asked.
+    """An API server rejected a request or was unreachable.
 
-    status  HTTP status, or 0 when there was no answer
-    reason  the `reason` of the Kubernetes Status (`Forbidden`, `Conflict`, ...), or of our own making
+    status  HTTP status, or 0 without a response
+    reason  the `reason` of the Kubernetes Status (`Forbidden`, `Conflict`, ...), or one of our own
     """
 
     def __init__(self, doing: str, status: int, reason: str, message: str) -> None:
@@ -47,26 +47,26 @@ class ClusterError(Failure):
 
     @property
     def passing(self) -> bool:
-        """Whether the same request may succeed later with nobody's help."""
+        """True if the error is transient."""
         return self.status == 0 or self.status in _PASSING
 
 
 class Conflict(ClusterError):
-    """409: the object changed, or exists, since it was looked at."""
+    """409: the object was changed or created since it was read."""
 
 
 class NotServed(ClusterError):
-    """404 for the kind, not for the object: the CRD is missing. Never read as absence (contracts 14.4)."""
+    """404 for the kind: the CRD is missing. This does not prove that the object is absent."""
 
 
 class OpenBaoError(Failure):
-    """OpenBao refused, or could not be asked. The text carries its words, and never a token.
+    """OpenBao rejected a request or was unreachable. The text quotes its message, never a token.
 
-    status     HTTP status, or 0 when there was no answer
-    sql        number of the error by which the database refused OpenBao's statement, or 0
-    untrusted  our client certificate and OpenBao's own are not of one authority
-    closed     the connection to the database takes no roles of orders
-    passing    whether the same request may succeed later with nobody's help
+    status     HTTP status, or 0 without a response
+    sql        the database's error number if it rejected OpenBao's statement, otherwise 0
+    untrusted  our client certificate and OpenBao's certificate have different authorities
+    closed     OpenBao's database connection does not allow the roles of orders
+    passing    the error is transient
     """
 
     def __init__(
@@ -88,11 +88,11 @@ class OpenBaoError(Failure):
 
 
 class UsersStay(OpenBaoError):
-    """OpenBao cannot drop a role's users, for their database does not answer."""
+    """OpenBao cannot drop a role's users because their database does not respond."""
 
 
 class Moved(Exception):
-    """The order is gone, another one, being deleted or paused: what the step was about to write is not wanted."""
+    """The step's writes are obsolete: the order is gone, re-created, being deleted, paused or no longer allowed."""
 
 
 class StepExpired(Failure):
@@ -100,12 +100,12 @@ class StepExpired(Failure):
 
 
 class ChangedBack(Failure):
-    """What a step writes is changed back at once, by a policy or another controller: writing on would not end it."""
+    """A policy or another controller reverts the step's write at once, so repeating it would never end."""
 
 
 @contextmanager
 def with_status(**fields: Any) -> Iterator[None]:
-    """What fails in here tells these status fields."""
+    """Attaches these status fields to any `Failure` raised in the block."""
     try:
         yield
     except Failure as error:
@@ -114,14 +114,16 @@ def with_status(**fields: Any) -> Iterator[None]:
 
 
 def another_attempt(error: ClusterError) -> bool:
-    """Whether the step is better tried again than answered: the error may pass, and this attempt is not the last."""
+    """True if the error is transient and this is not the activity's last attempt."""
     return error.passing and activity.info().attempt < RETRY.maximum_attempts
 
 
 @contextmanager
 def holding_nothing(log: Mapping[str, str]) -> Iterator[None]:
-    """Around each thing that is tried for an order whose ControlPlane is gone (contracts 4.9). Nobody comes back for
-    what is left, so who does not answer now is asked by the next attempt; what is refused for good holds nothing up.
+    """Wraps one cleanup action for an order whose ControlPlane is gone.
+
+    There is no later cleanup, so a transient error is raised while attempts remain. Any other `ClusterError` is logged
+    and does not hold the finalizer.
     """
     try:
         yield
@@ -133,9 +135,9 @@ def holding_nothing(log: Mapping[str, str]) -> Iterator[None]:
 
 @contextmanager
 def at_boundary() -> Iterator[None]:
-    """Turns what an activity raises into what Temporal should do about it.
+    """Converts an activity's errors to `ApplicationError`s that determine whether Temporal retries.
 
-    `from None` keeps the chain out of history: an error's context may hold what its text was careful to omit.
+    `from None` keeps the exception chain out of the history, because it may contain secrets.
     """
     try:
         yield

@@ -1,7 +1,7 @@
-"""The right to write for one order during one step: lent for as long as the step's deadline, to the order as read.
+"""The write guard: a step may write only before its deadline, and only for the order that it was started for.
 
-A worker may be stopped at any line and go on minutes later; what it writes then must not outlive a teardown that
-has looked for the last time meanwhile.
+A worker can be suspended at any line and resume minutes later. It must not create a child after the teardown has made
+its last check.
 """
 
 from __future__ import annotations
@@ -20,14 +20,16 @@ from workflows.reconcile.steps import STEP_DEADLINE
 
 
 class WriteGuard:
-    """Ask `check` before every write. The first time it looks at the order again, and at its plane: same uid, same
-    direction, no pause, and consent as before. So whoever pauses one of them, or takes consent back, sees the last
-    write after `STEP_DEADLINE`, and a request's time.
+    """Call `check` before every write.
 
-    gone     the order is no more, and has to stay so: one that comes after it would have the children as its own
-    begun    the `time.monotonic()` at which the step began: Temporal's limit runs from there, so the deadline does
-    planes   where the plane is; `plane` is its key, empty when there is none
-    consent  the gate that asks the plane, by which a removal is not stopped
+    The first call reads order and plane again. It requires the same uid and deletion state, no pause, and the plane's
+    consent. After a pause or a withdrawal of consent, writes therefore stop within `STEP_DEADLINE` plus one request.
+
+    gone     the order must still be absent, because a re-created order would own the children
+    begun    `time.monotonic()` at the step's start; like Temporal's timeout, the deadline counts from there
+    planes   the plane's cluster
+    plane    the plane's key, empty to skip reading it
+    consent  the gate for the plane's consent, which a removal does not need
     """
 
     def __init__(
@@ -62,7 +64,7 @@ class WriteGuard:
         return self._until - time.monotonic()
 
     async def check(self) -> None:
-        """Raises `Moved` when the order is not what the step was started for, `StepExpired` past the deadline."""
+        """Raises `Moved` if the step is obsolete, and `StepExpired` after the deadline."""
         if not self._verified:
             order, plane = await asyncio.gather(
                 self._home.get(self._kind, self._ref.namespace, self._ref.name), self._read_plane()

@@ -1,6 +1,6 @@
-"""How long the steps take and how often they fail: the two metrics that the contracts name (9.3), and OpenBao's share.
+"""Metrics for the duration and errors of steps, and for requests to OpenBao.
 
-The label sets are closed and name no order. A refusal or a wait is a verdict, so it is observed and never counted.
+Label sets are closed and name no order. A refusal or a wait is a result, so it is timed but not counted as an error.
 """
 
 from __future__ import annotations
@@ -49,13 +49,13 @@ def instrument(condition: ConditionType) -> Iterator[None]:
 
 
 def observe(block: str, seconds: float) -> None:
-    """One call of a block that took so long."""
+    """Records the duration of one step."""
     _seconds.record(seconds, {"sub_reconciler": block})
 
 
 @contextmanager
 def openbao_request(method: str) -> Iterator[Callable[[int], None]]:
-    """Around one request; it calls what it is given with the status of the answer, if there is one."""
+    """Times one request. Yields a function to call with the response's status."""
     begun, code = time.perf_counter(), "none"
 
     def answered(status: int) -> None:
@@ -69,6 +69,6 @@ def openbao_request(method: str) -> Iterator[Callable[[int], None]]:
 
 
 def _expected(error: Exception) -> bool:
-    """Whether the order merely moved on, or Temporal was told that this is no failure."""
+    """True if the step merely became obsolete, or the error is marked benign."""
     benign = isinstance(error, ApplicationError) and error.category is ApplicationErrorCategory.BENIGN
     return benign or isinstance(error, Moved)

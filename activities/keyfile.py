@@ -1,6 +1,6 @@
-"""Key material as a file, for the moment in which OpenSSL, which takes it in no other form, reads it.
+"""Short-lived files for key material, because OpenSSL accepts it in no other form.
 
-The file is in memory and never has a name, so nothing is left of it however we end.
+The file is anonymous and in memory, so even a killed process leaves nothing behind.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from contextlib import contextmanager
 
 @contextmanager
 def nameless(content: bytes) -> Iterator[str]:
-    """Where to read the content. Elsewhere than on Linux a temporary file of ours serves."""
+    """Yields a path to the content. Outside Linux it falls back to a private temporary file."""
     if hasattr(os, "memfd_create"):
         number = os.memfd_create("c5c3", os.MFD_CLOEXEC)
         try:

@@ -1,6 +1,6 @@
-"""The account's steps: provision_account, publish_account, nudge_account. Judged in `workflows.keystoneservice`.
+"""The account steps of a KeystoneService. `workflows.keystoneservice` makes their decisions.
 
-Passwords are made, read and written inside one step each, and leave it only into a Secret.
+A password is generated or read within one step, and leaves that step only by a write to a Secret.
 """
 
 from __future__ import annotations
@@ -30,19 +30,21 @@ from workflows.reconcile.verdict import Decision, false
 _log = logging.getLogger(__name__)
 
 RECORDER = "keystoneservice-controller"
-"""Who the kind's event says it is from: the reference's recorder (contracts 9.4)."""
+"""The source component of the Kubernetes Event. It matches the reference operator's."""
 _PER_ROLE = (manifests.role_import, manifests.assignment)
 _KORCS = tuple(kind for kind in sweep.KINDS["account"] if kind != sweep.SECRETS)
 _UNDECLARED = (*_KORCS, *sweep.BESIDE_THE_ORDER, sweep.SECRETS)
 _SWEPT = (sweep.SECRETS, *_KORCS)
-"""What a sweep takes of a declared account: of its Secrets only passwords of a user that goes for another, and those
-first, so that they are not there when that one is made."""
+"""The kinds to sweep while an account is declared.
+
+The only Secrets swept are a replaced user's passwords. They come first, so they are gone before the new user exists.
+"""
 
 
 async def nudge_account(shared: StepContext, generation: int) -> None:
-    """Asks for the next password, as an operator does by hand: the annotation is emptied (contracts 4.7).
+    """Requests the next password by emptying the User's annotation, as an operator would by hand.
 
-    Only while the User is at the generation that the caller knew, so a repeated nudge is still one generation.
+    Does nothing unless the User is at `generation`, so a repeated request rotates only once.
     """
     ctx = RegistrationContext.of(shared)
     namespace = ctx.plane.namespace
@@ -60,7 +62,7 @@ async def nudge_account(shared: StepContext, generation: int) -> None:
     _log.info("asked for the next password", extra=ctx.log)
 
 
-# -- up to a user that can log in ---------------------------------------------------------------------------
+# -- provisioning -------------------------------------------------------------------------------------------
 
 
 async def provision_account(shared: StepContext) -> Decision:
@@ -79,7 +81,7 @@ async def provision_account(shared: StepContext) -> Decision:
 
 
 async def _sweep(ctx: RegistrationContext, refused: Decision) -> Decision:
-    """What is not declared any more goes all the same: a role that was taken away must not wait for a store."""
+    """Removes undeclared children despite a refusal, because revoking a role must not wait for a store."""
     if ctx.guard is None or ctx.new:
         return refused
     async with ctx.projection() as projection:
@@ -87,13 +89,13 @@ async def _sweep(ctx: RegistrationContext, refused: Decision) -> Decision:
             block = await ctx.read(projection, "account", (), {})
             removal = ctx.removal(_SWEPT, block)
             return await projection.drive(lambda seen: refused.model_copy(update={"do": removal(seen).do}))
-        except ClusterError as error:  # the refusal is what there is to say; a later pass sweeps
+        except ClusterError as error:  # report the refusal; a later reconciliation sweeps
             _log.info("not swept yet: %s", error, extra=ctx.log)
             return refused
 
 
 async def _refused(ctx: RegistrationContext) -> Decision | None:
-    """What stands in the way before any child is looked at: the admin's own name, or a store that is not ready."""
+    """A refusal if the account has the admin's name or the store is not ready. It precedes all other checks."""
     account, reg = ctx.spec.account, ctx.reg
     if account is None:
         return None
@@ -108,7 +110,7 @@ async def _refused(ctx: RegistrationContext) -> Decision | None:
 
 
 async def _store(ctx: RegistrationContext) -> Decision | None:
-    """The plane's store has to be ready in the order's namespace: an outage is said at once, not an hour later."""
+    """Requires a ready store in the order's namespace, so that an outage shows at once and not an hour later."""
     ref = ctx.plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
     if kind is None:
@@ -125,7 +127,7 @@ async def _store(ctx: RegistrationContext) -> Decision | None:
     words = f"External Secrets: {ready.reason}: {ready.message}" if ready else "External Secrets has not said so"
     where = f"{ref['kind']} {namespace}/{ref['name']}" if namespace else f"{ref['kind']} {ref['name']}"
     message = f"{where} is not ready ({words})." if raw else f"{where} does not exist."
-    if going:  # External Secrets passes over it without a word, and what it says of itself stays as it was
+    if going:  # External Secrets silently skips a terminating store and leaves its status unchanged
         message = f"{where} is being deleted; orders that push through it hold it."
     status = ctx.status.model_copy(update={"secret_name": delivery.consumer_name(ctx.inputs.ref)})
     fields = {"account": status.model_dump(mode="json", by_alias=True, exclude_none=True)}
@@ -133,12 +135,12 @@ async def _store(ctx: RegistrationContext) -> Decision | None:
 
 
 async def _read(ctx: RegistrationContext, projection: Projection) -> tuple[Decide, Block]:
-    """Reads the block's children, and says how they are to be judged."""
+    """Reads the account's children. Returns the decision function and the block."""
     reg, account, namespace = ctx.reg, ctx.spec.account, ctx.plane.namespace
     wanted, probes = list[Body](), dict[str, Body]()
     if account is not None:
         user, project = manifests.user(reg, account, 1, None), manifests.project(reg, account)
-        # Whether an account that names its domain has an import of its own depends on the plane, then and now.
+        # Whether a named domain has its own import depends on the plane's past and present spec.
         own_domain = {"name": manifests.domain_name(reg.order), "namespace": namespace}
         domain = [{"kind": "Domain", "metadata": own_domain}] if account.domain_name else []
         roles = [body(reg, role) for role in manifests.roles(account) for body in _PER_ROLE]
@@ -164,7 +166,7 @@ async def _read(ctx: RegistrationContext, projection: Projection) -> tuple[Decid
 
 
 async def _record_deferred(ctx: RegistrationContext, projection: Projection) -> None:
-    """The one event of the kind, tied to the creation of the User: at most once (row A14)."""
+    """Emits the Event about scheduled rotation. It is tied to the User's creation, so it occurs at most once."""
     account, order = ctx.spec.account, ctx.inputs.ref
     if account is None or not account.scheduled:
         return
@@ -192,7 +194,7 @@ async def _record_deferred(ctx: RegistrationContext, projection: Projection) -> 
         _log.warning("the event could not be written: %s", error, extra={"order": order.workflow_id})
 
 
-# -- from the user to the service ---------------------------------------------------------------------------
+# -- delivery -----------------------------------------------------------------------------------------------
 
 
 async def publish_account(shared: StepContext) -> Decision:
@@ -210,7 +212,7 @@ async def publish_account(shared: StepContext) -> Decision:
 
 
 async def _source(ctx: RegistrationContext) -> Object | None:
-    """The source Secret as it should be; None when the password, or the Secret it should be in, is not there."""
+    """The desired source Secret, or None if the password or its Secret is missing."""
     name = delivery.password_name(ctx.inputs.ref, ctx.status.password_generation or 1)
     raw = await ctx.management.get(SECRET, ctx.plane.namespace, name)
     if raw is None or not ctx.marks.own(KorcObject.model_validate({"metadata": raw["metadata"]}).metadata):
@@ -219,13 +221,12 @@ async def _source(ctx: RegistrationContext) -> Object | None:
     try:
         password = value.decode()
     except UnicodeDecodeError:
-        return None  # nothing of ours, and no text that a document could hold; the error would tell of it
+        return None  # not our password, and unusable in clouds.yaml; the error would leak its bytes
     return delivery.source(ctx.reg, ctx.account, password, await _authority(ctx)) if password else None
 
 
 async def _authority(ctx: RegistrationContext) -> str:
-    """The authority of a Keystone that has one of its own, as the plane's credentials have it. While those are
-    missing it stays what was delivered."""
+    """Keystone's private CA, if any, from the plane's credentials. While those are missing, the delivered CA stays."""
     plane, order = ctx.plane, ctx.inputs.ref
     raw = await ctx.management.get(SECRET, plane.namespace, plane.cred_ref["secretName"])
     if raw is None:
@@ -234,7 +235,7 @@ async def _authority(ctx: RegistrationContext) -> str:
 
 
 async def _delivered(ctx: RegistrationContext, projection: Projection, source: Object | None) -> Decide:
-    """Reads the delivery's objects, and says how they are to be judged. No value is in what the judge sees."""
+    """Reads the delivery's objects and returns the decision function, which receives no secret values."""
     reg, generation = ctx.reg, ctx.status.password_generation or 1
     if source is None:
         return lambda seen: decide_publish(reg, generation, None, seen)

@@ -1,4 +1,4 @@
-"""A registration as its steps read it: what the order declares, what it said last, where its children are."""
+"""The step context of a KeystoneService: its spec, its last status, and access to its children."""
 
 from __future__ import annotations
 
@@ -24,18 +24,18 @@ _CLAIMED = {"catalog": ("Service",), "account": ("User", "Project")}
 """The kinds that each block claims identities of."""
 
 _RIVALS = {"catalog": ("Service",), "account": ("User", "Domain")}
-"""The kinds of which an adopting block looks at everybody's: what another managed child keeps is not taken over."""
+"""The kinds that an adopting block lists for all owners, so that it never adopts another child's resource."""
 
 Decide = Callable[[Seen], Decision]
 
 
 @dataclass(frozen=True)
 class Block:
-    """One block's children as they were read.
+    """The result of reading one block's children.
 
-    whole     all there are were read, not only those that are wanted
-    replaced  which of them stand for another identity than the block declares
-    begins    some were not there that stand for its identity, or stood for another: it is made anew
+    whole     all existing children were read, not only the declared ones
+    replaced  returns the children whose identity differs from the declared one
+    begins    the block is being created again, because a child that carries its identity was missing or replaced
     """
 
     name: str
@@ -46,7 +46,7 @@ class Block:
 
 @dataclass(frozen=True)
 class RegistrationContext(StepContext):
-    """One step's task, in the words of the kind."""
+    """A step context with accessors for a KeystoneService."""
 
     @cached_property
     def reg(self) -> Registration:
@@ -73,14 +73,14 @@ class RegistrationContext(StepContext):
 
     @property
     def new(self) -> bool:
-        """Whether no pass has reported on it, and its spec never changed."""
+        """True if the order has no conditions yet and its spec has never changed."""
         return self.inputs.order.generation == 1 and not self.inputs.order.status.get("conditions")
 
     def believes(self, block: str) -> bool:
-        """Whether a look takes it from a pass that nothing is left but what the block declares.
+        """True if this check may trust the status that the block has no undeclared children.
 
-        A pass never does: a child may come back, out of a backup, that nobody asked for. Nor does a look that stands
-        for one.
+        A reconciliation never does, because a restored backup can bring such a child back. Neither does the read-only
+        check of a Ready order, which replaces a reconciliation.
         """
         order = self.inputs.order
         return self.guard is None and not order.was_ready and gates.swept(order.status, order.generation, block)
@@ -88,12 +88,12 @@ class RegistrationContext(StepContext):
     async def read(
         self, projection: Projection, block: str, wanted: Sequence[Body], probes: Mapping[str, Body]
     ) -> Block:
-        """Reads a block's children beside the plane: all there are, or for a look only what is wanted of them.
+        """Reads a block's children in the plane's namespace: all of them, or only `wanted` if `believes` allows.
 
-        One list a kind tells what is there, declared or not; what it does not tell may be a stranger's, without our
-        labels. Of a new order nothing is there, most likely.
+        One list per kind finds the labelled children. Missing ones are then read by name, because a foreign object may
+        have the name. A new order skips the lists if none of `wanted` exists.
 
-        probes  by the name of the child that each is for; one matters until K-ORC has an id of the child
+        probes  by the name of their child; a probe matters until K-ORC reports the child's id
         """
         believed = self.believes(block)
         if self.new or believed:
@@ -111,7 +111,7 @@ class RegistrationContext(StepContext):
         if begins:
             await self._read_rivals(projection, block)
         order, reg, spec, seen = self.inputs.order, self.reg, self.spec, projection.seen
-        # What the spec declares is what it was when a pass found it so: a difference is somebody's edit.
+        # If this generation was already swept, a difference is an edit of the child and not a new identity.
         settled = gates.swept(order.status, order.generation, block)
         if settled or not identity.replaced(block, reg, spec, seen, None).names:
             return Block(block, whole=not believed, begins=begins)
@@ -119,7 +119,7 @@ class RegistrationContext(StepContext):
         return Block(block, True, lambda seen: identity.replaced(block, reg, spec, seen, held), begins=True)
 
     async def _read_rivals(self, projection: Projection, block: str) -> None:
-        """Of a block that adopts: nobody is asked whether what it wants exists, so whoever keeps it has to be seen."""
+        """Lists the objects of all owners for an adopting block, because it has no probe to detect a collision."""
         declared = self.spec.catalog if block == "catalog" else self.spec.account
         if declared is not None and declared.adopt:
             await projection.list(self.plane.namespace, _RIVALS[block], any_owner=True)
@@ -127,13 +127,13 @@ class RegistrationContext(StepContext):
     def removal(self, kinds: Sequence[str], block: Block, lost: Collection[str] = ()) -> Callable[[Seen], Removing]:
         """The decision on the children of these kinds that the block does not declare.
 
-        lost  names of the PushSecrets that nobody can take back any more
+        lost  names of the PushSecrets whose data can no longer be deleted from the store
         """
         spec = self.spec
         keeps = sweep.keeps(self.inputs.ref, spec)
 
         def bound(seen: Seen) -> str:
-            """The Domain that user and project refer to stays with them, whatever the spec calls it by now."""
+            """The Domain that user and project refer to. It is kept even if the spec now names it differently."""
             return identity.bound_to(self.reg, spec.account, seen) if spec.account else ""
 
         def decide(seen: Seen) -> Removing:
@@ -149,9 +149,9 @@ class RegistrationContext(StepContext):
         return decide
 
     async def ask(self, projection: Projection, decide: Decide) -> Decision:
-        """Does what the judge wants, or for a paused order says what it finds.
+        """Drives the projection, and attaches the observed status fields to any failure.
 
-        A write that fails tells what is there all the same: one role that K-ORC refuses hides neither user nor project.
+        That way the status still shows user and project when K-ORC rejects one role.
         """
         try:
             return await projection.drive(decide)
@@ -160,15 +160,17 @@ class RegistrationContext(StepContext):
             raise
 
     async def release_former_claims(self, block: Block, projection: Projection, decision: Decision) -> None:
-        """Gives free what the block claimed before the spec was edited, once nothing of it is left: as soon as the
-        block begins anew, for another order may wait for the name, and when it is as declared for the first time.
+        """Releases the claims of an earlier spec once their children are gone.
+
+        This happens as soon as the block is created again, because another order may wait for the name, and when the
+        block first matches the new spec.
         """
         order = self.inputs.order
         first = decision.verdict.status and not gates.swept(order.status, order.generation, block.name)
         begins = block.begins and not block.replaced(projection.seen).names
         if self.guard is not None and order.generation > 1 and (first or begins):
             kept = identity.deciding_claims(block.name, self.reg, self.spec, projection.seen)
-            # The plane may have renamed its domain since: then what the order holds is called otherwise, and stays.
+            # If the plane has renamed its domain, the order's claims have other names and must be kept.
             if begins or not kept or await projection.held(self.plane.namespace, kept):
                 await self.guard.check()
                 for kind in _CLAIMED[block.name]:
@@ -185,11 +187,11 @@ class RegistrationContext(StepContext):
 
 
 def _probe_of(child: Body, probes: Mapping[str, Body], seen: Seen) -> Body | None:
-    """The child's probe, if it matters: the child is not there, or K-ORC never got an id of it."""
+    """The child's probe, if the child is missing or K-ORC has not reported its id."""
     live = seen.of(child)
     return probes.get(child["metadata"]["name"]) if live is None or not live.status.id else None
 
 
 def with_password(body: Object) -> Object:
-    """A password Secret's body with a password, made at the moment of writing."""
+    """Adds a new password to a Secret's body just before the write."""
     return {**body, "data": delivery.password_data(passwords.new())} if body["kind"] == "Secret" else body

@@ -22,7 +22,7 @@ async def provision_catalog(shared: StepContext) -> Decision:
 
 
 async def _read(ctx: RegistrationContext, projection: Projection) -> tuple[Decide, Block]:
-    """Reads the catalog's children, and says how they are to be judged."""
+    """Reads the catalog's children. Returns the decision function and the block."""
     reg, catalog = ctx.reg, ctx.spec.catalog
     wanted, probes = list[Body](), dict[str, Body]()
     if catalog is not None:

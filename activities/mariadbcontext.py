@@ -1,4 +1,4 @@
-"""An ordered database as its steps read it: what the order declares, which clusters it is about, where OpenBao is."""
+"""The step context of a MariaDBDatabase, and the helpers that its steps share."""
 
 from __future__ import annotations
 
@@ -27,20 +27,20 @@ from workflows.reconcile.verdict import WAIT_SECONDS, Decision, Verdict
 _log = logging.getLogger(__name__)
 
 _REQUEST_SECONDS = (START_TO_CLOSE - STEP_DEADLINE).total_seconds()
-"""How long a request may last that a step has begun before its deadline."""
+"""Time left for a request that begins just before the step's deadline."""
 _MARGIN_SECONDS = 4.0
-"""By how much it must be over before Temporal gives the step up: who did not answer is to be said by name."""
+"""Requests end this long before Temporal's timeout, so that the step can report which backend did not respond."""
 
 _NEW = timedelta(minutes=10)
-"""How long a client certificate counts as new. Orders share it, and one of them is enough to have it issued anew."""
+"""Minimum age of a client certificate before it is reissued. Orders share it, so one reissue is enough."""
 
 _LAST_RESORT = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
-"""The store that the reference operator asks when the plane is gone."""
+"""The store that the reference operator uses when the plane is gone."""
 
 
 @dataclass(frozen=True)
 class DatabaseContext(StepContext):
-    """One step's task, in the words of the kind."""
+    """A step context with accessors for a MariaDBDatabase."""
 
     bao: Bao = field(default_factory=Bao)
 
@@ -62,13 +62,12 @@ class DatabaseContext(StepContext):
 
 
 async def bao_of(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao:
-    """Where OpenBao is, by the plane's store; one that is not there leaves it at the reference's default."""
+    """OpenBao's address from the plane's store, or the reference operator's default if the store is missing."""
     return await _stored_bao(management, ref, namespace) or Bao()
 
 
 async def issuer_of(ctx: DatabaseContext) -> Bao:
-    """Where the OpenBao is that issued the order's credentials: by the plane's store, and if that is gone by what the
-    credentials were fetched with."""
+    """The OpenBao that issued the order's credentials, from the plane's store or else from the order's generator."""
     management, ref, namespace = ctx.management, _LAST_RESORT, ctx.inputs.order.plane_namespace
     if ctx.inputs.plane is not None:
         ref = ctx.plane.store_ref
@@ -88,9 +87,9 @@ async def _stored_bao(management: Cluster, ref: Mapping[str, str], namespace: st
 
 @asynccontextmanager
 async def trusted(ctx: DatabaseContext) -> AsyncIterator[None]:
-    """Has the client certificate issued anew if OpenBao turns out to be of another authority.
+    """Has the client certificate reissued if OpenBao turns out to use another authority.
 
-    cert-manager does not do that when an authority is renewed, and until the certificate's own end nobody could log in.
+    cert-manager does not reissue it when the authority is renewed, so logins would fail until it expires.
     """
     try:
         yield
@@ -101,7 +100,7 @@ async def trusted(ctx: DatabaseContext) -> AsyncIterator[None]:
 
 
 async def _reissue(ctx: DatabaseContext, guard: WriteGuard) -> None:
-    """Deletes the certificate's Secret, which cert-manager then makes anew. A new one is left: that would not help."""
+    """Deletes the certificate's Secret so that cert-manager reissues it, unless it was issued recently."""
     namespace = ctx.inputs.order.plane_namespace
     secret = await ctx.management.get(SECRET, namespace, CLIENT)
     meta = secret["metadata"] if secret else {}
@@ -115,8 +114,10 @@ async def _reissue(ctx: DatabaseContext, guard: WriteGuard) -> None:
 
 
 async def key_of(ctx: DatabaseContext, claim: str) -> str | None:
-    """The key by which the order claimed its schema on the server: empty if its claim needs none, None if the order has
-    no claim. Another order's key is never answered, for it would give that order's schema away."""
+    """The key with which the order claimed its schema on the server. Empty if not needed, None without a claim.
+
+    Never returns another order's key, because that would give access to its schema.
+    """
     lease = await ctx.management.get(LEASE, ctx.inputs.order.plane_namespace, claim)
     if lease is None or lease["spec"].get("holderIdentity") != ctx.inputs.ref.workflow_id:
         return None
@@ -137,7 +138,7 @@ def complete(client: Object | None) -> bool:
 
 
 def until(guard: WriteGuard | None, at_most: float = 60.0) -> float:
-    """When the last answer to the step's requests must have come: in time for the step to say what did not answer."""
+    """The monotonic deadline for the step's requests. It leaves time to report a timeout."""
     left = guard.left if guard is not None else STEP_DEADLINE.total_seconds()
     return time.monotonic() + min(max(left, 0) + _REQUEST_SECONDS - _MARGIN_SECONDS, at_most)
 

@@ -1,6 +1,6 @@
-"""MariaDBDatabase's steps: provision_database, and by their own files deliver_database and remove_database.
+"""The provisioning step of a MariaDBDatabase.
 
-What is seen is judged in `workflows.mariadbdatabase`. OpenBao's role is between the two halves of that judgement.
+`workflows.mariadbdatabase` makes its two decisions. The OpenBao role is written between them.
 """
 
 from __future__ import annotations
@@ -49,8 +49,7 @@ async def provision_database(shared: StepContext) -> Decision:
 
 
 async def _keep_delivered(ctx: DatabaseContext) -> None:
-    """Delivers a credential that External Secrets has replaced, before anything else can go wrong: the one that the
-    order has ends within a day."""
+    """Delivers a refreshed credential before anything else can fail, because the old one expires within a day."""
     if ctx.guard is not None and ctx.inputs.order.status.get("secretName"):
         with suppress(ClusterError):
             await deliver_database(ctx)
@@ -96,7 +95,7 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
 
 
 async def _read(ctx: DatabaseContext, projection: Projection) -> tuple[DatabaseContext, dict[str, bytes], bytes]:
-    """Reads what is beside the plane, and where OpenBao is; returns that, the client certificate and the user."""
+    """Reads the children beside the plane. Returns a context with `bao` set, the client certificate and the user."""
     namespace, want = ctx.plane.namespace, ctx.want
     client = manifests.client_secret(namespace)["metadata"]
     raw, credential, bao, _ = await asyncio.gather(
@@ -175,7 +174,7 @@ async def _revoked(ctx: DatabaseContext, seen: Seen, bao: Session, user: bytes) 
 
 
 def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Seen) -> None:
-    """Who has the schema is for the plane's operator: in the log, and nowhere that an order's owner reads."""
+    """Logs the schema's owner for the plane's operator. The order's owner must not see it."""
     if ctx.guard is not None and decision.verdict.reason == reasons.COLLISION:
         taken = provision.taken_by(ctx.want, seen) or "the server"
         more = {**ctx.log, "takenBy": taken, "schema": ctx.want.schema_name}

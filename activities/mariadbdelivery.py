@@ -1,4 +1,4 @@
-"""The Secret beside an ordered database: read, compared by what stands for its values, and written by one apply."""
+"""Delivers the Secret beside a MariaDBDatabase. Values are compared by fingerprint and written in one apply."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from workflows.reconcile.verdict import Decision
 _log = logging.getLogger(__name__)
 
 _STATUS_SECONDS = 3.0
-"""How long External Secrets may take to say when it fetched what it has written."""
+"""How long to wait for External Secrets to update `refreshTime` after it has written the Secret."""
 
 
 async def deliver_database(shared: StepContext) -> Decision:
@@ -82,7 +82,7 @@ async def _write(
     state = state.model_copy(update={"live": child(after), "ours": _ours(after)})
     if _another_user(live, state):
         state = state.model_copy(update={"refreshed": await _refreshed(ctx, guard, state.refreshed)})
-        # Once for each user that follows another: by this line the cadence of the refreshes can be seen.
+        # Logged once per change of user, so that the log shows the cadence of refreshes.
         username = data["username"].decode(errors="replace")
         more = {**ctx.log, "username": username, "refreshTime": state.refreshed}
         _log.info("delivered a refreshed database credential", extra=more)
@@ -90,11 +90,10 @@ async def _write(
 
 
 async def _refreshed(ctx: DatabaseContext, guard: WriteGuard, read: str) -> str:
-    """When the credential was fetched. External Secrets says it a moment after it has written what it fetched, and
-    by then the news of that has brought us here."""
+    """The credential's fetch time. External Secrets reports it shortly after the write that triggered this step."""
     name, namespace = manifests.credentials_name(ctx.inputs.ref), ctx.plane.namespace
     until = time.monotonic() + min(_STATUS_SECONDS, guard.left)
-    with suppress(ClusterError):  # what there was to do is done
+    with suppress(ClusterError):  # the delivery has already succeeded
         while read == ctx.inputs.order.status.get("credentialsRefreshedAt") and time.monotonic() < until:
             await asyncio.sleep(_STATUS_SECONDS / 10)
             read = _refresh_time(await ctx.management.get(EXTERNAL_SECRET, namespace, name)) or read
@@ -102,7 +101,7 @@ async def _refreshed(ctx: DatabaseContext, guard: WriteGuard, read: str) -> str:
 
 
 async def _credential(ctx: DatabaseContext, known: Seen | None) -> tuple[KorcObject | None, str, dict[str, bytes]]:
-    """The credential that External Secrets wrote, when it did, and unless it was seen already its values."""
+    """The Secret that External Secrets wrote, its refresh time, and its values unless it comes from `known`."""
     want = ctx.want
     if known is not None:
         external = known.of(manifests.external_secret(want))
@@ -131,7 +130,7 @@ async def _server(ctx: DatabaseContext, known: Seen | None) -> KorcObject | None
 
 
 async def _ca(ctx: DatabaseContext) -> tuple[Object | None, str | None]:
-    """The Secret with the database's authority and where it should be; without TLS neither."""
+    """The Secret with the database's CA, and its expected location. Both are None without TLS."""
     name, namespace = delivery.ca_secret(ctx.plane), ctx.plane.keystone_namespace
     if name is None:
         return None, None
@@ -146,13 +145,13 @@ def _refresh_time(external: Object | None) -> str:
 
 
 def _another_user(before: KorcObject | None, state: delivery.DeliveryState) -> bool:
-    """Whether the user that is delivered follows another; the first follows none."""
+    """True if the delivered user replaces an earlier one."""
     old = before.data.get("username") if before else ""
     return bool(old) and old != state.wanted["username"]
 
 
 def _ours(secret: Object | None) -> frozenset[str]:
-    """The keys that our applies own, by the Secret's own record of who has set what."""
+    """The keys that our applies own, according to `managedFields`."""
     fields = ((secret or {}).get("metadata") or {}).get("managedFields") or []
     ours = [
         (each.get("fieldsV1") or {}).get("f:data") or {}

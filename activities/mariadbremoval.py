@@ -1,4 +1,4 @@
-"""Taking an ordered database back: leases and role first, then its children, dependents first."""
+"""Removes a MariaDBDatabase: leases and role first, then the children, starting with dependents."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ Answer = TypeVar("Answer")
 
 @dataclass(frozen=True)
 class Claimed:
-    """The claim of a schema, by its name, and the MariaDB that has the schema."""
+    """The name of a schema's claim, and the MariaDB that has the schema."""
 
     name: str
     cluster: Cluster
@@ -53,12 +53,12 @@ async def withdraw_database(shared: StepContext) -> Removing:
 
 
 async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
-    """Leases and role, then the children in order; what was issued meanwhile is revoked before the end."""
-    bao = await _if_served(ctx, issuer_of(ctx))  # None where nothing can say any more where OpenBao is
+    """Removes leases, role and children. Credentials issued in the meantime are revoked at the end."""
+    bao = await _if_served(ctx, issuer_of(ctx))  # None if OpenBao's address can no longer be determined
     try:
         around = await _around(ctx)
     except ClusterError:
-        await _withdraw(ctx, bao, guard)  # no credential outlives its order for that
+        await _withdraw(ctx, bao, guard)  # revoke the credentials even if Keystone's cluster is unavailable
         raise
     async with ctx.projection(around) as projection:
         await asyncio.gather(
@@ -72,7 +72,7 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
             _log.warning("the deletion waits: %s", error, extra=ctx.log)
             return Removing(left=(_to_be_withdrawn(ctx),))
         await _if_served(ctx, projection.follow(removal.DATABASE, ctx.plane.keystone_namespace))
-        if _decided(ctx, projection.seen).do:  # once: later passes only wait
+        if _decided(ctx, projection.seen).do:  # log once; later reconciliations only wait
             _log_withdrawal(ctx, bao, withdrawn=withdrawn)
         want = ctx.want
         claimed = Claimed(manifests.claim(want), around[removal.DATABASE], ctx.plane.keystone_namespace, want.mariadb)
@@ -87,7 +87,7 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
 
 
 async def _remaining(ctx: DatabaseContext) -> Removing:
-    """What is left, without a write and without OpenBao."""
+    """The remaining children, determined without a write or a call to OpenBao."""
     async with ctx.projection(await _around(ctx)) as projection:
         await asyncio.gather(
             *(_if_served(ctx, projection.list(ctx.plane.namespace, (kind,))) for kind in removal.BESIDE_THE_PLANE),
@@ -119,7 +119,7 @@ def _decided(
 
 
 async def _around(ctx: DatabaseContext) -> dict[str, Cluster]:
-    """Where the kinds are that are not on the management cluster."""
+    """The clusters of the kinds that may be outside the management cluster."""
     cluster = ctx.inputs.plane.keystone_cluster if ctx.inputs.plane else ""
     try:
         keystone = await ctx.clusters.get(cluster)
@@ -129,9 +129,9 @@ async def _around(ctx: DatabaseContext) -> dict[str, Cluster]:
 
 
 async def _withdraw(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, seconds: float = 60.0) -> bool:
-    """Revokes all that the role has issued, which drops its SQL users, and only then deletes the role (D10).
+    """Revokes the role's leases, which drops its SQL users, and only then deletes the role.
 
-    False when the certificate is gone by which OpenBao would let us in, or nobody knows where it is.
+    Returns False if the client certificate is gone or OpenBao's address is unknown.
     """
     namespace = ctx.inputs.order.plane_namespace
     role = manifests.role_name(ctx.inputs.ref, namespace)
@@ -156,7 +156,7 @@ async def _withdraw(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, se
 
 
 def _to_be_withdrawn(ctx: DatabaseContext) -> str:
-    """In words that stay the same from one try to the next: each change would be a write."""
+    """The text is the same on every attempt, because each change would cause a status write."""
     role = manifests.role_name(ctx.inputs.ref, ctx.inputs.order.plane_namespace)
     return (
         f'OpenBao database role "{role}" to be removed, whose users cannot be dropped while the MariaDB does not'
@@ -167,12 +167,12 @@ def _to_be_withdrawn(ctx: DatabaseContext) -> str:
 async def _schema(
     ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, claimed: Claimed, seconds: float = 60.0
 ) -> Schema:
-    """Whose the schema is that the order claimed on the server; if it goes with the order, it is dropped at once.
+    """Determines the owner of the claimed schema, and drops it at once if it is to be deleted with the order.
 
-    A schema that was never claimed there is left to mariadb-operator and the Database's policy.
+    A schema that was never claimed on the server is left to mariadb-operator and the Database's policy.
     """
     order, goes = ctx.inputs.order, ctx.spec.effective_policy != RETAIN
-    # Without a role nobody ever had a credential for the schema: it goes, too, unless somebody else has filled it.
+    # Without a role no credential was ever issued. Such a schema is dropped even under Retain, unless it has data.
     key = await key_of(ctx, claimed.name) if goes or not order.status.get("roleName") else None
     if not key:
         return Schema.ITS_OWN
@@ -212,7 +212,7 @@ def _log_withdrawal(ctx: DatabaseContext, bao: Bao | None, *, withdrawn: bool) -
 
 
 async def _fail_open(ctx: DatabaseContext, guard: WriteGuard) -> None:
-    """The plane is gone, and only the children tell where its parts were: all is tried once, and gates nothing."""
+    """Removal without a plane. The children supply the locations. Each action runs once and blocks no other."""
     bao: Bao | None = None
     claimed: Claimed | None = None
     schema = Schema.UNKNOWN
@@ -226,7 +226,7 @@ async def _fail_open(ctx: DatabaseContext, guard: WriteGuard) -> None:
             schema = await _schema(ctx, bao, guard, claimed, _WITHOUT_PLANE_SECONDS) if claimed else schema
         except OpenBaoError as error:
             _log.error("the ControlPlane is gone, and a schema is kept: %s", error, extra=ctx.log)
-    # The generator goes last: another attempt has to find OpenBao by it.
+    # The generator is deleted last, because a retry needs it to find OpenBao.
     for kind in sorted(removal.KINDS, key=removal.GENERATOR.__eq__):
         with holding_nothing(ctx.log):
             await _sweep(ctx, guard, kind, schema)
@@ -236,8 +236,7 @@ async def _fail_open(ctx: DatabaseContext, guard: WriteGuard) -> None:
 
 
 async def _withdrawn_late(ctx: DatabaseContext, guard: WriteGuard) -> Bao | None:
-    """Where OpenBao is, if leases and role are gone from there. If it does not answer, there must be time left to
-    issue the deletes."""
+    """Removes leases and role, and returns OpenBao's address on success. A short limit leaves time for the deletes."""
     bao = await issuer_of(ctx)
     try:
         withdrawn = await _withdraw(ctx, bao, guard, _WITHOUT_PLANE_SECONDS)
@@ -249,7 +248,7 @@ async def _withdrawn_late(ctx: DatabaseContext, guard: WriteGuard) -> Bao | None
 
 
 async def _claim_left(ctx: DatabaseContext) -> Claimed | None:
-    """The claim of the schema, as its Database tells it."""
+    """The schema's claim, derived from the order's Database."""
     order, marks = ctx.inputs.order, manifests.marks(ctx.inputs.ref, ctx.inputs.order.uid)
     for live in (await ctx.management.list(DATABASE, order.plane_namespace, labels=marks.labels))["items"]:
         found = child(live)
@@ -272,9 +271,11 @@ async def _sweep(ctx: DatabaseContext, guard: WriteGuard, kind: str, schema: Sch
 
 
 async def _drop_claims(ctx: DatabaseContext, guard: WriteGuard, claim: str, schema: Schema) -> None:
-    """Gives the schema's name free. The order's own that stays stays claimed, so that the order gets it back if it
-    is created again; but the claim is no child any more. An order that was taken over from the reference operator
-    claims it now."""
+    """Releases the schema's name, unless the order's schema is retained.
+
+    A retained schema stays claimed, so that a re-created order gets it back, but the claim loses its child labels. An
+    order taken over from the reference operator creates that claim now.
+    """
     await guard.check()
     cluster, order, namespace = ctx.management, ctx.inputs.ref, ctx.inputs.order.plane_namespace
     labels = manifests.marks(order, "").labels
@@ -291,8 +292,10 @@ async def _drop_claims(ctx: DatabaseContext, guard: WriteGuard, claim: str, sche
 
 
 async def _if_served(ctx: DatabaseContext, reading: Awaitable[Answer]) -> Answer | None:
-    """None where nobody serves the kind, of a plane that issues no credentials: it may be without External Secrets and
-    without mariadb-operator, and then there is no such object. Of any other plane that is an error (contracts 14.4)."""
+    """Returns None for an unserved kind if the plane issues no credentials. Otherwise `NotServed` is raised.
+
+    Such a plane may run without External Secrets and mariadb-operator, so the object cannot exist.
+    """
     try:
         return await reading
     except NotServed:

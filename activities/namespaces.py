@@ -1,4 +1,4 @@
-"""Namespaces, as far as a step needs them: the uid, which owner references have, and whether one is being deleted."""
+"""Reads namespaces: the uid for owner references, and the deletion state."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _MOST = 10_000
 
 
 async def read(cluster: Cluster, name: str) -> Object | None:
-    """The namespace; None where we may not read it, as on a cluster that was registered with the rights of before."""
+    """The namespace, or None if it is absent or forbidden, as on a cluster registered with older RBAC rules."""
     try:
         return await cluster.get(NAMESPACE, None, name)
     except ClusterError as error:
@@ -26,7 +26,7 @@ class Namespaces:
         self._uids: dict[str, str] = {}
 
     async def uid(self, cluster: Cluster, name: str, order: str) -> str:
-        """The uid of the namespace that the order of this uid is in; empty where we may not read it."""
+        """The namespace's uid, cached under the order's uid. Empty if the namespace cannot be read."""
         if order not in self._uids:
             found = await read(cluster, name)
             if found is None:

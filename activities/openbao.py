@@ -1,6 +1,6 @@
-"""OpenBao's database roles and their leases: one login per session, revoked at its end whatever happened.
+"""OpenBao's database roles and their leases. Each session logs in once and always revokes its token at the end.
 
-hvac blocks, so a session works in a thread of a pool of its own.
+hvac blocks, so sessions use a dedicated thread pool.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class OpenBao:
 
     @asynccontextmanager
     async def session(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> AsyncIterator[Session]:
-        """Logged in as ourselves. `pair` has the keys of a TLS Secret; no request lasts beyond `until` (monotonic)."""
+        """Opens a logged-in session. `pair` is a TLS Secret's data, and `until` the monotonic deadline of requests."""
         busy = OpenBaoError(f"OpenBao gave no answer in time, and other orders already wait for it ({bao.server})")
         async with slots.using(bao.server, busy):
             opening = _in_thread(self._pool, lambda: self._open(bao, dict(pair), until))
@@ -70,18 +70,18 @@ class OpenBao:
         return connection
 
     def _abandon(self, opening: asyncio.Future[OpenBaoConnection]) -> None:
-        """Whoever asked is gone: a login that succeeds all the same is taken back."""
+        """Revokes a login that succeeded after its caller was cancelled."""
         if not opening.cancelled() and opening.exception() is None:
             self._pool.submit(opening.result().close)
 
 
 def _in_thread(pool: ThreadPoolExecutor, work: Callable[[], Answer]) -> asyncio.Future[Answer]:
-    """Runs it in a thread that knows which step it works for: its spans and its log lines belong to that."""
+    """Runs `work` in a thread with the caller's context, so that spans and log lines belong to the step."""
     return asyncio.get_running_loop().run_in_executor(pool, contextvars.copy_context().run, work)
 
 
 class Session:
-    """What a login may do: the roles of orders, and the leases under them."""
+    """Operations on the roles of orders and on their leases."""
 
     def __init__(self, connection: OpenBaoConnection, pool: ThreadPoolExecutor) -> None:
         self._connection = connection
@@ -96,7 +96,7 @@ class Session:
         await self._run(lambda: self._connection.ask("POST", _role(name), role))
 
     async def revoke(self, name: str) -> None:
-        """Revokes what the role has issued and waits for it, so that its users are gone when the role is."""
+        """Revokes the role's leases synchronously, so that its users are gone before the role is deleted."""
         path = f"sys/leases/revoke-prefix/{creds_path(name)}"
         try:
             await self._run(lambda: self._connection.ask("POST", path, {"sync": True}, absent=True))
@@ -106,7 +106,7 @@ class Session:
             raise UsersStay(str(error), error.status, passing=True) from None
 
     async def delete_role(self, name: str) -> None:
-        """Absent is fine."""
+        """Deletes the role if it exists."""
         await self._run(lambda: self._connection.ask("DELETE", _role(name), absent=True))
 
     async def run(self, name: str, role: Body, seconds: float | None = None) -> bool:
@@ -128,7 +128,7 @@ class Session:
         try:
             return await asyncio.shield(asking)
         finally:
-            # Not given up half-way: the token is revoked only after the request that uses it has ended.
+            # Wait even when cancelled, so that the token is not revoked while a request uses it.
             await asyncio.wait([asking])
 
 

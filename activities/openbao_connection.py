@@ -1,7 +1,7 @@
-"""One connection to OpenBao and its token: what goes over the wire, and what is said of what does not come back.
+"""One connection to OpenBao: its token, its requests and its error messages.
 
-Who we are is said in each call and comes from nowhere else: no environment variable, no file of a home, no proxy. The
-client's key exists as a file for the moment in which OpenSSL reads it, in memory, without a name.
+Credentials are passed explicitly. Environment variables, dotfiles and proxies are ignored. The client key is in an
+anonymous in-memory file only while OpenSSL reads it.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _CONNECT_SECONDS = 5.0
 _BODY_LIMIT = 1 << 20
 _NO_ROUTE = "no handler for route"
 _ASK_THERE = (307, 308)
-"""What sends the same request elsewhere. The other redirects may make a read of a write, so they are none to us."""
+"""The redirects that preserve the method. Others may turn a write into a read, so they are not followed."""
 _BOOTSTRAP = (
     "OpenBao lets in whom setup-auth.sh, setup-policies.sh and setup-database-tenant.sh have let in (here: python -m"
     " deploy.openbao): "
@@ -53,7 +53,7 @@ _NOT_ALLOWED = "not an allowed role"
 _OLD_ONBOARDING = f"This database was onboarded before there were orders: run {ONBOARDING} once more. "
 
 _SQL_ERROR = re.compile(r"\bError (\d+)(?: \([0-9A-Z]{5}\))?: ")
-"""How an error of the database begins in OpenBao's answer, with and without the SQL state."""
+"""The prefix of a database error in OpenBao's response, with or without the SQL state."""
 
 _OTHER_AUTHORITY = frozenset({2, 7, 18, 19, 20, 21})
 """OpenSSL's codes (X509_V_ERR_…) for a chain that does not end at a known authority, or is not signed by it. A wrong
@@ -75,7 +75,7 @@ class OpenBaoConnection:
         self._session.trust_env = False
         self._session.adapters.clear()
         self._session.mount("https://", _Pinned(context))
-        # The raw adapter: hvac's client would look for tokens, addresses and certificates around us.
+        # The raw adapter, because hvac's client takes tokens, addresses and certificates from the environment.
         self._adapter = hvac.adapters.RawAdapter(
             base_uri=bao.server,
             token="",
@@ -104,7 +104,7 @@ class OpenBaoConnection:
     def ask(
         self, method: str, path: str, body: Body | None = None, *, absent: bool = False, seconds: float | None = None
     ) -> Body | None:
-        """One request, and what it was answered. None for a 404 where that may be: not for a path nobody serves."""
+        """Sends a request and returns the body. With `absent`, a 404 returns None unless the path has no handler."""
         self._seconds = seconds or self._default_seconds
         name = f"{method} {path.split('/')[0]}"
         with (
@@ -134,7 +134,7 @@ class OpenBaoConnection:
         )
 
     def _answer(self, method: str, path: str, body: Body | None) -> tuple[int, bytes]:
-        """Status and body, from the node that answers: a standby that cannot ask it for us says where it is."""
+        """Returns status and body. Follows one redirect from a standby node to the active node."""
         status, data = 0, b""
         for _ in range(2):
             left = min(self._seconds, self._until - time.monotonic())
@@ -152,7 +152,7 @@ class OpenBaoConnection:
         return status, data
 
     def close(self) -> None:
-        """Takes the token back. That this fails is only logged: it ends by itself within minutes."""
+        """Revokes the token. A failure is only logged, because the token expires within minutes."""
         try:
             if self._adapter.token:
                 self._until = max(self._until, time.monotonic() + _CONNECT_SECONDS)
@@ -164,21 +164,21 @@ class OpenBaoConnection:
             self._session.close()
 
     def _clean(self, text: str) -> str:
-        """Whatever echoes what we sent: not our secrets."""
+        """Redacts our tokens from a text that may echo the request."""
         for secret in (self._jwt, self._adapter.token):
             text = text.replace(secret, "…") if secret else text
         return text
 
 
 class _Session(requests.Session):
-    """One that leaves redirects alone: even where none is to be followed, requests reads the body of one to its end."""
+    """Ignores redirects. Otherwise requests reads a redirect's whole body, even when it does not follow it."""
 
     def get_redirect_target(self, resp: Any) -> None:
         return None
 
 
 class _Pinned(requests.adapters.HTTPAdapter):
-    """Connections by exactly one TLS context: neither requests nor its environment adds an authority to it."""
+    """Uses exactly one TLS context, so that neither requests nor the environment can add an authority."""
 
     def __init__(self, context: ssl.SSLContext) -> None:
         self._context = context
@@ -192,11 +192,11 @@ class _Pinned(requests.adapters.HTTPAdapter):
         return host, {}
 
     def cert_verify(self, conn: Any, url: Any, verify: Any, cert: Any) -> None:
-        """Decided by the context."""
+        """Does nothing, because the TLS context controls verification."""
 
 
 def tls(pair: Mapping[str, bytes]) -> ssl.SSLContext:
-    """TLS 1.2 or newer, trusting this authority alone and showing this certificate: all three or nothing."""
+    """A context for TLS 1.2 or newer that trusts only `ca.crt` and presents the client certificate."""
     lacking = [key for key in ("ca.crt", "tls.crt", "tls.key") if not pair.get(key)]
     if lacking:
         raise OpenBaoError(f"the client certificate for OpenBao is incomplete: no {', '.join(lacking)}", passing=False)
@@ -214,15 +214,15 @@ def tls(pair: Mapping[str, bytes]) -> ssl.SSLContext:
 
 
 def _hint(status: int, path: str, words: str) -> str:
-    """What the operator of OpenBao has to do about this answer."""
+    """The remedy for this response, addressed to OpenBao's operator."""
     if path.startswith(creds_path("")):
         return _OLD_POLICY if status == 403 else _OLD_ONBOARDING if _NOT_ALLOWED in words else ""
-    # Who is let in nowhere is refused; a role or a mount that is missing is no login at all.
+    # A missing permission gives 403. A missing auth role or mount fails the login with 400 or 404.
     return _BOOTSTRAP if status == 403 or (status in (400, 404) and path.startswith("auth/")) else ""
 
 
 def _server(url: str) -> str:
-    """The server that a URL is of; empty where it is none, or none that speaks TLS."""
+    """The URL's origin, or empty if the URL is invalid or not https."""
     try:
         parts = urlsplit(url)
     except ValueError:
@@ -231,7 +231,7 @@ def _server(url: str) -> str:
 
 
 def _body(response: requests.Response, until: float) -> bytes:
-    """The whole body; the time limit of a socket alone would let one that drips go on for ever."""
+    """Reads the body within a deadline. A socket timeout alone would never end a trickling response."""
     data = b""
     while chunk := response.raw.read1(_BODY_LIMIT, decode_content=True):
         data += chunk
@@ -254,7 +254,7 @@ def _parsed(data: bytes) -> Body | None:
 
 
 def _words(data: bytes) -> str:
-    """What it said: its errors, else the whole answer as it is."""
+    """The response's `errors`, or else its whole body."""
     errors = (_parsed(data) or {}).get("errors")
     if isinstance(errors, list) and errors:
         return "; ".join(" ".join(str(error).split()) for error in errors)
@@ -262,7 +262,7 @@ def _words(data: bytes) -> str:
 
 
 def _innermost(error: BaseException) -> BaseException:
-    """The error that the others only pass on."""
+    """The root cause inside nested errors."""
     inner: Any = error
     while True:
         nested = getattr(inner, "reason", None)
@@ -274,18 +274,18 @@ def _innermost(error: BaseException) -> BaseException:
 
 
 def _untrusted(cause: BaseException) -> bool:
-    """Whether one side does not know the authority of the other's certificate."""
+    """True if either side does not trust the authority of the other's certificate."""
     if isinstance(cause, ssl.SSLCertVerificationError):
         return cause.verify_code in _OTHER_AUTHORITY
     return getattr(cause, "reason", None) == "TLSV1_ALERT_UNKNOWN_CA"
 
 
 def _plainly(inner: BaseException) -> str:
-    """The cause in words, without addresses of objects."""
+    """Describes the cause, without Python object addresses."""
     text = re.sub(r"<[^>]* object at 0x[0-9a-f]+>: ?|\w+\(host='[^']*', port=\d+\): ?", "", str(inner))
     named = f"{type(inner).__name__}: {text}" if text else type(inner).__name__
     refused = isinstance(inner, ssl.SSLError | ConnectionError | http.client.RemoteDisconnected)
     if refused and not isinstance(inner, ssl.SSLCertVerificationError | ConnectionRefusedError):
-        # It sees our certificate only after we have begun to speak, so what it thinks of it may be lost on the way.
+        # The server checks our certificate only after we start sending, so its TLS alert may be lost.
         named += " (a client certificate that has expired, or is of another authority, is refused like this)"
     return named

@@ -1,7 +1,6 @@
-"""The steps that every kind of order shares: admit, examine, report, release, settle.
+"""The activities that all kinds share: admit, examine, report, release and settle.
 
-They read and write orders and read planes; what a reading means is decided in `workflows.reconcile.gates` and by the
-kind's own judge.
+They read and write orders, and read planes. `workflows.reconcile.gates` and the kinds make the decisions.
 """
 
 from __future__ import annotations
@@ -61,7 +60,7 @@ class Orders:
                     return Admitted(state=State.GONE)
                 if isinstance(error, Conflict) or another_attempt(error):
                     raise
-                return admitted.model_copy(update={"trouble": str(error)})  # a policy, say: the order is to tell
+                return admitted.model_copy(update={"trouble": str(error)})  # e.g. a policy; shown in the status
             _log.info("finalizer set", extra={"order": ref.workflow_id})
             order = admitted.order.model_copy(
                 update={"finalized": True, "resource_version": live["metadata"]["resourceVersion"]}
@@ -126,7 +125,7 @@ class Orders:
         # Both times are the server's: a worker whose clock is wrong must not refresh too early or never.
         age = (info.started_time - info.scheduled_time).total_seconds()
         due = wait.refresh is not None and age > wait.refresh - 1
-        # The pass that began this wait has just read everything: the first attempt only says when to look.
+        # The preceding reconciliation has just read everything, so the first attempt only schedules the next.
         if due or (info.attempt > 1 and (wait.blind or await self._moved_on(wait))):
             return
         delay = wait.every if wait.refresh is None else max(1.0, min(wait.every, wait.refresh - age))
@@ -138,7 +137,7 @@ class Orders:
         )
 
     async def _moved_on(self, wait: Wait) -> bool:
-        """Whether a pass would find, or do, anything else than was reported. A read that fails is for the pass."""
+        """True if a reconciliation would write or report something new, or if the check fails."""
         try:
             admitted, _, _ = await self._read(wait.ref, gated=not wait.tearing_down)
             expected = State.DELETING if wait.tearing_down else State.PRESENT
@@ -164,7 +163,7 @@ class Orders:
             return True
 
     async def _state(self, ref: OrderRef, admitted: Admitted) -> Admitted:
-        """With how the order stands if it is at rest, or else with the name of its cluster that its children carry."""
+        """Adds the outcome of an order that is still Ready, and the cluster name that its children carry."""
         found = await self._found(ref, admitted)
         if found is None and ref.cluster and not admitted.refused:
             try:
@@ -176,10 +175,10 @@ class Orders:
         return admitted.model_copy(update={"found": found, "made_on": ref.made_on})
 
     async def _found(self, ref: OrderRef, admitted: Admitted) -> Outcome | None:
-        """How an order that was Ready stands, if a look finds it so still; None leaves it to the steps.
+        """The outcome of a Ready order if a read-only check confirms it. None means that the steps must run.
 
-        Most passes find nothing to do, and this one activity is then all of them. An order that was not Ready would
-        only be looked at twice.
+        Most reconciliations have nothing to do and end with this activity. An order that was not Ready is not checked,
+        because the steps would repeat the reads.
         """
         if admitted.refused or not admitted.order.was_ready:
             return None
@@ -187,7 +186,7 @@ class Orders:
         try:
             result = await self._runner.check(StepInput(ref=ref, order=admitted.order, plane=admitted.plane))
         except (ClusterError, OpenBaoError):
-            return None  # the steps meet it as well, and say it on their own conditions
+            return None  # the steps get the same error and report it on their own conditions
         if result.due or not all(verdict.status for verdict in result.outcome.verdicts):
             return None
         for condition in kind.conditions:
@@ -238,7 +237,7 @@ class Orders:
         return read.model_copy(update={"order": read.order.model_copy(update={"namespace_uid": uid})})
 
     def _owes_finalizer(self, ref: OrderRef, admitted: Admitted) -> bool:
-        """The finalizer comes before every child, and only where there can be one; a paused order gets none."""
+        """True if the finalizer must be set now: before the first possible child, and never on a paused order."""
         kind, order, plane = self._kinds[ref.kind], admitted.order, admitted.plane
         if order.finalized or order.paused or gates.cluster_name(ref) or gates.order_name(ref):
             return False
@@ -264,7 +263,7 @@ def _with_plane_pause(read: Admitted) -> Admitted:
 
 
 def _says(status: Object) -> str:
-    """A status in a few words: its conditions without what they say to people."""
+    """Type, status and reason of each condition, for the log."""
     return ", ".join(f"{c['type']} {c['status']} {c['reason']}" for c in status.get("conditions") or ())
 
 

@@ -1,4 +1,4 @@
-"""Passwords: made here, and nowhere but in a Kubernetes Secret after that."""
+"""Generates passwords. A step writes them only to Kubernetes Secrets."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ _WANTED = ("[a-z]", "[A-Z]", "[0-9]", "[_-]")
 
 
 def new() -> str:
-    """32 random bytes, URL-safe base64 without padding: 43 characters of `[A-Za-z0-9_-]` (contracts 4.7).
+    """32 random bytes as URL-safe base64 without padding: 43 characters of `[A-Za-z0-9_-]`.
 
-    Each kind of character is in it, because Keystone's `password_regex` may want that.
+    Every character class occurs, because Keystone's `password_regex` may require that.
     """
     while True:
         password = secrets.token_urlsafe(32)

@@ -1,6 +1,8 @@
-"""An order's children during one step: what is seen of them, and every write to them, for every kind of order.
+"""Reads, watches and writes an order's children during one step.
 
-What a child means is decided in `workflows.reconcile`; which writes come next, by the kind's judge.
+A step loads children into a `Projection` and calls `drive` with its kind's pure decision function. `drive` performs the
+requested writes, waits briefly for the controllers' events, and decides again. `workflows.reconcile` interprets the
+children.
 """
 
 from __future__ import annotations
@@ -35,17 +37,19 @@ from workflows.reconcile.verdict import Act, Write
 _log = logging.getLogger(__name__)
 
 LINGER_SECONDS = 6.0
-"""How long a step that has just written or heard stays to see what comes of it: K-ORC answers in about a second, and
-what is heard here saves a ring, a pass and their requests."""
+"""How long a step waits for the next event after a write or an event.
+
+K-ORC reacts in about a second, and an event received here saves a signal and a reconciliation.
+"""
 
 _MOST_WRITES = 12
-"""Rounds of writes of one step."""
+"""Maximum rounds of writes in one step."""
 _MOST_ALIKE = 3
-"""Rounds that want the very same; then somebody changes back what is written."""
+"""Maximum consecutive rounds with identical writes. More mean that the writes are being reverted."""
 
 
 class Decided(Protocol):
-    """What a judge answers, as far as it is acted on."""
+    """The part of a decision that `Projection.drive` acts on."""
 
     @property
     def do(self) -> tuple[Write, ...]: ...
@@ -58,17 +62,18 @@ D = TypeVar("D", bound=Decided)
 
 
 class Projection:
-    """The children of one order, seen and written by one step. A context: what it follows ends with it.
+    """One step's view of an order's children. Leaving the context ends its watches.
 
-    marks    by what the order's children are known
-    pen      the right to write; without one this only looks
-    fill     adds to a Secret's body what no judge may see
+    marks      identify the order's children
+    guard      the write guard; without it the projection is read-only
+    fill       adds the values to a Secret's body, which decisions must not receive
     elsewhere  the clusters of objects that are not on the management cluster, by `Kind` or `Kind/name`
+    may_lack   kinds that count as empty if they are not served
+    uid        the order's uid
+    ids        the Keystone ids in the order's status, by the kind of their child
     resources  the kinds of children that `KINDS` lacks
-    may_lack  kinds that need not be served: nothing is there of one that is not
-    uid      the order's
-    ids      which resources in Keystone the order's status names, by the kind of their child
-    created  keys of the children that this step made
+
+    The attribute `created` has the keys of the children that this step created by an apply.
     """
 
     def __init__(
@@ -130,7 +135,7 @@ class Projection:
         )
 
     async def get(self, *bodies: Body) -> None:
-        """Reads these children by name, whosever they are."""
+        """Reads these objects by name, regardless of their owner."""
         await asyncio.gather(
             *(self._get(body["kind"], body["metadata"]["namespace"], body["metadata"]["name"]) for body in bodies)
         )
@@ -138,19 +143,20 @@ class Projection:
     async def list(
         self, namespace: str, kinds: Iterable[str], *, any_owner: bool = False, contents: bool = False
     ) -> None:
-        """Reads all objects of these kinds that carry the order's labels, or all.
+        """Reads the objects of these kinds that carry the order's labels.
 
-        contents  also what is in Secrets; without it nothing but their metadata
+        any_owner  also read objects without these labels
+        contents   read the data of Secrets, not only their metadata
         """
         await asyncio.gather(*(self._list(kind, namespace, any_owner, contents) for kind in kinds))
 
     async def held(self, namespace: str, names: Collection[str]) -> frozenset[str]:
-        """Those of these claims that the order holds."""
+        """The claims among `names` that the order holds."""
         holders = await asyncio.gather(*(claims.holder_of(self._cluster, namespace, name) for name in names))
         return frozenset(name for name, holder in zip(names, holders, strict=True) if holder == self._ref.workflow_id)
 
     def take(self, kind: str, raw: Object | None) -> None:
-        """What somebody else has read of an object."""
+        """Adds an object that the caller has read."""
         if raw is not None:
             self._learn(kind, raw)
 
@@ -173,7 +179,7 @@ class Projection:
         self._streams[asyncio.create_task(stream)] = kind, namespace
 
     async def _preview(self, decide: Callable[[Seen], D]) -> D:
-        """What the judge says, without a write; whose a claim is can be read, so that a loser is told as such."""
+        """Decides without writing. Claims are read instead of taken, so that a collision is still reported."""
         decision = decide(self.seen)
         asked = [write for write in decision.do if write.act is Act.CLAIM]
         for write in asked:
@@ -181,7 +187,7 @@ class Projection:
         return decide(self.seen) if asked else decision
 
     async def drive(self, decide: Callable[[Seen], D]) -> D:
-        """Writes what the judge wants until it wants nothing, and stays a while for the answer to each write."""
+        """Decides and writes until no write is due, waiting briefly for the effect of each round."""
         if self._guard is None:
             return await self._preview(decide)
         until, rounds, alike, waited = 0.0, 0, 0, False
@@ -207,7 +213,7 @@ class Projection:
         return decision
 
     def _refuse_to_fight(self, writes: Iterable[Write]) -> None:
-        """Raises `ChangedBack` if an apply is among what was written again and again."""
+        """Raises `ChangedBack` if the repeated writes include an apply."""
         for write in writes:
             live = self._children.get(key(write.kind, write.namespace, write.name))
             if write.act is Act.APPLY and live is not None:
@@ -217,21 +223,23 @@ class Projection:
                 )
 
     def _lingering(self) -> float:
-        """Until when an answer is waited for from now on, after a write or another answer."""
+        """The deadline for the next event, counted from now."""
         return time.monotonic() + min(LINGER_SECONDS, self._write_guard().left)
 
     # -- writes -------------------------------------------------------------------------------------------------
 
     async def _write(self, writes: Iterable[Write]) -> None:
-        """In this order, but for siblings that are made: they go side by side, and all end before the first failure
-        is raised. Claims do not: of two orders that want the same two identities each could get one.
+        """Performs the writes in order. Consecutive creates or applies of one kind run concurrently.
+
+        All of those finish before the first failure is raised. Claims are sequential, because two orders that want the
+        same two identities could otherwise get one each.
         """
         for (act, _), alike in groupby(writes, key=lambda write: (write.act, write.kind)):
             if act not in (Act.CREATE, Act.APPLY):
                 for write in alike:
                     await self._act(write)
                 continue
-            await self._write_guard().check()  # once, before each of them would look at the order
+            await self._write_guard().check()  # up front, or each concurrent write would read the order
             await side_by_side(*map(self._act, alike))
 
     async def _act(self, write: Write) -> None:
@@ -255,7 +263,7 @@ class Projection:
                 await self._detach(kind, live, write.body.get("spec") or {})
 
     def _log_write(self, done: str, kind: str, namespace: str, name: str, level: int = logging.INFO) -> None:
-        """One line for each effect; none for a write that turned out to be none."""
+        """Logs a write that had an effect."""
         _log.log(level, done, extra={"order": self._ref.workflow_id, "child": f"{kind} {namespace}/{name}"})
 
     async def _claim(self, write: Write) -> None:
@@ -276,7 +284,7 @@ class Projection:
             self._claims[write.name] = holder
 
     async def _create(self, kind: Kind, write: Write) -> None:
-        """An object that has the name already is not touched, whosever it is."""
+        """Creates the object. An existing object of that name is only read, regardless of its owner."""
         namespace = write.body["metadata"]["namespace"]
         try:
             self._written(write.kind, await self._at(write.kind, write.name).create(kind, self._fill(write.body)))
@@ -297,10 +305,12 @@ class Projection:
             self._log_write("child changed", write.kind, body["metadata"]["namespace"], write.name)
 
     async def _delete(self, kind: Kind, child: KorcObject, *, exact: bool = False) -> None:
-        """Deletes a child of the order. A managed one without an id goes only as it was judged: K-ORC, which deletes
-        such a one by name, may have begun to make it since.
+        """Deletes a child of the order.
 
-        exact  any other, too, only as it was judged
+        A managed child without an id is deleted only if it is unchanged since the decision. K-ORC deletes its resource
+        by name, and may have started to create it in the meantime.
+
+        exact  require any other child to be unchanged, too
         """
         meta = child.metadata
         if child.deleting or not self._marks.own(meta):
@@ -316,7 +326,7 @@ class Projection:
             self._log_write("child deleted", kind.kind, meta.namespace, meta.name)
 
     async def _unlatch(self, kind: Kind, child: KorcObject) -> None:
-        """Clears `Progressing` so that K-ORC tries again; a wrong moment is seen by the next pass (contracts 4.14)."""
+        """Clears `Progressing` so that K-ORC retries. A conflict is left to a later decision."""
         meta = child.metadata
         kept: list[dict[str, Any]] = [
             condition.model_dump(mode="json", by_alias=True, exclude_none=True)
@@ -341,9 +351,9 @@ class Projection:
         self._written(kind.kind, live)
 
     async def _patch(self, kind: Kind, child: KorcObject, body: Object, *, exact: bool = False) -> None:
-        """Sets fields of that very object, if it is still there.
+        """Patches the object with this uid, if it still exists.
 
-        exact  nobody may have written it since it was read; otherwise whatever else is written to it meanwhile stays
+        exact  fail if it has changed since it was read; otherwise concurrent changes are kept
         """
         meta = child.metadata
         only = {"uid": meta.uid, **({"resourceVersion": meta.resource_version} if exact else {})}
@@ -358,9 +368,9 @@ class Projection:
             self._written(kind.kind, live)
 
     async def _detach(self, kind: Kind, child: KorcObject, more: Object) -> None:
-        """Makes the child's controller forget what it made of it instead of deleting that, when the child goes.
+        """Makes the child's controller keep the external resource when the child is deleted.
 
-        more  what else its spec is to say
+        more  further spec fields to set
         """
         meta, pushed = child.metadata, kind.kind == "PushSecret"
         spec = {"deletionPolicy": "None"} if pushed else {"managedOptions": {"onDelete": "detach"}}
@@ -401,7 +411,7 @@ class Projection:
 
     @contextmanager
     def _unless_unserved(self, kind: str) -> Iterator[None]:
-        """Around a read: there is nothing of a kind that nobody serves, where the order can do without."""
+        """Wraps a read. An unserved kind counts as empty if it is in `may_lack`."""
         try:
             yield
         except NotServed as error:
@@ -411,13 +421,13 @@ class Projection:
             _log.debug("nothing is there: %s", error, extra={"order": self._ref.workflow_id})
 
     def _written(self, kind: str, raw: Object) -> None:
-        """Takes the answer to a write; what came after the first of a kind is heard when somebody listens."""
+        """Records a write's response. A later subscription starts at the first version recorded for the kind."""
         meta = raw["metadata"]
         self._since.setdefault((kind, meta["namespace"]), meta["resourceVersion"])
         self._learn(kind, raw)
 
     def _learn(self, kind: str, raw: Object, *, partial: bool = False) -> None:
-        """Takes an object as it is now; a version that is no newer than what is known already is no news."""
+        """Records an object, unless this version or a newer one is already recorded."""
         child = child_of(raw).model_copy(update={"partial": partial})
         name = key(kind, child.metadata.namespace, child.metadata.name)
         known = self._children.get(name)
@@ -430,7 +440,7 @@ class Projection:
         self._moved.set()
 
     async def _change(self, until: float) -> bool:
-        """Waits for news of any kind that was seen; False when none came in time, or nobody waits any more."""
+        """Waits for an event of any observed kind. False on a timeout, or if `slots` does not allow the wait."""
         if until <= time.monotonic():
             return False
         places = {place for place in self._places if place[0] != "Secret"}
@@ -448,7 +458,7 @@ class Projection:
         return f"K-ORC in {min(planes)}" if planes else f"controllers of {self._ref.kind}"
 
     def _subscribe(self, kind: str, namespace: str) -> None:
-        """Hears of the order's objects of one kind, from the first answer on that told of any."""
+        """Subscribes to a shared watch for the order's objects of one kind, from the first recorded version."""
 
         def told(event: Event) -> None:
             raw, meta = event["object"], event["object"]["metadata"]
@@ -474,11 +484,11 @@ class Projection:
         *,
         contents: bool = False,
     ) -> None:
-        """Hears of the order's objects of one kind, by a watch of its own: of all that are there, and then of changes.
+        """Runs a dedicated watch on the order's objects of one kind: the existing ones first, then changes.
 
-        name      hears of the object of that name instead, whatever its labels
-        contents  reads what was heard of, for of Secrets nothing but their metadata is told
-        A watch that fails just ends, unless it is yet to say what is there.
+        ready     completes after the existing objects, or receives an earlier error; later errors only end the watch
+        name      watch the object of this name instead, regardless of its labels
+        contents  get the object after each event, because a watch on Secrets delivers only metadata
         """
         partial = kind == "Secret"
         options: dict[str, Any] = {"name": name} if name else {"labels": self._marks.labels}
@@ -527,7 +537,7 @@ class Projection:
 
 
 def child_of(raw: Object) -> KorcObject:
-    """An object as judges see it: of a Secret's values what stands for them."""
+    """The object as decisions receive it. A Secret's values are replaced by fingerprints."""
     if "data" in raw and raw.get("kind", "Secret") == "Secret":
         values = {key: b64decode(value) for key, value in (raw["data"] or {}).items()}
         raw = {**raw, "data": {key: fingerprint(value) for key, value in values.items()}}
@@ -535,14 +545,14 @@ def child_of(raw: Object) -> KorcObject:
 
 
 async def apply_onto(cluster: Cluster, kind: Kind, body: Object, uid: str | None) -> Object:
-    """Applies onto the very object that was read, or onto none (contracts 14.5). `Conflict` if it is another now."""
+    """Applies to the object with this uid, or without force if none was read. Raises `Conflict` if it was replaced."""
     if uid is not None:
         body = {**body, "metadata": {**body["metadata"], "uid": uid}}
     return await cluster.apply(kind, body, force=uid is not None)
 
 
 def _newer(one: KorcObject, other: KorcObject) -> bool:
-    """Versions of one object are compared as numbers, as Kubernetes has come to allow."""
+    """Compares two resource versions of one object numerically, which Kubernetes now permits."""
     versions = one.metadata.resource_version, other.metadata.resource_version
     with suppress(ValueError):
         return int(versions[0]) > int(versions[1])

@@ -1,9 +1,9 @@
-"""Under which name the order of a target cluster is served, where its cluster has, or had, more than one.
+"""Chooses the name under which an order is served if its target cluster has, or had, several names.
 
-A cluster has a name for each Secret that registers it. An order that two registrations reach has the same uid under
-both, and is served under the older one. Children carry the name that the cluster had when they were made. If that
-registration is gone, the order's claim still has the name: each identity has one claim, so the claim on what the
-order's status reports is the order's own, whatever cluster it names.
+A cluster has one name per registration Secret. An order that two registrations reach has the same uid under both, and
+is served under the older one. Children carry the name that the cluster had at their creation. If that registration is
+gone, the order's claim still has the name. Each identity has one claim, so the claim on the identity in the order's
+status belongs to the order, even if it names another cluster.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ from workflows.reconcile.steps import OrderSeen
 _log = logging.getLogger(__name__)
 
 _APART_SECONDS = 600.0
-"""How long two registrations count as two clusters. Not for ever: an order may be deleted between two reads."""
+"""How long two registrations count as different clusters. It expires, as an order may be deleted between two reads."""
 _SILENT_SECONDS = 60.0
-"""How long a registration whose cluster did not answer is not asked again."""
+"""How long a registration is skipped after its cluster failed to respond."""
 _ANSWER_SECONDS = 2.0
 _LISTED_SECONDS = 30.0
 
@@ -42,11 +42,11 @@ class Reach(Enum):
 
 
 class AnotherName(Exception):
-    """An order may be served under another name of its cluster; the text says what to do."""
+    """An order may be served under another name of its cluster. The message gives the remedy."""
 
 
 class Registered:
-    """The names of target clusters, as the steps ask for them."""
+    """Resolves the names of target clusters for the steps."""
 
     def __init__(self, clusters: Clusters, registry: Registry) -> None:
         self._registry = registry
@@ -67,10 +67,10 @@ class Registered:
         return tuple(each.name for each, reach in zip(every, reached, strict=True) if reach is Reach.SAME)
 
     async def with_children(self, ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> OrderRef:
-        """The order with the name of its cluster that its children carry. Raises `AnotherName` if they may be those of
-        another order.
+        """The order's reference with the cluster name that its children carry.
 
-        The claim passes to the order as it is named now, unless the order is paused.
+        Transfers the claim to the order's current name, unless the order is paused. Raises `AnotherName` if the
+        children may belong to another order.
         """
         name = self._registry[ref.kind].claim(ref, order, plane) if ref.cluster else ""
         lease = await self._clusters.management.get(LEASE, order.plane_namespace, name) if name else None
@@ -89,7 +89,7 @@ class Registered:
         return ref.under((labelled or holder).cluster)
 
     async def _passes(self, holder: OrderRef, ref: OrderRef, uid: str) -> bool:
-        """Whether that order's claim is this order's: its registration is gone, or reaches this order."""
+        """True if the holder's claim belongs to this order: its registration is gone, or reaches this order."""
         every = await self._registrations()
         other = next((each for each in every if each.name == holder.cluster), None)
         own = next((each for each in every if each.name == ref.cluster), None)

@@ -1,7 +1,7 @@
-"""Whether External Secrets can still take back what it has pushed.
+"""Determines whether External Secrets can still delete the data that it has pushed.
 
-The API server is asked for the store. External Secrets' own message is no proof: it ends in "not found" as well when
-the store exists and lacks its client certificate, and it stays when a store comes back.
+The store is read from the API server, because External Secrets' message is unreliable. It also ends in "not found" if
+the store only lacks its client certificate, and it remains after a store is restored.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from workflows.api.meta import find
 
 
 async def lost(cluster: Cluster, pushes: Iterable[KorcObject], *, last: bool = False) -> frozenset[str]:
-    """The names of those PushSecrets that nobody can take back any more.
+    """The names of the PushSecrets whose data can no longer be deleted.
 
-    last  nobody will ask again. So it counts that the namespace is being deleted, and will take the store along
+    last  this is the final check, so a store in a terminating namespace counts as gone
     """
     return frozenset({push.metadata.name for push in pushes if await _lost(cluster, push, last)})
 
@@ -28,9 +28,9 @@ async def _lost(cluster: Cluster, push: KorcObject, last: bool) -> bool:
     for ref in push.spec.get("secretStoreRefs") or ():
         kind = STORE_KINDS.get(ref.get("kind") or SECRET_STORE.kind)
         if kind is None or not ref.get("name"):
-            return False  # only External Secrets can tell which stores these are
+            return False  # only External Secrets can resolve this reference
         if await cluster.get(kind, namespace if kind is SECRET_STORE else None, ref["name"]) is not None:
-            # What the store logs in with is gone as well, and cannot be made anew there.
+            # The store exists, but its missing credentials cannot be re-created in a terminating namespace.
             ready = find(push.status.conditions, "Ready")
             missing = ready is not None and ready.status != "True" and "not found" in ready.message
             return (last or missing) and await _terminating(cluster, namespace)
@@ -38,6 +38,6 @@ async def _lost(cluster: Cluster, push: KorcObject, last: bool) -> bool:
 
 
 async def _terminating(cluster: Cluster, namespace: str) -> bool:
-    """Whether the namespace is being deleted: then nothing can be created there any more."""
+    """True if the namespace is being deleted, so that nothing can be created in it."""
     found = await namespaces.read(cluster, namespace)
     return found is not None and "deletionTimestamp" in found["metadata"]

@@ -1,6 +1,6 @@
-"""Watches that steps share, whoever waits for a kind in a namespace.
+"""Watches shared by all steps that wait for the same kind in the same namespace.
 
-A watch takes a connection of its own: to open one costs as much as three requests, and a step waits a second or less.
+A watch needs its own connection. Opening it costs as much as three requests, while a step waits a second or less.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ if TYPE_CHECKING:
     from workflows.api.kinds import Kind
 
 Event = dict[str, Any]
-"""What a watch tells: `{type, object}`."""
+"""A watch event: `{type, object}`."""
 
 KEPT_SECONDS = 5.0
-"""How long a watch stays open for the next one to wait there."""
+"""How long an unused watch stays open for the next subscriber."""
 
 _LASTS_SECONDS = 600
 _SILENT_SECONDS = 5.0
-"""After which a watch is opened anew: its connection may be dead, and steps wait hardly longer."""
+"""A watch is reopened after this much silence, because its connection may be dead and steps wait little longer."""
 _PAUSE_SECONDS = 0.2
 _REMEMBERED = 128
 
@@ -33,7 +33,7 @@ _log = logging.getLogger(__name__)
 
 
 class Watch(Protocol):
-    """How a cluster is watched."""
+    """The signature of `Cluster.watch`."""
 
     def __call__(
         self, kind: Kind, namespace: str | None, resource_version: str, *, seconds: int, silence: float
@@ -50,12 +50,12 @@ class Watches:
     def subscribe(
         self, kind: Kind, namespace: str, since: str, listener: Callable[[Event], None]
     ) -> Callable[[], None]:
-        """Tells the listener what a watch from the version `since` would, until what this answers is called."""
+        """Calls the listener with every event after version `since`. Returns a function that unsubscribes."""
         place, version = (kind, namespace), int(since)
         shared = next((each for each in self._open if each.place == place and each.since <= version), None)
         if shared is None:
             shared = _Shared(place, version)
-            # It outlives the step that asks first, so it is none of its trace or its log.
+            # The watch outlives its first subscriber, so it must not inherit that step's trace or log context.
             self._open[shared] = asyncio.get_running_loop().create_task(self._follow(shared), context=Context())
         shared.add(version, listener)
 
@@ -72,7 +72,7 @@ class Watches:
         await asyncio.gather(*self._open.values(), return_exceptions=True)
 
     async def _follow(self, shared: _Shared) -> None:
-        """Whatever ends a watch, the next one begins where it was; with all that is there, when that is too old."""
+        """Resumes an ended watch at its last version, or with all existing objects if that version is too old."""
         at, version = shared.since, str(shared.since)
         try:
             while True:
@@ -96,9 +96,9 @@ class Watches:
 
 
 class _Shared:
-    """One open watch: who listens, and what it told lately, for one who comes a moment after his object's first news.
+    """One open watch, with its listeners and a buffer of recent events for late subscribers.
 
-    since  the version after which nothing that it told is forgotten
+    since  the buffer has all events after this version
     """
 
     def __init__(self, place: tuple[Kind, str], since: int) -> None:
