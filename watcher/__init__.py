@@ -1,1 +1,1 @@
-"""The watcher: hears what happens in the clusters and rings the orders that it concerns."""
+"""The watcher: an informer that watches the clusters and signals the workflows of the affected orders."""

@@ -1,7 +1,7 @@
-"""`python -m watcher`: settings, checks, then the active replica's work or waiting for it, until SIGTERM.
+"""`python -m watcher`: loads the settings, runs the start checks, then leads or stands by until SIGTERM.
 
-What can be foreseen ends as one sentence on standard error and exit code 1; a server that is down is waited for. The
-process ends by `os._exit`: the interpreter's own way out has been seen to abort in the Temporal SDK's threads.
+An expected error prints one sentence to standard error and exits with 1. An unreachable server is retried. The process
+ends with `os._exit`, because normal interpreter shutdown can abort in the Temporal SDK's threads.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _END_SECONDS = 4.0
 
 
 async def main(settings: WatcherSettings, registry: Registry, telemetry: Telemetry) -> None:
-    """Runs until SIGTERM or SIGINT. Raises one of the foreseen errors when it cannot start."""
+    """Runs until SIGTERM or SIGINT. If it cannot start, it raises one of the errors that `run` reports."""
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
@@ -70,7 +70,7 @@ async def _work(settings: WatcherSettings, registry: Registry, telemetry: Teleme
     health.phase = "waiting for Temporal"
     client = await connect(settings, identity=identity, runtime=telemetry.runtime)
     await _check_search_attributes(client)
-    # What is loaded by now stays for good. Each full collection went through it all, and held every ring up.
+    # Everything loaded so far is permanent. Scanning it in each full collection would delay the signals.
     gc.collect()
     gc.freeze()
 
@@ -106,7 +106,7 @@ async def _check_search_attributes(client: Client) -> None:
 
 
 def run(registry: Registry = REGISTRY) -> int:
-    """The program; answers its exit code."""
+    """Runs the watcher and returns the exit code."""
     try:
         settings = load(WatcherSettings)
     except BadSettings as error:

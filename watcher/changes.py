@@ -1,7 +1,7 @@
-"""What a change is: of each kind of object, what a judge reads of it, as one digest.
+"""Defines a relevant change for each kind of object: the fields that decisions read, reduced to a digest.
 
-Two sights of an object with equal digests are the same news. Our own status and finalizer writes are in none of them,
-so that serving an order never wakes it again.
+An event that leaves the digest unchanged is ignored. No digest includes an order's status or finalizers, so our own
+writes to an order do not trigger another reconciliation.
 """
 
 from __future__ import annotations
@@ -17,28 +17,29 @@ from workflows.reconcile.kind import Reference
 from workflows.reconcile.times import seconds
 
 PLANE_GATES = ("AdminCredentialReady", "DBCredentialsReady")
-"""The conditions of a ControlPlane whose flip lets orders through or stops them."""
+"""The conditions of a ControlPlane that admit or block orders."""
 
 JOINS = ("roleID", "userID", "projectID", "serviceID")
-"""What K-ORC says of an assignment or an endpoint that judges compare with the ids of the children it was made of."""
+"""The ids in the status of an assignment or endpoint. Decisions compare them with the referenced children's ids."""
 
 _STOPPED = (korc.INVALID_CONFIGURATION, korc.UNRECOVERABLE)
 
 
 def digest(facts: object) -> bytes:
-    """Sixteen bytes that stand for the facts; what is kept of every object that was ever seen."""
+    """A 16-byte hash of the facts, which the watcher stores instead of the object."""
     return hashlib.blake2b(json.dumps(facts, sort_keys=True, default=str).encode(), digest_size=16).digest()
 
 
 def order(found: Object) -> object:
-    """Orders: what people write. Status and finalizers are our own writing."""
+    """Orders: the fields that users write, without status and finalizers."""
     meta = _meta(found)
     return [_life(meta), meta.get("generation"), meta.get("labels") or {}, meta.get("annotations") or {}]
 
 
 def ours(found: Object) -> tuple[bool, bool]:
-    """Whether an order has our finalizer, and says anything. Both are our writing; but `kubectl replace` takes
-    the finalizer off, and a deletion would then leave everything behind.
+    """Whether the order has our finalizer, and whether it has conditions.
+
+    Losing either is a change. `kubectl replace` removes the finalizer, and a deletion would then orphan the children.
     """
     finalizers = _meta(found).get("finalizers") or []
     return any(str(each).startswith("c5c3.io/") for each in finalizers), bool(conditions_of(found))
@@ -52,26 +53,26 @@ def plane(found: Object) -> object:
 
 
 def declared(found: Object) -> object:
-    """Secret stores: what people write in their spec."""
+    """Secret stores: spec and deletion."""
     meta = _meta(found)
     return [_life(meta), meta.get("generation")]
 
 
 def child(found: Object) -> object:
-    """K-ORC children: identity, ownership, desired state, and what K-ORC found out (but not since when)."""
+    """K-ORC children: identity, ownership, spec, and status without timestamps."""
     meta = _meta(found)
     conditions = [
         [c.get(field) for field in ("type", "status", "reason", "message", "observedGeneration")]
         for c in conditions_of(found)
     ]
-    # K-ORC writes the id a moment before it says that all is well: half of one piece of news.
+    # K-ORC writes the id just before the conditions. Both writes count as one change.
     known = ids(found) if conditions else ()
     owners = meta.get("ownerReferences") or []
     return [_life(meta), meta.get("generation"), meta.get("labels") or {}, owners, known, conditions]
 
 
 def ids(found: Object) -> tuple[str, ...]:
-    """Which resource in Keystone a child stands for, and of which others that is made; empty where it is not told."""
+    """The child's Keystone id, followed by the ids in `JOINS`. An id that is not reported is empty."""
     status = found.get("status")
     told = status if isinstance(status, dict) else {}
     resource = told.get("resource")
@@ -80,7 +81,7 @@ def ids(found: Object) -> tuple[str, ...]:
 
 
 def user(found: Object) -> object:
-    """A K-ORC User: as every child, the password that Keystone has by now, and whether a new one is asked for."""
+    """K-ORC Users: the fields of `child`, the applied password, and whether a rotation is requested."""
     status = found.get("status")
     resource = status.get("resource") if isinstance(status, dict) else None
     applied = resource.get("appliedPasswordRef") if isinstance(resource, dict) else None
@@ -89,7 +90,7 @@ def user(found: Object) -> object:
 
 
 def delivery(found: Object) -> object:
-    """PushSecret and ExternalSecret: whose and which they are, and how their last sync went (but not when)."""
+    """PushSecrets and ExternalSecrets: identity, `written`, and the last sync's result without its time."""
     meta, status = _meta(found), found.get("status")
     ready = [[c.get(field) for field in ("status", "reason", "message")] for c in conditions_of(found) if _ready(c)]
     synced = status.get("syncedResourceVersion") if isinstance(status, dict) else None
@@ -97,21 +98,21 @@ def delivery(found: Object) -> object:
 
 
 def served(found: Object) -> object:
-    """Databases and generators: whose and which they are, and whether their controller says Ready."""
+    """Databases and generators: identity, `written`, and the Ready condition."""
     ready = [[c.get(field) for field in ("status", "reason", "message")] for c in conditions_of(found) if _ready(c)]
     return [_life(_meta(found)), written(found), ready]
 
 
 def secret(found: Object) -> object:
-    """Secrets, of which only the metadata is known: every write."""
+    """Secrets: every write counts, because only their metadata is watched."""
     meta = _meta(found)
     return [_life(meta), meta.get("resourceVersion")]
 
 
 def written(found: Object) -> object:
-    """What whoever wishes something of an object writes. One that has no generation tells no write from another.
+    """The fields that an object's author writes. For an object without a generation, every write counts.
 
-    External Secrets writes an object back whole when it adds its finalizer, with another spelling of the interval.
+    The interval is normalized, because External Secrets respells it when it adds its finalizer.
     """
     meta, spec = _meta(found), found.get("spec")
     wish = meta.get("generation") or meta.get("resourceVersion")
@@ -128,24 +129,24 @@ def reference(declared: Reference, found: Object) -> object:
 
 
 def registration(found: Object) -> object:
-    """Registration Secrets, of which only the metadata is known: every write."""
+    """Registration Secrets: every write counts, because only their metadata is watched."""
     meta = _meta(found)
     return [meta.get("uid"), meta.get("resourceVersion")]
 
 
 def without_status(found: Object) -> bool:
-    """A child that its controller has not looked at yet: nothing that the step which created it does not know."""
+    """True if the child's controller has not reported yet, so the creating step has already seen this state."""
     return not conditions_of(found) and not _meta(found).get("deletionTimestamp")
 
 
 def not_deleted(found: Object) -> bool:
-    """Whether it is there to stay."""
     return not _meta(found).get("deletionTimestamp")
 
 
 def healthy(found: Object) -> bool:
-    """Whether a K-ORC child is as an order that is Ready knows it: there to stay, and available as it is written now.
-    Whatever becomes of a probe is well: it is asked before the managed one is made, or when that one is in trouble.
+    """True if a K-ORC child is available at its current generation and is not being deleted.
+
+    A probe always counts as healthy, because it matters only while the managed child is missing or failing.
     """
     meta, spec = _meta(found), found.get("spec")
     unmanaged = isinstance(spec, dict) and spec.get("managementPolicy") == "unmanaged"
@@ -168,7 +169,7 @@ def healthy(found: Object) -> bool:
 
 
 def delivered(found: Object) -> bool:
-    """Whether a PushSecret, an ExternalSecret or a Database is there to stay, and Ready as its controller says."""
+    """True if a PushSecret, ExternalSecret or Database is Ready and is not being deleted."""
     return not_deleted(found) and any(_ready(c) and c.get("status") == "True" for c in conditions_of(found))
 
 
@@ -186,7 +187,7 @@ def converged(found: Object) -> bool:
 
 
 def unreported(found: Object) -> bool:
-    """Whether nothing was said of an order yet at the generation it has now, of which a deletion is one."""
+    """True if the order has no Ready condition for its current generation. A deletion raises the generation too."""
     generation = _meta(found).get("generation")
     return not any(_ready(c) and c.get("observedGeneration") == generation for c in conditions_of(found))
 

@@ -1,6 +1,6 @@
-"""What must hold of the management cluster before the watcher starts, each with the remedy when it does not.
+"""Start checks of the management cluster.
 
-A server that is down is waited for; one that answers and cannot serve us as it is ends the start with one sentence.
+An unreachable server is retried. A missing right or CRD stops the start with one sentence that gives the remedy.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from workflows.reconcile.kind import Registry
 _log = logging.getLogger(__name__)
 
 _NONE = {"c5c3.io/start-check": "none"}
-"""Labels that no object has: the list proves the right and carries nothing."""
+"""A selector that matches nothing, so the list tests the permission without transferring objects."""
 _LONGEST_PAUSE = 10.0
 
 
@@ -29,7 +29,7 @@ class CannotStart(Exception):
 
 
 async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: Registry) -> None:
-    """Returns once the management cluster answers; raises CannotStart when what it answers will not do."""
+    """Waits until the management cluster responds. Raises `CannotStart` if a check fails."""
     missing: list[str] = []
     for source in sources_of(registry):
         if not await _may_list(cluster, source.kind, None, _NONE, required=source.is_order):

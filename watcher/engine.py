@@ -1,7 +1,7 @@
-"""What the active replica does: streams on every cluster, and the bells they ring.
+"""The active replica's work: the streams on every cluster, and the work queue that they feed.
 
-An engine begins with nothing and rings everything once, so starting one is always right and stopping one loses
-nothing. A target cluster is a task of its own: whatever is wrong with it stays with it.
+An engine starts without state and signals every order once, so it is always safe to start or stop. Each target cluster
+runs in its own task, so its failures do not affect the others.
 """
 
 from __future__ import annotations
@@ -43,14 +43,14 @@ _log = logging.getLogger(__name__)
 
 
 MISSED_SECONDS = 300.0
-"""How often orders without a run are looked for; one is rung when it is found so twice, so within twice as long."""
+"""Interval of the search for orders without a run. An order is signalled when two searches in a row find it."""
 
 HELD_SECONDS = 10.0
-"""How long orders that were there before us wait for the first lists of all other kinds."""
+"""How long existing orders wait at a start for the first lists of all other kinds."""
 
 
 class Engine:
-    """Runs until it is cancelled; what it hears and rings can be looked at meanwhile."""
+    """Runs until it is cancelled. `stale` and `snapshot` report its state."""
 
     def __init__(
         self,
@@ -94,7 +94,7 @@ class Engine:
             group.create_task(secrets.run())
 
     def stale(self, seconds: float) -> list[str]:
-        """The streams that count and were not heard for longer, or never, each with what is known of why."""
+        """Describes each stream that counts for readiness and has received nothing for `seconds`, or nothing yet."""
         if not self.streams:
             return ["no stream has begun"]
         return [
@@ -125,7 +125,7 @@ class Engine:
         )
 
     def _orphans(self) -> dict[str, int]:
-        """Children of orders that are gone, by kind. Of an order where nobody has listed the orders, who knows."""
+        """Counts orphaned children by kind. A child is not counted until its order's kind has been listed."""
         listed = {(each.cluster.name, each.kind.kind, each.namespace) for each in self.streams if each.served}
 
         def known(ref: OrderRef) -> bool:
@@ -138,7 +138,7 @@ class Engine:
         return dict(found)
 
     def _streams(self, cluster: Cluster, namespaces: Sequence[str | None] | None) -> list[Stream]:
-        """One stream per kind; of a target cluster per namespace, where its registration names some."""
+        """One stream per kind, and per namespace if the target cluster's registration names namespaces."""
         made = [
             self._stream(source, cluster, namespace)
             for source in self._sources
@@ -165,9 +165,10 @@ class Engine:
         )
 
     async def _enqueue_when_listed(self, streams: Sequence[Stream]) -> None:
-        """Begins with the cluster's orders once all that concerns them was listed: one that is found well before may
-        lose a child that no list of ours ever had. A list that does not come holds them up for seconds only; then they
-        are rung once more after it.
+        """Enqueues the cluster's orders once all related kinds have been listed.
+
+        An order reconciled earlier could lose a child before its list, and no event would report that. A slow list
+        delays the orders by `HELD_SECONDS` at most. They are then enqueued again when it arrives.
         """
         began, name = time.monotonic(), streams[0].cluster.name
         every = [each for each in self.streams if each in streams or each.counts]
@@ -186,7 +187,7 @@ class Engine:
         )
 
     async def _enqueue_orphans(self) -> None:
-        """After each first list of orders, rings the open runs whose order is not there: it vanished unheard."""
+        """After each first list of orders, signals the open runs whose order was deleted while unwatched."""
         pause = 0.5
         while True:
             kind, cluster, namespace = where = await self._first_lists.get()
@@ -203,11 +204,11 @@ class Engine:
                 pause = min(30.0, pause * 2)
 
     async def _enqueue_without_run(self) -> None:
-        """Rings orders whose run is not open: somebody ended it, and what they wait for may never be heard of.
+        """Signals orders whose run was ended from outside, because no event may ever restart it.
 
-        Of every order in the index a run should be open: it ends only when the order is gone, carries no finalizer of
-        ours on its way out, or is on a cluster that is not registered, and then the order is not in the index. A run
-        that has just begun, or begins anew at this moment, may not be listed yet; so one look is not believed.
+        Every order in the index should have an open run. A run ends by itself only if its order is gone, is terminating
+        without our finalizer, or is on an unregistered cluster, and the index has no such orders. Temporal may not yet
+        list a run that has just started or continued as new, so the run must be missing twice.
         """
         before = frozenset[OrderRef]()
         while True:
@@ -226,7 +227,7 @@ class Engine:
             before = missing.difference(runless)
 
     async def _engage(self, name: str, changed: asyncio.Event) -> None:
-        """Listens to a target cluster as long as its registration stands; returns when the Secret is gone."""
+        """Watches a target cluster until its registration Secret is gone."""
         pause = 0.5
         try:
             while True:
@@ -234,7 +235,7 @@ class Engine:
                 try:
                     secret = await self._management.get(SECRET, self._clusters_namespace, name)
                     if secret is None:
-                        if changed.is_set():  # it may have been replaced since that answer was on its way
+                        if changed.is_set():  # the Secret may have been re-created during the request
                             continue
                         return
                     cluster = await connect_target(name, kubeconfig_of(secret))
@@ -242,7 +243,7 @@ class Engine:
                     _log.warning("the registration of cluster %s cannot be read yet: %s", name, error)
                     await asyncio.sleep(pause * random.uniform(0.5, 1))
                     pause = min(30.0, pause * 2)
-                except Exception as error:  # whatever somebody put into a Secret must not end the others' streams
+                except Exception as error:  # a malformed Secret must not end the streams of other clusters
                     self.engaged[name] = False
                     text = str(error) if isinstance(error, BadKubeconfig) else f"its kubeconfig: {type(error).__name__}"
                     _log.error(
@@ -259,7 +260,7 @@ class Engine:
             self.engaged.pop(name, None)
 
     async def _listen(self, cluster: Cluster, secret: Object, changed: asyncio.Event) -> None:
-        """Runs the streams of a target cluster until its Secret says something else."""
+        """Runs the streams of a target cluster until its Secret's content changes."""
         name = cluster.name
         self.index.names.register(Registration.of(secret))
         streams = self._streams(cluster, namespaces_of(secret))
@@ -277,7 +278,7 @@ class Engine:
             _log.info("cluster %s: no longer listening to it as it was registered", name)
 
     async def _until_different(self, secret: Object, changed: asyncio.Event) -> None:
-        """Returns when the Secret's content is not what it was: another kubeconfig, other namespaces, or gone."""
+        """Returns when the Secret is deleted or its data changes."""
         while True:
             await changed.wait()
             changed.clear()
@@ -293,7 +294,7 @@ class Engine:
 
 
 async def _answered(streams: Sequence[Stream], seconds: float | None = None) -> bool:
-    """Waits until all have listed their kind, or know that it is not served; False when that took too long."""
+    """Waits until each stream has listed its kind or found it unserved. Returns False on a timeout."""
     try:
         async with asyncio.timeout(seconds):
             for stream in streams:

@@ -1,7 +1,7 @@
-"""What one stream heard last, and so what is news: keeps digests of each object, answers the orders to ring.
+"""The event handler of a stream: keeps a snapshot of each object and enqueues the orders that a change affects.
 
-A list is compared with what was known, so what vanished while nobody listened is a deletion like any other. The first
-list of orders is a cold start: all of them are handed over at once, to be rung gently, the unconverged first.
+Each list is compared with the snapshots, so an object that vanished between two watches counts as deleted. The first
+list of orders is a cold start: all orders go to the work queue's rate-limited backlog, unconverged ones first.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ _log = logging.getLogger(__name__)
 
 
 class Listener(Protocol):
-    """Who a stream tells what it hears."""
+    """Receives a stream's lists and events."""
 
     def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
-        """A page of all objects there are, the first one or the last one. A list that does not end is begun anew."""
+        """One page of a list. `begins` marks the first page and `ends` the last. An interrupted list starts over."""
 
     def on_event(self, type_: str, found: Object) -> None:
         """One event: ADDED, MODIFIED or DELETED."""
 
 
 class Enqueue(Protocol):
-    """Rings orders; minor news are nothing to one that is Ready, and later news `of` the same take their place."""
+    """Enqueues orders. `WorkQueue.enqueue` describes the parameters."""
 
     def __call__(
         self, orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, of: Hashable | None = None
@@ -40,8 +40,14 @@ class Enqueue(Protocol):
 
 
 class _Snapshot(NamedTuple):
-    """What is kept of an object: digests of what is news of it and of what people write, which resource in Keystone it
-    stood for, the orders it named, and what an order has of ours."""
+    """The stored state of one object.
+
+    facts    digest of the fields that count as a change
+    written  digest of the fields that its author writes
+    ids      its Keystone ids
+    orders   the orders that it names
+    ours     for an order, whether it has our finalizer and conditions
+    """
 
     facts: bytes
     written: bytes
@@ -50,15 +56,15 @@ class _Snapshot(NamedTuple):
     ours: tuple[bool, ...] = ()
 
     def lost_ours(self, before: _Snapshot) -> bool:
-        """Whether somebody took off what is ours."""
+        """True if our finalizer or the conditions were removed."""
         return any(had and not has for had, has in zip(before.ours, self.ours, strict=False))
 
 
 class EventHandler:
     """The listener for one kind on one cluster.
 
-    ring  is called with the orders that an event is news for
-    cold  is called once, after the first list of orders, with the unconverged and the converged
+    enqueue  called with the orders that an event affects
+    cold     called once, after the first list of orders, with the unconverged and the converged orders
     """
 
     def __init__(
@@ -82,16 +88,16 @@ class EventHandler:
 
     @property
     def remembered(self) -> int:
-        """How many objects something is kept of."""
+        """The number of snapshots."""
         return len(self._known)
 
     def orphans(self, listed: Callable[[OrderRef], bool]) -> int:
-        """How many objects name an order, and none that is there. Where nobody has `listed`, it might be."""
+        """Counts the objects whose orders are all gone. An order counts as gone only if `listed` is true for it."""
         named = (self._concerned(key, snapshot.orders) for key, snapshot in self._known.items())
         return sum(bool(orders) and all(listed(ref) and ref not in self._index for ref in orders) for orders in named)
 
     def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
-        """What is news is kept until a list ends: nobody reports it again after one that breaks off."""
+        """Collects changes until a list completes, because a restarted list would not detect them again."""
         if begins:
             self._present = set()
         for item in items:
@@ -128,13 +134,15 @@ class EventHandler:
             self._enqueue(orders, irrelevant_when_ready=calm and self._source.irrelevant_when_ready(found), of=of)
 
     def _created(self, type_: str, found: Object) -> bool:
-        """A creation is a write, but one that takes nothing from an order that is Ready."""
+        """True for the creation of an object without status, which cannot harm a Ready order."""
         return type_ == "ADDED" and changes.without_status(found)
 
     def _untouched(self, before: _Snapshot, key: tuple[str, str], found: Object) -> bool:
-        """Whether nobody but the controller that serves it has written to it since, and it stands for what it stood
-        for: what was made anew in Keystone is well by itself, but not with what refers to it. That it is being deleted,
-        which moves its generation, is no such write: what it means differs, and `minor` knows."""
+        """True if only the object's controller has changed it since the last event, and its ids are the same.
+
+        A resource re-created in Keystone is healthy, but its new id breaks the resources that refer to it. A deletion
+        raises the generation but does not count here, because `Source.irrelevant_when_ready` handles it.
+        """
         now = self._known.get(key)
         if now is None or now.orders != before.orders or now.lost_ours(before):
             return False
@@ -143,7 +151,7 @@ class EventHandler:
         return now.written == before.written or not changes.not_deleted(found)
 
     def _seen(self, found: Object) -> set[OrderRef]:
-        """The orders that this sight is news for. One object that cannot be read takes no other's news along."""
+        """Records the object and returns the affected orders. An unreadable object is logged and skipped."""
         key = _key(found)
         try:
             return self._record(key, found) if key else self._unreadable(found)
@@ -151,7 +159,7 @@ class EventHandler:
             return self._unreadable(found)
 
     def _record(self, key: tuple[str, str], found: Object) -> set[OrderRef]:
-        """Those it named before, too, if it moved between orders."""
+        """Updates the snapshot. If the object moved between orders, the result includes the previous ones."""
         before = self._known.get(key)
         named = self._named(found)
         if self._source.kind is CONTROL_PLANE:
@@ -174,13 +182,13 @@ class EventHandler:
             and changes.without_status(found)
             and not self._undeclared(found)
         ):
-            orders = self._looked_up(found) - named  # whoever made it for an order knows of it
+            orders = self._looked_up(found) - named  # the order that created it needs no signal
             return self._count("news" if orders else "unspoken", orders)
         orders = self._concerned(key, named | (before.orders if before else frozenset())) | self._looked_up(found)
         return self._count("news" if orders else "foreign", orders)
 
     def _undeclared(self, found: Object) -> bool:
-        """Whether it is there to stay, names an order, and is none of its declared children: a pass is to take it."""
+        """True for a live child that its order does not declare. A reconciliation must remove it."""
         if not self._source.is_child or not changes.not_deleted(found):
             return False
         name = str(found["metadata"]["name"])
@@ -239,7 +247,7 @@ class EventHandler:
         return self._safely(found, lambda: self._source.names(self._cluster, found))
 
     def _concerned(self, key: tuple[str, str], named: Iterable[OrderRef]) -> frozenset[OrderRef]:
-        """Those of the named orders that may have children where the object is, as far as it is known by now."""
+        """The named orders that can have children in the object's namespace, according to the index."""
         place = self._cluster, key[0]
         return frozenset(ref for ref in named if self._source.near(ref, place, self._index))
 
@@ -247,7 +255,7 @@ class EventHandler:
         return self._safely(found, lambda: self._source.looked_up(self._cluster, found, self._index))
 
     def _safely(self, found: Object, ask: Callable[[], Iterable[OrderRef]]) -> frozenset[OrderRef]:
-        """Objects of other people's may be anything: what cannot be read concerns nobody, and says so."""
+        """Evaluates a mapping. Foreign objects can be malformed; those are logged and affect no order."""
         try:
             return frozenset(ask())
         except (AttributeError, KeyError, TypeError, ValueError):
@@ -264,7 +272,7 @@ class EventHandler:
 
 
 def _finally_gone(found: Object) -> Object:
-    """The last sight of an object as one that is being deleted, which a forced deletion does not show."""
+    """The object marked as terminating, because the last event of a forced deletion lacks the timestamp."""
     return {**found, "metadata": {**found["metadata"], "deletionTimestamp": True}}
 
 

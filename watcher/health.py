@@ -1,7 +1,7 @@
-"""/healthz, /readyz and /metrics of the watcher, on one port.
+"""The watcher's /healthz, /readyz and /metrics, on one port.
 
-Ready means fresh: every stream that counts was heard lately and no ring waits long. The answer names what is not, so
-that nobody has to guess; a standby is ready when it can see the Lease.
+The active replica is ready if its streams on the management cluster are fresh and no signal is overdue. A standby is
+ready if it can read the Lease. The response lists each failed check.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ QUEUE_SECONDS = 60.0
 
 @dataclass
 class Health:
-    """What the program is doing; its parts set the fields as they come and go."""
+    """The state of the process. `watcher.__main__` sets the fields as components start and stop."""
 
     phase: str = "starting"
     leader: Leader | None = None
@@ -48,7 +48,7 @@ class Health:
 
 
 async def serve(bind: tuple[str | None, int], health: Health, metrics: Metrics) -> web.AppRunner:
-    """Serves the three paths until the runner's `cleanup`. Raises OSError when the address cannot be had."""
+    """Serves the three paths until the runner's `cleanup`. Raises OSError if the address cannot be bound."""
 
     async def readyz(_: web.Request) -> web.Response:
         why = health.why_not_ready()

@@ -19,9 +19,7 @@ Dependency = tuple[str, str, str, str]
 
 
 class Index:
-    """The orders that exist, the plane each names, which are Ready, which children they declare. Whoever hears of one
-    writes it down here first.
-    """
+    """The existing orders with their plane, readiness and declared children. Handlers update it before enqueueing."""
 
     def __init__(self, registry: Registry) -> None:
         self.statistics = OrderStatistics(registry)
@@ -47,15 +45,15 @@ class Index:
         return self._plane_of.get(ref)
 
     def is_ready(self, ref: OrderRef) -> bool:
-        """Whether it was Ready when it was last heard of. Of one that is not, its run looks again by itself."""
+        """True if the order was Ready at its last event. The run of any other order polls by itself."""
         return ref in self._ready
 
     def is_unreported(self, ref: OrderRef) -> bool:
-        """Whether nothing was said of it yet, as it is written now, when it was last heard of."""
+        """True if the order had no status for its current generation at its last event."""
         return ref in self._unreported
 
     def declares(self, ref: OrderRef, name: str) -> bool:
-        """Whether the order declares a child of this name, as far as it is known what it declares."""
+        """True if the order declares a child of this name, or if its declared children are unknown."""
         keeps = self._keeps.get(ref)
         return keeps is None or keeps(name)
 
@@ -110,13 +108,13 @@ class Index:
         return freed
 
     def place(self, plane: Plane, keystone: Place | None) -> None:
-        """Writes down where a plane has its Keystone, or that there is no such plane any more."""
+        """Records the place of a plane's Keystone, or with None the plane's deletion."""
         self._keystones.pop(plane, None)
         if keystone is not None:
             self._keystones[plane] = keystone
 
     def refer(self, plane: Plane, references: frozenset[Dependency]) -> None:
-        """Writes down what a plane names."""
+        """Records the objects that a plane names."""
         self._references[plane] = references
         if not references:
             del self._references[plane]

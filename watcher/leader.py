@@ -1,7 +1,7 @@
-"""One of several replicas is the active one, by a Lease in the watcher's namespace.
+"""Leader election by a Lease in the watcher's namespace.
 
-Time is only ever measured here, by the monotonic clock: a Lease is free when nobody touched it for its whole duration
-while we looked, whatever the clocks of the machines say. Two active replicas for a moment are harmless.
+A Lease expires when this replica has seen it unchanged for its whole duration. That uses only the local monotonic
+clock, so clock skew has no effect. A brief overlap of two active replicas is harmless.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _log = logging.getLogger(__name__)
 
 
 class Leader:
-    """Campaigns for ever, and runs `lead` while the Lease is ours. `read_at` moves whenever the Lease was read."""
+    """Campaigns until cancelled, and runs `lead` while it holds the Lease. `read_at` is the time of the last read."""
 
     def __init__(
         self, cluster: Cluster, namespace: str, identity: str, *, duration: float = 15.0, renew: float = 4.0
@@ -86,7 +86,7 @@ class Leader:
                 return
 
     async def _try(self) -> bool:
-        """Takes or renews the Lease. False when it is somebody else's, or nothing could be found out."""
+        """Acquires or renews the Lease. False if another replica holds it or a request fails."""
         try:
             async with asyncio.timeout(self._renew):
                 lease = await self._cluster.get(LEASE, self._namespace, NAME)

@@ -22,26 +22,25 @@ Mapping = Callable[[str, Object], Iterable[OrderRef]]
 """From the cluster's name and the object to the orders that it names."""
 
 Lookup = Callable[[str, Object, Index], Iterable[OrderRef]]
-"""The same, to the orders there are at the moment that depend on it, though it names none."""
+"""Like `Mapping`, but finds the indexed orders that depend on an object without being named by it."""
 
 
 Near = Callable[[OrderRef, Place, Index], bool]
-"""Whether an order that an object names can have children in that place, by what is known at the moment."""
+"""Whether an order can have children in a place, according to the index."""
 
 
 def no_orders(*_: object) -> Iterable[OrderRef]:
-    """No order."""
     return ()
 
 
 def never(_: object) -> bool:
-    """Of no object."""
     return False
 
 
 def beside_plane_or_order(ref: OrderRef, place: Place, index: Index) -> bool:
-    """Children are beside their order's plane, or beside the order itself. Of an order that is not known they may be
-    anywhere: what is left of one that is gone has to be heard of.
+    """True in the namespace of the order or of its plane.
+
+    True everywhere for an unknown order, so that the children of a deleted order are noticed.
     """
     plane = index.plane(ref)
     return plane is None or place in (("", plane[0]), (ref.cluster, ref.namespace))
@@ -53,24 +52,25 @@ def beside_keystone(_: OrderRef, place: Place, index: Index) -> bool:
 
 
 def keeps_all(_: OrderRef, __: Object) -> Keeps | None:
-    """Children whose names are always the same need no telling."""
+    """The default for kinds whose children have fixed names."""
     return None
 
 
 @dataclass(frozen=True)
 class Source:
-    """One watched kind: what a change of it is, and whose news that is.
+    """One watched kind: which changes count, and which orders they affect.
 
-    names          the orders that it names. They are remembered, and hear of it when it names them no more
-    near           where its objects are news to an order that they name: anybody may write labels
-    looked_up      the orders that depend on it without being named
-    kept           whether an object of this name is remembered though it names nobody, so that it is missed later
-    on_targets     whether it is watched on target clusters too
-    metadata_only  whether nothing but its metadata is heard
-    born_silent    whether a first sight that `changes.unspoken` is no news to the orders it names
-    is_child       whether it is made for the orders it concerns
-    minor          whether it is, as it is now, nothing to an order that is Ready, unless somebody has written to it
-    keeps          of an order: which children it declares. Another one with its labels came back out of a backup, say
+    facts                  the fields that count as a change
+    names                  the orders that an object names; they are also signalled when it stops naming them
+    near                   the places where an object affects a named order, because any user can write labels
+    looked_up              the orders that depend on an object without being named
+    kept                   whether to track an object of this name that names no order, to detect its deletion
+    on_targets             the kind is watched on target clusters too
+    metadata_only          only metadata is watched
+    ignores_creation       a new object without status does not signal the orders that it names
+    is_child               the objects are created for the orders that they affect
+    irrelevant_when_ready  whether a Ready order can ignore this state, if only the controller changed the object
+    keeps                  an order's declared children; others with its labels may come from a restored backup
     """
 
     kind: Kind
@@ -89,7 +89,7 @@ class Source:
 
 
 def itself(kind: Kind) -> Mapping:
-    """An order is its own news."""
+    """Maps an order to itself."""
 
     def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
         yield OrderRef(kind=kind.kind, cluster=cluster, namespace=_namespace(found), name=found["metadata"]["name"])
@@ -98,7 +98,7 @@ def itself(kind: Kind) -> Mapping:
 
 
 def either(*mappings: Mapping) -> Mapping:
-    """All that any of these says."""
+    """The union of these mappings."""
 
     def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
         return (ref for mapping in mappings for ref in mapping(cluster, found))
@@ -107,8 +107,10 @@ def either(*mappings: Mapping) -> Mapping:
 
 
 def by_labels(kind: Kind, *, at_home: bool = False) -> Mapping:
-    """A child names its order in labels, none of which may be missing: name, namespace, and the cluster, which may be
-    empty (contracts 3.4). An order of a kind that is served at home alone has two (contracts 3.1).
+    """Maps a child to the order in its labels.
+
+    The labels for name, namespace and cluster are all required, though the cluster may be empty. With `at_home`, the
+    kind is served only on the management cluster and has no cluster label.
     """
 
     def orders(_: str, found: Object) -> Iterable[OrderRef]:
@@ -119,7 +121,7 @@ def by_labels(kind: Kind, *, at_home: bool = False) -> Mapping:
 
 
 def at_home(mapping: Mapping) -> Mapping:
-    """What that says, of objects on the management cluster alone: on another one anybody may write labels."""
+    """Limits a mapping to the management cluster, because tenants can write any label on a target cluster."""
 
     def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
         return () if cluster else mapping(cluster, found)
@@ -135,7 +137,7 @@ def keystone_of(found: Object) -> Place:
 
 
 def by_owner(kind: Kind) -> Mapping:
-    """A child beside its order names it as its controller, in whatever version."""
+    """Maps a child to the order in its controller owner reference, in any API version."""
 
     def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
         for owner in found["metadata"].get("ownerReferences") or ():
@@ -163,12 +165,12 @@ def by_plane(_: str, found: Object, index: Index) -> Iterable[OrderRef]:
 
 
 def has_consumer_name(name: str) -> bool:
-    """Whether an order may deliver its credentials into a Secret of this name (contracts 1.4)."""
+    """True if an order could deliver its credentials into a Secret of this name."""
     return name.endswith(_CONSUMER)
 
 
 def by_reference(kind: Kind) -> Lookup:
-    """What planes name in their spec is built into their orders."""
+    """Maps an object to the orders of all planes that name it in their spec."""
 
     def orders(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
         return index.built_from((kind.kind, cluster, _namespace(found), found["metadata"]["name"]))
@@ -177,7 +179,7 @@ def by_reference(kind: Kind) -> Lookup:
 
 
 def references_of(found: Object) -> frozenset[Dependency]:
-    """What a plane names that its orders are built from: stores, and the Secrets with authorities."""
+    """The objects that a plane names and its orders depend on: the store, and the Secrets with CAs."""
     plane = ControlPlane.model_validate(found)
     store = plane.store_ref
     where = plane.namespace if store["kind"] == SECRET_STORE.kind else ""
@@ -205,7 +207,7 @@ def by_secret_name(delivering: Sequence[str]) -> Lookup:
 
 
 def wants_us(kind: Kind, found: Object) -> bool:
-    """Whether a run may be started for an order: not for one on its way out that carries no finalizer of ours."""
+    """True if a run may be started for the order. False if it is terminating without our finalizer."""
     meta = found["metadata"]
     return not meta.get("deletionTimestamp") or finalizer(kind.kind) in (meta.get("finalizers") or ())
 

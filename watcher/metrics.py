@@ -1,7 +1,6 @@
-"""The watcher's metrics: what its parts add to, and gauges that look at whatever runs at the moment.
+"""The watcher's metrics. Gauges read a snapshot of the running engine. docs/metrics.md lists all names.
 
-No label names an order: the sets of label values are as small as the sets of clusters, kinds and reasons. All names are
-in docs/metrics.md.
+No label names an order, so cardinality is bounded by the numbers of clusters, kinds and reasons.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ _ONE_SCRAPE_SECONDS = 0.1
 
 @dataclass
 class Snapshot:
-    """What the gauges show. The parts that know put their values in; an empty one is a standby."""
+    """The values of the gauges. A standby reports the defaults."""
 
     stream_ages: dict[tuple[str, str], float] = field(default_factory=dict)
     clusters: dict[str, bool] = field(default_factory=dict)
@@ -57,18 +56,18 @@ _seen: tuple[float, Snapshot] = (0.0, Snapshot())
 
 
 def expose(query: Callable[[], Snapshot]) -> None:
-    """Shows what `look` answers from now on."""
+    """Makes `query` the source of the gauges."""
     global _observe, _seen
     _observe, _seen = query, (0.0, Snapshot())
 
 
 def cluster_label(name: str) -> str:
-    """An empty label is none to Prometheus."""
+    """Names the management cluster, because Prometheus treats an empty label as absent."""
     return name or MANAGEMENT
 
 
 def _snapshot() -> Snapshot:
-    """One look serves all gauges of a scrape: counting is no request, but there may be thousands to count."""
+    """One snapshot serves all gauges of a scrape, because it may count thousands of objects."""
     global _seen
     if time.monotonic() - _seen[0] > _ONE_SCRAPE_SECONDS:
         _seen = (time.monotonic(), _observe())

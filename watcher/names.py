@@ -1,6 +1,6 @@
-"""Which target clusters are registered under several names: an order that two of them list has the same uid.
+"""Detects target clusters that are registered under several names: both list an order with the same uid.
 
-Such an order is served under the name of the oldest registration, and signals for the others go there.
+Such an order is served under the oldest registration, which also receives the signals for the other names.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ class Names:
         return min(self._named[order], key=self._age) if order else ref
 
     def doubles(self) -> Counter[tuple[str, str]]:
-        """How many orders a cluster has that are served under an older name of it, by both names."""
+        """Counts the orders served under an older name of their cluster, by (duplicate name, served name)."""
         found = Counter[tuple[str, str]]()
         for named in self._named.values():
             if len(named) > 1:

@@ -1,6 +1,6 @@
-"""Which target clusters are registered: one task per registration Secret, told when the Secret changes.
+"""Runs one task per registration Secret of a target cluster, and notifies it when the Secret changes.
 
-Only the Secrets' metadata comes over the stream; the one who is told fetches the Secret it needs.
+The stream carries only metadata, so each task fetches its own Secret.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from activities.cluster import Object
 from watcher import changes
 
 Engage = Callable[[str, asyncio.Event], Awaitable[None]]
-"""Serves one registration, by its name, until it is cancelled; the event says that the Secret changed."""
+"""Serves the named registration until it is cancelled. The event is set when the Secret changes."""
 
 
 class Registrations:

@@ -1,4 +1,4 @@
-"""What the watcher alone needs of the environment, beside what it shares with the worker."""
+"""The watcher's settings, in addition to those that it shares with the worker."""
 
 from __future__ import annotations
 

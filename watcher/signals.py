@@ -1,7 +1,7 @@
-"""The one place that speaks to Temporal: starts, rings, and asks which runs are open.
+"""The watcher's calls to Temporal: starting, signalling and listing runs.
 
-A run that is missing is started and one that is there is rung, by the same request; a run whose order is gone is only
-rung. Runs have no argument and no time limit: what a run needs to know it reads from the cluster.
+An existing order gets a signal-with-start. An order that is gone gets only a signal. Runs have no time limit, and no
+argument because they read their state from the cluster.
 """
 
 from __future__ import annotations
@@ -25,19 +25,19 @@ RPC_TIMEOUT = timedelta(seconds=10)
 REBIRTH = RetryPolicy(
     initial_interval=timedelta(seconds=10), backoff_coefficient=2.0, maximum_interval=timedelta(minutes=10)
 )
-"""A run that fails comes back, clean, as attempt 2; it has no state of its own to lose."""
+"""A failed run restarts from scratch as the next attempt. It has no state of its own to lose."""
 
 OF_ONE_ORDER = frozenset({RPCStatusCode.INVALID_ARGUMENT, RPCStatusCode.ALREADY_EXISTS, RPCStatusCode.OUT_OF_RANGE})
-"""Refusals that are about the order. Any other may be about Temporal, our login or the namespace."""
+"""Errors specific to one order. Any other may concern Temporal, our credentials or the namespace."""
 
 LONGEST_ID = 255
-"""Characters that Temporal's SQL stores keep of a workflow id. Asked for a longer one, they lock a part of all runs."""
+"""The longest workflow id in Temporal's SQL stores. A request with a longer id blocks a share of all runs."""
 
 _tracer = trace.get_tracer("c5c3.watcher")
 
 
 class NotTaken(Exception):
-    """Temporal did not take a ring. `everybody` says that others may not be taken either."""
+    """Temporal did not accept a request. `everybody` is True if the cause may affect other orders too."""
 
     def __init__(self, text: str, *, everybody: bool) -> None:
         super().__init__(text)
@@ -46,9 +46,9 @@ class NotTaken(Exception):
 
 class Signaller(Protocol):
     async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
-        """Rings the order's run; answers what came of it, or raises NotTaken.
+        """Signals the order's run and returns the metric's `outcome` label. Raises `NotTaken`.
 
-        `plane` is the one that the order names. Without it the order is not known to exist, and no run is started.
+        `plane` is the order's plane. None means that the order is not known to exist, so no run is started.
         """
 
     def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
@@ -61,7 +61,7 @@ class TemporalSignaller:
         self._task_queue = task_queue
 
     def use(self, client: Client) -> None:
-        """Rings by another connection from now on."""
+        """Switches to another client."""
         self._client = client
 
     async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
@@ -80,7 +80,7 @@ class TemporalSignaller:
                 if plane is None and error.status == RPCStatusCode.NOT_FOUND and "amespace" not in error.message:
                     return "nobody"
                 raise NotTaken(_text(error), everybody=error.status not in OF_ONE_ORDER) from None
-            except Exception as error:  # one order's ring must not end the others'
+            except Exception as error:  # one order's failure must not stop the other signals
                 raise NotTaken(f"{type(error).__name__}: {error}", everybody=False) from None
 
     async def _start(self, ref: OrderRef, plane: Plane) -> None:
@@ -110,7 +110,7 @@ class TemporalSignaller:
                 try:
                     yield OrderRef.parse(run.id)
                 except ValueError:
-                    continue  # not ours, whatever its attributes say
+                    continue  # not our workflow, despite its search attributes
         except RPCError as error:
             raise NotTaken(_text(error), everybody=error.status not in OF_ONE_ORDER) from None
 

@@ -1,7 +1,7 @@
-"""What orders there are and how they stand, of what the streams have said anyway: no number costs a request.
+"""Order statistics for the metrics. They come from the streams' events and cost no requests.
 
-Labels are closed sets, whatever somebody may write into a status. What is deleted counts from its deletion on, as long
-as it carries our finalizer.
+Label values are closed sets, regardless of the content of a status. A deleted order counts from its deletion until it
+loses our finalizer.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from workflows.reconcile.order import OrderRef
 
 DELETING = "Deleting"
 NOT_OBSERVED = "NotObserved"
-"""Of an order, as it is written now, nobody has reported anything."""
+"""The reason for an order that has no status for its current generation."""
 OTHER = "Other"
 
 
@@ -37,7 +37,7 @@ def reasons_of(registry: Registry) -> frozenset[str]:
 
 
 class OrderState(NamedTuple):
-    """How an order stands, and since when (epoch seconds) it is not Ready, or being deleted."""
+    """An order's state. `since` is when it became unready or was deleted, in epoch seconds."""
 
     ready: bool
     deleting: bool
@@ -46,7 +46,7 @@ class OrderState(NamedTuple):
 
 
 class OrderStatistics:
-    """The orders there are. Whoever hears of one says so here."""
+    """The state of every order, updated by the event handlers."""
 
     def __init__(self, registry: Registry) -> None:
         self._registry = registry
@@ -59,7 +59,7 @@ class OrderStatistics:
         before = self._states.get(ref)
         now = self._states[ref] = self.state_of(ref.kind, found, before)
         if before is None and now.reason == NOT_OBSERVED and not _condition(found, "Ready"):
-            # A new one. Creations are told in whole seconds: what was heard at once began now.
+            # A new order. Creation timestamps have whole seconds, so up to one second of its age is ignored.
             age = time.time() - _seconds(found["metadata"].get("creationTimestamp"))
             self._begun[ref] = time.monotonic() - max(0.0, age - 1)
         elif now.deleting:
@@ -72,21 +72,21 @@ class OrderStatistics:
         self._begun.pop(ref, None)
 
     def counts(self) -> Counter[tuple[str, bool, str]]:
-        """How many orders of a kind are Ready or not, by reason. A kind without any is counted as well."""
+        """Counts orders by kind, readiness and reason. A kind without orders reports zero."""
         none = Counter({(kind, True, ALL_READY): 0 for kind in self._registry.resources})
         none.update((ref.kind, each.ready, each.reason) for ref, each in self._states.items())
         return none
 
     def oldest_unready(self) -> dict[tuple[str, str], float]:
-        """Seconds since the first of a kind and reason ceased to be Ready, or was created."""
+        """The longest time that an order has been unready, in seconds, by kind and reason."""
         return _oldest((ref, each) for ref, each in self._states.items() if not each.ready and not each.deleting)
 
     def oldest_deletion(self) -> dict[tuple[str, str], float]:
-        """Seconds since the first of a kind was deleted that is still here."""
+        """The age of the oldest unfinished deletion, in seconds, by kind and reason."""
         return _oldest((ref, each) for ref, each in self._states.items() if each.deleting)
 
     def state_of(self, kind: str, found: Object, before: OrderState | None = None) -> OrderState:
-        """How an order says that it stands. `before` is how it stood when it was heard of last."""
+        """The order's state according to its status. `before` is its state at the previous event."""
         meta = found["metadata"]
         unmet = [
             each
@@ -105,12 +105,12 @@ class OrderStatistics:
             return OrderState(False, False, NOT_OBSERVED, _seconds(meta.get("creationTimestamp")))
         if ready.get("status") != "True":
             return OrderState(False, False, reason, _seconds(ready.get("lastTransitionTime")))
-        # Ready as it was written before; when it was edited is nowhere said.
+        # Ready at an earlier generation. The object does not record the time of the edit.
         return OrderState(False, False, NOT_OBSERVED, before.since if before and not before.ready else time.time())
 
 
 def _oldest(orders: Iterable[tuple[OrderRef, OrderState]]) -> dict[tuple[str, str], float]:
-    """The first of each kind and reason, in seconds until now."""
+    """The greatest age in seconds, by kind and reason."""
     now, oldest = time.time(), dict[tuple[str, str], float]()
     for ref, each in orders:
         key = (ref.kind, each.reason)
@@ -123,7 +123,7 @@ def _condition(found: Object, type_: str) -> dict[str, Any]:
 
 
 def _seconds(stamp: object) -> float:
-    """A time of the API server's; what cannot be read is now."""
+    """A Kubernetes timestamp in epoch seconds, or the current time if it is invalid."""
     try:
         return datetime.strptime(str(stamp), "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC).timestamp()
     except ValueError:

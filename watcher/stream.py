@@ -1,9 +1,9 @@
-"""One kind on one cluster, listened to for ever: list, then watch from the list's version.
+"""Lists one kind on one cluster, then watches it from the list's version until cancelled.
 
-Whatever ends a watch, the next one begins at the last version heard, after a pause that grows unless the watch lived
-long. A new list is made when that version is too old (410, on the request or in the stream), and after a silence: an
-API server sends no bookmarks of a kind that has not changed since it started, and only a list tells that from a dead
-watch. No watch is asked for without a version.
+An ended watch resumes at the last received version, after a backoff unless it was long-lived. A watch never starts
+without a version. The stream lists again if the version is too old (410, on the request or as an event), and after a
+silence. An API server sends no bookmarks for a kind that has not changed since its start, so only a list distinguishes
+a quiet watch from a dead one.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ _log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class Pace:
-    """How patient a stream is, in seconds.
+    """A stream's time limits and backoff, in seconds.
 
-    silence      a watch that says nothing for longer is given up; bookmarks come every 60, health looks for 90
-    lived_long   a watch that lived this long is begun again without a pause, and forgives earlier failures
-    watch        how long the server is asked to keep a watch open, at least; up to half of it is added by chance
+    silence     a watch without data for this long is closed; bookmarks come every 60, readiness allows 90
+    lived_long  a watch that lasted this long resumes at once and resets the backoff
+    watch       the watch timeout requested from the server, plus a jitter of up to 50%
     """
 
     silence: float = 70.0
@@ -42,8 +42,11 @@ class Pace:
 
 
 class Stream:
-    """Tells its listener everything that is and happens. `fresh_at` moves with every list, event and bookmark, and
-    `answered` is set once the cluster has listed the kind, or said that it does not serve it."""
+    """Passes every list and event to its listener.
+
+    fresh_at  the time of the last list, event or bookmark
+    answered  set once the cluster has listed the kind or reported it as not served
+    """
 
     def __init__(
         self,
@@ -78,12 +81,12 @@ class Stream:
 
     @property
     def age(self) -> float:
-        """Seconds since the cluster was last heard on this stream."""
+        """Seconds since the last list, event or bookmark."""
         return time.monotonic() - self.fresh_at
 
     @property
     def counts(self) -> bool:
-        """Whether health counts it: a kind of the management cluster, unless that never served it."""
+        """True if readiness depends on this stream: a kind on the management cluster, unless it was never served."""
         return not self.cluster.name and self.served is not False
 
     async def run(self) -> None:
@@ -102,11 +105,11 @@ class Stream:
                     self._version = ""
                     _log.info("%s: the version heard last is too old; listing again", self)
                 elif error.reason == SILENT:
-                    self._version = ""  # as quiet kinds are, every minute
+                    self._version = ""  # happens about every minute for a quiet kind
                     _log.debug("%s: nothing was heard for %g s; listing again", self, self._pace.silence)
                 else:
                     self._complain(self._sentence(error), f"{error.status} {error.reason}")
-            except Exception as error:  # whatever one cluster answers must not end the others' streams
+            except Exception as error:  # one cluster's malformed response must not end the other streams
                 self._version = ""
                 self._complain(f"{self}: its answer cannot be read; listing again ({error!r:.200})", "unreadable")
             metrics.RECONNECTS.add(1, self._counted_as)
@@ -116,7 +119,7 @@ class Stream:
                 await asyncio.sleep(self._pace.unserved_pause * random.uniform(0.9, 1.1) if unserved else self._pause())
 
     async def _list(self) -> None:
-        """Hands the list over page by page: all of it at once, of all kinds, would take more memory than a pod has."""
+        """Passes the list on page by page, because whole lists of all kinds would exceed the pod's memory."""
         version, begins, ends = "", True, False
         pages = self.cluster.pages(self.kind, self.namespace, labels=self._labels, metadata_only=self._metadata_only)
         while not ends:
@@ -133,7 +136,7 @@ class Stream:
                 metrics.RELISTS.add(1, self._counted_as)
             self.listener.listed(page["items"], begins=begins, ends=ends)
             begins = False
-            del page  # before the next one is waited for
+            del page  # free its memory before waiting for the next page
         self._version = version
         self._subscriptions()
 
@@ -147,7 +150,7 @@ class Stream:
             found: Object = event["object"]
             if event["type"] != "BOOKMARK":
                 self.listener.on_event(event["type"], found)
-            # After the listener, so that what it could not take is heard again, and is stale meanwhile.
+            # After the listener, so that an object that it fails on is received again and the stream turns stale.
             self._version = found["metadata"].get("resourceVersion") or self._version
             self._subscriptions()
 
@@ -158,13 +161,13 @@ class Stream:
             self.trouble = ""
 
     def _pause(self) -> float:
-        """Full jitter: between nothing and a limit that doubles, so that many streams do not come back at once."""
+        """Exponential backoff with full jitter, so that streams do not all reconnect at once."""
         limit = doubled(self._pace.first_pause, self._failures, self._pace.longest_pause)
         self._failures += 1
         return random.uniform(0, limit)
 
     def _unserved(self, error: NotServed) -> None:
-        """The kind is not there, which says nothing about its objects: what is known stays known."""
+        """Handles an unserved kind. The listener keeps its state, because the objects may still exist."""
         self._version = ""
         usual = not self.served
         if self.served is None:
@@ -184,11 +187,11 @@ class Stream:
         return f"{self}: {error}"
 
     def _complain(self, sentence: str, sort: str, level: int = logging.WARNING) -> None:
-        """A line when the trouble is of a new sort; the same again, in whatever words, is no news."""
+        """Logs a problem. Repetitions of the same `sort` are logged at debug level, even if the text differs."""
         _log.log(logging.DEBUG if self.trouble and sort == self._sort else level, "%s", sentence)
         self.trouble, self._sort = sentence, sort
 
 
 def cluster_name(name: str) -> str:
-    """How a cluster is called where people read it."""
+    """The cluster's name for messages."""
     return f"cluster {name}" if name else "the management cluster"

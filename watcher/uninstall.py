@@ -1,7 +1,7 @@
-"""`python -m watcher.uninstall`: fails while there are orders, naming them; `helm uninstall` runs it first.
+"""`python -m watcher.uninstall`: a read-only check that fails while orders exist. `helm uninstall` runs it first.
 
-An order whose operator is gone keeps its finalizer, and what was made for it, for ever. So a cluster that cannot be
-looked at counts as one that has orders. It only reads.
+Without the operator, an order would keep its finalizer and its children for ever. An unreadable cluster therefore
+counts as having orders.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from workflows.api.kinds import SECRET
 from workflows.registry import REGISTRY
 
 _NAMED = 5
-"""How many orders of a kind are named; people look for the rest themselves."""
+"""The maximum number of orders named per kind."""
 
 
 async def orders_left(settings: WatcherSettings) -> list[str]:
-    """What speaks against an uninstall, a sentence each. Raises ClusterError and BadKubeconfig of home."""
+    """One sentence per obstacle to an uninstall. Errors of the management cluster are raised."""
     home = await connect_management(settings.kubeconfig)
     try:
         said = await _on(home, [None])
@@ -70,7 +70,7 @@ async def _on(cluster: Cluster, namespaces: Sequence[str | None]) -> list[str]:
 
 
 def main() -> int:
-    """The program."""
+    """Prints the obstacles and returns the exit code."""
     try:
         said = asyncio.run(orders_left(load(WatcherSettings)))
     except (BadSettings, BadKubeconfig, ClusterError) as error:

@@ -1,11 +1,11 @@
-"""Rings: at once for an order's first news, then folded; kept until Temporal takes them.
+"""The work queue: at most one waiting signal per order, kept until Temporal accepts it.
 
-News of a child folds for longer than other news: whoever was rung a moment ago and wrote to it follows it by itself.
-While nothing was said of an order at its generation, the pass that will say it is on its way and follows every child:
-their news wait until then. What is nothing to an order that is Ready is forgotten if it is Ready when its ring is due.
+An order's first event is signalled at once. Events that follow shortly are folded into one signal, which loses nothing
+because signals carry no data. An event that arrives while a signal is in flight causes another signal.
 
-A ring carries nothing, so one that is waiting stands for any number of news. It is only forgotten after Temporal has
-taken it, and news that comes while it is on its way makes another.
+Events of children are folded for longer, because a step that has just written a child watches it itself. For the same
+reason they are held while the order has no status for its current generation. A signal is dropped if the order is Ready
+when it is due and all its events are irrelevant to a Ready order.
 """
 
 from __future__ import annotations
@@ -28,18 +28,18 @@ from workflows.reconcile.times import doubled
 _log = logging.getLogger(__name__)
 
 _HELD_SECONDS = 0.25
-"""How often it is asked whether something was said of an order meanwhile."""
+"""How often a held signal is checked for whether its order has a status."""
 
 
 @dataclass(frozen=True)
 class Rates:
-    """How fast orders are rung.
+    """The work queue's limits. Times are in seconds.
 
-    fold         seconds in which further news of an order waits after a ring: five a second at most
-    fold_child   the same for news of its children: every signal costs a run four events and a decision
-    hold         the longest that news of children wait until something was said of their order
-    per_second   all rings together; a second's worth may go at once
-    cold         rings a second of a cold start, for the orders that were converged
+    fold        minimum interval between two signals to an order
+    fold_child  the same for events of children; each signal costs a run four history events and a workflow task
+    hold        how long events of children wait at most for their order's status
+    per_second  signals per second in total, with a burst of one second's worth
+    cold        signals per second to converged orders at a cold start
     """
 
     fold: float = 0.2
@@ -54,13 +54,13 @@ class Rates:
 
 @dataclass
 class _Wanted:
-    """A ring that is to come.
+    """A pending signal.
 
-    of_child    for news of children alone
-    minor       what was heard for good is nothing to an order that is Ready
-    unwell      of what goes on being heard: what was something to one when it was last heard of
-    refused_at  when Temporal refused it last
-    alone       Temporal refuses this order and takes others
+    of_child               all its events came from children
+    irrelevant_when_ready  a Ready order can ignore all its events that have no `of` key
+    unhealthy              the `of` keys whose latest event matters to a Ready order
+    refused_at             when Temporal last rejected it
+    alone                  Temporal rejects this order but accepts others
     """
 
     since: float
@@ -83,7 +83,7 @@ class _Wanted:
             self.unhealthy.add(of)
 
     def merge(self, other: _Wanted) -> None:
-        """Stands for the other's news as well."""
+        """Folds the other signal's events into this signal."""
         self.fold = min(self.fold, other.fold)
         self.of_child = self.of_child and other.of_child
         self.irrelevant_when_ready = self.irrelevant_when_ready and other.irrelevant_when_ready
@@ -91,7 +91,7 @@ class _Wanted:
 
 
 class WorkQueue:
-    """The rings that are due, one per order. `ring` and `cold` may be called at any time; `run` does the work."""
+    """The pending signals. `enqueue` and `cold` may be called at any time, and `run` sends the signals."""
 
     def __init__(self, signaller: Signaller, index: Index, rates: Rates | None = None) -> None:
         self._signaller = signaller
@@ -119,7 +119,7 @@ class WorkQueue:
 
     @property
     def oldest(self) -> float:
-        """Age in seconds of the oldest ring that Temporal has not taken, but for orders that it refuses alone."""
+        """Age in seconds of the oldest pending signal, ignoring orders that Temporal rejects individually."""
         waiting = itertools.chain(self._wanted.values(), self._in_flight.values())
         since = min((wanted.since for wanted in waiting if not wanted.alone), default=None)
         return 0.0 if since is None else time.monotonic() - since
@@ -132,16 +132,16 @@ class WorkQueue:
         irrelevant_when_ready: bool = False,
         of: Hashable | None = None,
     ) -> None:
-        """Rings each order when it is due. Minor news are nothing to an order that is Ready.
+        """Schedules a signal for each order.
 
-        of  what goes on being heard: later news of the same take the place of these
+        of_child               the event came from a child
+        irrelevant_when_ready  a Ready order can ignore the event
+        of                     a key for the object; a later event with the same key supersedes this event
         """
         now = time.monotonic()
         fold = self._rates.fold_child if of_child else self._rates.fold
         for ref in map(self._index.names.served, orders):
-            if (
-                not irrelevant_when_ready and of is None
-            ):  # any other ring may yet be forgotten, and a first list's is owed
+            if not irrelevant_when_ready and of is None:  # any other signal may be dropped later
                 self._backlog.pop(ref, None)
             due = max(now, self._signalled_at.get(ref, 0.0) + fold)
             wanted = self._wanted.get(ref)
@@ -159,7 +159,7 @@ class WorkQueue:
                     self._want(ref, wanted)
 
     def cold(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
-        """Orders of a first list: rung when there is room, the unconverged as fast as may be, the others gently."""
+        """Adds a first list's orders to the backlog. Unconverged ones go first, the others at `Rates.cold`."""
         urgent = dict.fromkeys(unconverged, True) | {r: True for r, hurry in self._backlog.items() if hurry}
         self._backlog = urgent | {r: False for r in (*self._backlog, *converged) if r not in urgent}
         self._more.set()
@@ -176,14 +176,14 @@ class WorkQueue:
                 group.create_task(self._send(ref))
 
     async def _next(self) -> OrderRef:
-        """Waits until a ring is due. It stays wanted, so that news meanwhile folds into it."""
+        """Waits until a signal is due. It stays in `_wanted`, so that further events fold into it."""
         while True:
             self._wake.clear()
             while self._queue:
                 due, _, ref = self._queue[0]
                 wanted = self._wanted.get(ref)
                 if wanted is None or wanted.due != due or ref in self._in_flight:
-                    heapq.heappop(self._queue)  # moved since; it is queued anew where it moved to
+                    heapq.heappop(self._queue)  # a stale entry; rescheduling pushes a new one
                     continue
                 if due > time.monotonic():
                     break
@@ -237,7 +237,7 @@ class WorkQueue:
         limit, now = doubled(self._rates.first_pause, wanted.attempts, self._rates.longest_pause), time.monotonic()
         if meanwhile := self._wanted.get(ref):
             wanted.merge(meanwhile)
-        # Whatever the refusal says: if others were taken since the last one, it is about this order.
+        # If other signals were accepted since the last rejection, the cause is this order, regardless of the error.
         wanted.alone = wanted.alone or not error.everybody or 0 < wanted.refused_at < self._taken_at
         wanted.due, wanted.attempts, wanted.refused_at = now + limit * random.uniform(0.5, 1), wanted.attempts + 1, now
         self._wanted[ref] = wanted
@@ -261,7 +261,7 @@ class WorkQueue:
                 self._want(ref, wanted)
 
     def _forget_later(self, ref: OrderRef, signalled_at: float) -> None:
-        """Keeps the time of a ring for as long as news folds after it."""
+        """Forgets the time of a signal once its folding interval has ended."""
 
         def forget() -> None:
             if self._signalled_at.get(ref) == signalled_at:
@@ -271,7 +271,7 @@ class WorkQueue:
         asyncio.get_running_loop().call_later(max(0.0, signalled_at + longest - time.monotonic()) + 0.05, forget)
 
     async def _feed(self) -> None:
-        """Moves the backlog to the rings that are due, as long as few of those wait."""
+        """Moves orders from the backlog to the queue while the queue is short."""
         while True:
             if not self._backlog:
                 self._more.clear()
