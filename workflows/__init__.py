@@ -1,1 +1,1 @@
-"""The half that decides: models, names, what children should be, what a reading means, in which order steps run."""
+"""Models, manifests, decisions and the order of the steps. This package does no I/O."""

@@ -1,1 +1,1 @@
-"""The custom resources, ours and what we read of other people's, as frozen models."""
+"""Frozen models of the orders and of the other resources that they depend on."""

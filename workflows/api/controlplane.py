@@ -1,4 +1,4 @@
-"""What we read of a ControlPlane. We never write one; a full upstream object parses too."""
+"""The subset of a ControlPlane that orders read. A full upstream object parses too. Planes are never written."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ class Gateway(Model):
 
 
 class SecretRef(Model):
-    """Names a Secret; which of its keys is read is the reader's to know."""
+    """Names a Secret. The caller chooses the key."""
 
     name: str = ""
 
 
 class DatabaseTls(Model):
-    """TLS towards a database: on iff the mode says so."""
+    """TLS settings for connections to a database."""
 
     mode: str = ""
     ca_bundle_secret_ref: SecretRef = SecretRef()
@@ -50,7 +50,7 @@ class DatabaseTls(Model):
 
 
 class Database(Model):
-    """A MariaDB of the plane's (`clusterRef`), or one that somebody else runs (`host`)."""
+    """A MariaDB that the plane runs (`clusterRef`), or an external one (`host`)."""
 
     cluster_ref: ClusterRef = ClusterRef()
     host: str = ""
@@ -67,20 +67,20 @@ class Infrastructure(Model):
 
 
 class DedicatedServices(Model):
-    """Backing services that Keystone shares with nobody."""
+    """Backing services that only Keystone uses."""
 
     database: Database | None = None
 
 
 class ExternalKeystone(Model):
-    """Where a Keystone that the plane does not run is reached."""
+    """The address of a Keystone that the plane does not run."""
 
     auth_url: str = Field("", alias="authURL")
     endpoint_type: str = "public"
 
 
 class KeystoneSpec(Model):
-    """How the plane has its Keystone: `mode` is Managed or External."""
+    """The plane's Keystone. `mode` is Managed or External."""
 
     mode: str = "Managed"
     external: ExternalKeystone = ExternalKeystone()
@@ -93,7 +93,7 @@ class KeystoneSpec(Model):
 
 
 class Service(Model):
-    """Another service: of it only where it lives."""
+    """A service other than Keystone. Only its namespace is read."""
 
     namespace: NamespaceRef = NamespaceRef()
 
@@ -125,7 +125,7 @@ class AdminCredential(Model):
 
 
 class ServiceRegistrations(Model):
-    """Who may register services beside the plane's own namespaces; an absent block equals an empty list."""
+    """Further namespaces that may register services. An absent block equals an empty list."""
 
     allowed_namespaces: tuple[str, ...] = ()
 
@@ -169,7 +169,7 @@ class ControlPlaneStatus(Model):
 
 
 class ControlPlane(Model):
-    """One identity plane. Defaults are those of contracts 2.1, applied to absent and to empty values alike."""
+    """One identity plane. Its properties apply defaults to absent and to empty values alike."""
 
     metadata: Meta
     spec: ControlPlaneSpec = ControlPlaneSpec()
@@ -211,14 +211,14 @@ class ControlPlane(Model):
 
     @property
     def database(self) -> Database | None:
-        """Keystone's database, which its plane's other services share unless it is a dedicated one (contracts 2.1)."""
+        """Keystone's database. The plane's other services share it unless it is dedicated."""
         if self.external:
             return None
         return self.spec.services.keystone.dedicated_backing_services.database or self.spec.infrastructure.database
 
     @property
     def issues_credentials(self) -> bool:
-        """Whether OpenBao issues the credentials of the shared database (contracts 2.1)."""
+        """True if OpenBao issues the credentials of the shared database."""
         keystone, shared = self.spec.services.keystone, self.spec.infrastructure.database
         if self.external or keystone.dedicated_backing_services.database or shared is None:
             return False
@@ -236,7 +236,7 @@ class ControlPlane(Model):
 
     @property
     def service_auth_url(self) -> str:
-        """Where a service on the management cluster reaches Keystone (contracts 3.2); empty if no field says so."""
+        """Keystone's URL for services on the management cluster; empty if the spec provides no address."""
         keystone = self.spec.services.keystone
         if self.external:
             return self.auth_url
@@ -247,14 +247,14 @@ class ControlPlane(Model):
 
     @property
     def service_interface(self) -> str:
-        """Which endpoints of the catalog a service uses: internal ones, unless the Keystone is somebody else's."""
+        """The catalog interface that services use: `internal`, unless Keystone is External."""
         return self.endpoint_type if self.external else "internal"
 
     @property
     def store_ref(self) -> dict[str, str]:
-        """The store to deliver through, as External Secrets names it.
+        """The reference to the External Secrets store for deliveries.
 
-        A SecretStore is that of the consuming namespace: the plane lays one down in each that may register.
+        A SecretStore is in the consuming namespace. The plane creates one in each namespace that may register services.
         """
         ref = self.spec.secret_store_ref
         if not ref.name:
@@ -279,7 +279,7 @@ class ControlPlane(Model):
 
     @property
     def domain_handle(self) -> str:
-        """The Domain import of the admin domain, which the plane owns (contracts 2.4)."""
+        """The plane's Domain import of its admin domain."""
         return f"{self.metadata.name}-domain-default"
 
     @property
@@ -306,7 +306,7 @@ class ControlPlane(Model):
         return self.metadata.annotations.get(PAUSED) == "true"
 
     def lean(self) -> ControlPlane:
-        """The plane without what no gate or judge asks, so that a large one does not weigh on every history."""
+        """The plane without the fields that gates and decisions ignore, to keep histories small."""
         annotations = {key: value for key, value in self.metadata.annotations.items() if key == PAUSED}
         meta = self.metadata.model_copy(
             update={
@@ -336,4 +336,4 @@ class ControlPlane(Model):
 
 
 PAUSED = "c5c3.io/paused"
-"""Annotation that stops every write but status, on an order or on a plane (contracts 14.11)."""
+"""Annotation of an order or a plane that stops all writes except the status."""

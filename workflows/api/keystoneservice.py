@@ -1,6 +1,6 @@
-"""KeystoneService: a catalog entry, a service account, or both, with the Keystone of a ControlPlane (deploy/crds/).
+"""KeystoneService: a catalog entry, a service account, or both, in the Keystone of a ControlPlane (deploy/crds/).
 
-What a field left out stands for is derived here, each time: the stored object keeps it empty (contracts 1.4).
+Defaults are derived on every read. The stored object keeps omitted fields empty.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class Rotation(Model):
 
 
 class Account(Model):
-    """`spec.account`: what the service logs in with."""
+    """`spec.account`: the service's login."""
 
     user_name: str = ""
     domain_name: str = ""
@@ -68,7 +68,7 @@ class Account(Model):
 
 
 class KeystoneServiceSpec(Model):
-    """`spec`. Admission sees to it that a block is there."""
+    """`spec`. Admission requires at least one block."""
 
     control_plane_ref: ControlPlaneRef
     catalog: Catalog | None = None
@@ -90,7 +90,7 @@ class CatalogStatus(Model):
 
 
 class AccountStatus(Model):
-    """`status.account`. The time is kept as it is written, so that carrying it over changes nothing."""
+    """`status.account`. Times stay strings, so that copying them causes no status change."""
 
     secret_name: str = ""
     user_id: str = Field("", alias="userID")

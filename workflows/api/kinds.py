@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Kind:
-    """A kind of the static table: where the API server serves it."""
+    """A kind and its API path."""
 
     group: str
     version: str
@@ -77,4 +77,4 @@ KINDS: Mapping[str, Kind] = {
         SECRET,
     )
 }
-"""The kinds that an order's children are of, by name."""
+"""The kinds of an order's children, by name."""

@@ -1,4 +1,4 @@
-"""What we read of a K-ORC object: the same envelope for every kind (contracts 6.2)."""
+"""The fields that are read of a K-ORC object. All kinds share this envelope."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ GROUP = "openstack.k-orc.cloud"
 
 
 class KorcStatus(Model):
-    """`status`. `id` is the resource's in OpenStack, once known; a RoleAssignment never has one.
+    """`status`. `id` is the resource's OpenStack id, once known. A RoleAssignment never has one.
 
-    synced_resource_version  of External Secrets' objects: which version of the object was acted on last
-    refresh_time             of an ExternalSecret: when it was fetched last, as it is written
+    synced_resource_version  the version of the object that External Secrets processed last
+    refresh_time             an ExternalSecret's last fetch, unparsed
     """
 
     id: str = ""
@@ -26,16 +26,16 @@ class KorcStatus(Model):
 
     @model_validator(mode="before")
     @classmethod
-    def _without_nulls(cls, said: Any) -> Any:
-        """External Secrets writes a null for a time that has not come."""
-        return {key: value for key, value in said.items() if value is not None} if isinstance(said, dict) else said
+    def _without_nulls(cls, raw: Any) -> Any:
+        """External Secrets writes null for an unset time."""
+        return {key: value for key, value in raw.items() if value is not None} if isinstance(raw, dict) else raw
 
 
 class KorcObject(Model):
-    """An order's child of any kind, K-ORC's or other, as the API server holds it.
+    """A live child of any kind, not only of K-ORC's kinds.
 
-    data     of a Secret: what stands for each value (`fingerprint`), never a value
-    partial  nothing but its metadata was read
+    data     the `fingerprint` of each value of a Secret, never the value
+    partial  only the metadata was read
     """
 
     metadata: Meta

@@ -20,12 +20,12 @@ class MariaDBDatabaseSpec(Model):
     deletion_policy: str = ""
 
     def effective_name(self, metadata_name: str) -> str:
-        """The schema: `databaseName`, or the order's own name with what no identifier may have written as `_`."""
+        """The schema's name: `databaseName`, or the order's name with `_` for `-`."""
         return self.database_name or metadata_name.replace("-", "_")
 
     @property
     def effective_policy(self) -> str:
-        """What becomes of the schema with the order: kept, unless Delete is said."""
+        """The schema's deletion policy, Retain by default."""
         return self.deletion_policy or RETAIN
 
 
@@ -41,11 +41,11 @@ class MariaDBDatabaseStatus(Model):
     secret_keys: tuple[str, ...] = ()
 
 
-# -- what we read of other people's ------------------------------------------------------------------------------------
+# -- External Secrets stores -------------------------------------------------------------------------------------------
 
 
 class Kubernetes(Model):
-    """How a store logs in to OpenBao: here only by which mount."""
+    """The mount of a store's Kubernetes login to OpenBao."""
 
     mount_path: str = ""
 
@@ -57,7 +57,7 @@ class VaultAuth(Model):
 
 
 class Vault(Model):
-    """External Secrets' vault provider, as far as it says where OpenBao is."""
+    """The fields of External Secrets' vault provider that locate OpenBao."""
 
     server: str = ""
     namespace: str = ""
@@ -65,7 +65,7 @@ class Vault(Model):
 
 
 class Provider(Model):
-    """A store's provider; another one than vault has none of this."""
+    """A store's provider. `vault` is empty for other providers."""
 
     vault: Vault = Vault()
 
@@ -83,7 +83,7 @@ class Store(Model):
 
 
 class Bao(Model):
-    """Where OpenBao is, and by which mount its kubernetes logins go: the reference's own, unless a store says else."""
+    """OpenBao's address and Kubernetes login mount. A store overrides the reference operator's defaults."""
 
     server: str = "https://openbao.shared-services.svc:8200"
     mount: str = "kubernetes/management"
@@ -92,5 +92,5 @@ class Bao(Model):
     @classmethod
     def of(cls, store: Store | None) -> Bao:
         vault = store.spec.provider.vault if store else Vault()
-        said = {"server": vault.server, "mount": vault.auth.kubernetes.mount_path, "namespace": vault.namespace}
-        return cls(**{key: value for key, value in said.items() if value})
+        configured = {"server": vault.server, "mount": vault.auth.kubernetes.mount_path, "namespace": vault.namespace}
+        return cls(**{key: value for key, value in configured.items() if value})

@@ -1,4 +1,4 @@
-"""What every Kubernetes object has. Unknown fields are dropped, inputs never appear in errors."""
+"""The parts that all Kubernetes objects share. Unknown fields are dropped."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pydantic.alias_generators import to_camel
 
 
 class Model(BaseModel):
-    """Base of all models: frozen, camel-cased on the wire, silent about its input when it is wrong."""
+    """Base of all models: frozen, camel-cased on the wire, and without input values in validation errors."""
 
     model_config = ConfigDict(
         frozen=True, extra="ignore", alias_generator=to_camel, populate_by_name=True, hide_input_in_errors=True
@@ -29,7 +29,7 @@ class Condition(Model):
 
 
 class Meta(Model):
-    """What we read of `metadata`."""
+    """`metadata`, our subset."""
 
     name: str
     namespace: str = ""
@@ -45,7 +45,7 @@ class Meta(Model):
     managed_fields: tuple[dict[str, Any], ...] = ()
 
     def setters(self, finalizer: str) -> frozenset[str]:
-        """The field managers that have set this finalizer. It goes by server-side apply only if each gives it up."""
+        """The field managers of this finalizer. Server-side apply removes it only after all of them drop it."""
         found = set()
         for each in self.managed_fields:
             fields = (each.get("fieldsV1") or {}).get("f:metadata") or {}

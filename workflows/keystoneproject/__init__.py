@@ -1,1 +1,1 @@
-"""The kind to read first: workflow, then judge."""
+"""KeystoneProject, the kind to read first. Start with `kind.py`, then `decide.py`."""

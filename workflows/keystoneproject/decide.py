@@ -1,6 +1,6 @@
-"""What a KeystoneProject's children mean, and the writes that move them on. A pure function of what was seen.
+"""Decides on a KeystoneProject's condition and next writes, as a pure function of its observed children.
 
-`decide` is asked again after every write, until it wants none.
+`decide` is called again after every write, until it returns no more writes.
 """
 
 from __future__ import annotations
@@ -51,29 +51,29 @@ def _name(inputs: StepInput) -> str:
 
 
 def decide(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decision:
-    """How the order stands. `name` is the project's effective name."""
+    """The order's condition, status and next writes. `name` is the project's effective name."""
     live = seen.of(manifests.project(order, plane, name))
     if _reserved(plane, name):
         remedy = (
             "delete this order and create one with another projectName."
             if live is None or not manifests.marks(order).own(live.metadata)
-            # The plane has come to name its admin project so: whoever followed the other advice would delete that.
+            # This project has become the plane's admin project. The other remedy would delete it.
             else "this order has made the project, and deleting the order would delete it: give the plane's"
             " spec.korc.adminCredential another projectName first."
         )
         message = f"ControlPlane {plane.key} reserves the project name {name!r} for itself; {remedy}"
         return Decision(verdict=false(reasons.PROJECT_READY, reasons.COLLISION, message, REFRESH_SECONDS))
-    found = gated.decide_gated(order, _project(order, name, plane), seen)
-    if found.ready and live is not None:
+    state = gated.decide_gated(order, _project(order, name, plane), seen)
+    if state.ready and live is not None:
         message = f"Project {name!r} exists in domain {plane.admin_domain!r}."
         status = KeystoneProjectStatus(project_id=live.status.id, project_name=name, domain_name=plane.admin_domain)
         verdict = Verdict(type=reasons.PROJECT_READY, status=True, reason=reasons.PROVISIONED, message=message)
-        return Decision(verdict=verdict, do=found.do, fields=status.model_dump(by_alias=True))
-    waits = found.phase in (Phase.PROBING, Phase.WAITING)
-    outage = found.phase is Phase.FAILED and korc.temporary(found.child)
-    classified = korc.classify_wait(plane, [found.child]) if (waits or outage) and found.child else None
-    verdict = false(reasons.PROJECT_READY, *(classified or (_REASONS[found.phase], found.message)))
-    return Decision(verdict=verdict, do=found.do, stays=waits and classified is None)
+        return Decision(verdict=verdict, do=state.do, fields=status.model_dump(by_alias=True))
+    waits = state.phase in (Phase.PROBING, Phase.WAITING)
+    outage = state.phase is Phase.FAILED and korc.temporary(state.child)
+    classified = korc.classify_wait(plane, [state.child]) if (waits or outage) and state.child else None
+    verdict = false(reasons.PROJECT_READY, *(classified or (_REASONS[state.phase], state.message)))
+    return Decision(verdict=verdict, do=state.do, stays=waits and classified is None)
 
 
 def _project(order: OrderRef, name: str, plane: ControlPlane) -> gated.Gated:

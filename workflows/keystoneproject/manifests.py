@@ -1,6 +1,6 @@
-"""What a KeystoneProject's children should be: names and bodies, and nothing else (contracts 3.4).
+"""Names and manifests of a KeystoneProject's children.
 
-A body is complete and deterministic: applying it twice changes nothing.
+A manifest is complete and deterministic, so applying it twice changes nothing.
 """
 
 from __future__ import annotations
@@ -28,17 +28,16 @@ def project_name(order: OrderRef) -> str:
 
 
 def probe_name(order: OrderRef) -> str:
-    """The unmanaged import that asks whether the project exists already."""
+    """The unmanaged import that checks whether the project exists already."""
     return f"{prefix(order)}project-probe"
 
 
 def marks(order: OrderRef) -> Marks:
-    """By what the order's children are known."""
     return Marks(labels=ownership_labels(order), prefix=prefix(order))
 
 
 def claim(plane: ControlPlane, name: str) -> str:
-    """The Lease that stands for this project name in the plane's admin domain."""
+    """The Lease that claims this project name in the plane's admin domain."""
     return claim_name(plane.key, "Project", plane.admin_domain, name)
 
 

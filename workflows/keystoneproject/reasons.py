@@ -4,7 +4,7 @@ from __future__ import annotations
 
 PROJECT_READY = "ProjectReady"
 CONDITIONS = (PROJECT_READY,)
-"""Every sub-condition of the kind, in the order people read them."""
+"""The kind's sub-conditions, in display order."""
 
 PROVISIONED = "ProjectProvisioned"
 COLLISION = "ProjectCollision"

@@ -1,6 +1,6 @@
-"""The judge of the Secret beside the order: the address that is told there, and what it should hold (4.12, delivery).
+"""Decides on the Secret beside the order: the database's address and the Secret's content.
 
-Values are compared by what stands for them; no value is seen here.
+Secrets are compared by fingerprints. Their values never reach this module.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ CA = "ca.crt"
 KEYS = ("host", "port", "database", "username", "password")
 
 AUTHORITY_SECONDS = 3600.0
-"""Next look of a delivered order at the database's authority: nobody hears when the plane renews it."""
+"""The interval at which a delivered order polls the database's CA certificate. Its renewal causes no event."""
 
 
 class Address(Model):
@@ -37,10 +37,10 @@ class Address(Model):
 
 
 class Ca(Model):
-    """The authority of a database that speaks TLS.
+    """The CA certificate of a database with TLS.
 
-    where  the Secret that should hold it, in words
-    value  what stands for it; empty while it is not there
+    where  describes the Secret that should hold it
+    value  its fingerprint; empty while it is missing
     """
 
     where: str
@@ -48,14 +48,14 @@ class Ca(Model):
 
 
 class DeliveryState(Model):
-    """What was read for a delivery.
+    """The observed state of a delivery. Secrets carry fingerprints instead of values.
 
-    credential  the Secret that External Secrets wrote, by what stands for its values
-    refreshed   when it did, as External Secrets says
+    credential  the Secret that External Secrets wrote
+    refreshed   the refresh time that External Secrets reports
     ca          None without TLS
-    live        the Secret beside the order, likewise
-    ours        the keys of `live` that an apply of ours has set: what else is in it is somebody else's
-    wanted      what stands for each value that should be in it
+    live        the Secret beside the order
+    ours        the keys of `live` that our field manager has set; the other keys are foreign
+    wanted      the fingerprint of each value that `live` should hold
     """
 
     credential: KorcObject | None = None
@@ -67,14 +67,17 @@ class DeliveryState(Model):
 
 
 def service(name: str, namespace: str, spec: Mapping[str, Any]) -> Address:
-    """The Service of a MariaDB that accepts writes. Of several servers the plain one reaches any, also those that only
-    read; mariadb-operator has another for the primary."""
+    """The MariaDB's Service that accepts writes.
+
+    With several servers this is mariadb-operator's Service for the primary, because the plain Service also reaches
+    read-only replicas.
+    """
     several = any((spec.get(field) or {}).get("enabled") for field in ("replication", "galera"))
     return Address(host=f"{name}{'-primary' if several else ''}.{namespace}.svc", port=spec.get("port") or PORT)
 
 
 def address(want: Ordered, server: KorcObject | None = None) -> Address | Decision:
-    """The server's Service beside Keystone; elsewhere what the plane publishes. Or why there is none."""
+    """The server's Service on Keystone's cluster, elsewhere the published endpoint, or a refusal."""
     plane, order = want.plane, want.order
     inside = service(want.mariadb, plane.keystone_namespace, server.spec if server else {})
     if order.cluster == plane.keystone_cluster:
@@ -98,7 +101,7 @@ def address(want: Ordered, server: KorcObject | None = None) -> Address | Decisi
 
 
 def split(endpoint: str) -> Address | None:
-    """`host:port` in two; None if it is not that. An IPv6 host stands in brackets, which are not part of it."""
+    """Parses `host:port`, or `[host]:port` for IPv6. None if it is malformed."""
     host, _, port = endpoint.rpartition(":")
     bracketed = host.startswith("[") and host.endswith("]")
     host = host[1:-1] if bracketed else host
@@ -110,7 +113,7 @@ def split(endpoint: str) -> Address | None:
 
 
 def ca_secret(plane: ControlPlane) -> str | None:
-    """The name of the Secret with the authority; None without TLS, empty if TLS is on and none is named."""
+    """The name of the CA's Secret; None without TLS, empty if TLS is on but no Secret is named."""
     tls = plane.database.tls if plane.database else None
     return tls.ca_bundle_secret_ref.name if tls is not None and tls.enabled else None
 
@@ -120,7 +123,7 @@ def keys(state: DeliveryState) -> tuple[str, ...]:
 
 
 def decide_delivery(want: Ordered, to: Address, state: DeliveryState) -> Decision:
-    """How the delivery stands: a chain of early returns, in the order of contracts 4.12."""
+    """The delivery's condition, status and next write. The first failing check decides."""
     order, body = want.order, manifests.delivered(want)
     if state.ca is not None and not state.ca.value:
         message = f"The database speaks TLS, and {state.ca.where} has no {CA} to deliver."
@@ -156,7 +159,7 @@ def decide_delivery(want: Ordered, to: Address, state: DeliveryState) -> Decisio
 
 
 def skipped(provision: Verdict) -> Verdict:
-    """What the delivery reads while there is nothing to deliver yet."""
+    """The delivery's verdict while the database is not provisioned."""
     message = f"There is no credential to deliver while DatabaseReady reads {provision.reason}."
     return false(reasons.DELIVERY_READY, reasons.WAITING_FOR_CREDENTIALS, message, provision.requeue_after)
 
@@ -166,7 +169,7 @@ def _complete(credential: KorcObject | None) -> bool:
 
 
 def _as_wanted(live: KorcObject, state: DeliveryState, body: Body) -> bool:
-    """Whether it says all that is wanted, and nothing of ours beyond it: an authority no longer used goes."""
+    """True if the Secret has all wanted content and no stale key of ours, such as an unused CA certificate."""
     stale = state.ours - state.wanted.keys() or outdated(live.metadata, body)
     return includes(live.data, state.wanted) and not stale and as_declared(live, body)
 

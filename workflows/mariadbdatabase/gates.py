@@ -1,4 +1,4 @@
-"""Does this plane issue database credentials at all, and what a gate's answer reads on both conditions (4.12)."""
+"""The gate of a MariaDBDatabase: the plane must issue database credentials."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ ONBOARDING = "setup-database-tenant.sh (here: python -m deploy.openbao setup-dat
 
 
 def dynamic(plane: ControlPlane) -> gates.Gate | None:
-    """The plane shares a MariaDB of its own, and OpenBao issues the credentials of it already."""
+    """Requires a shared MariaDB that the plane runs and whose credentials OpenBao already issues."""
     if not plane.issues_credentials:
         return gates.Gate(
             reason=reasons.DYNAMIC_UNAVAILABLE,

@@ -1,7 +1,7 @@
-"""What a MariaDBDatabase's children should be: names and bodies, and nothing else (contracts 3.3).
+"""Names and manifests of a MariaDBDatabase's children.
 
-A body is complete and deterministic. That matters most for the ExternalSecret: each change of it, however small, makes
-the engine create another SQL user.
+A manifest is complete and deterministic. That matters most for the ExternalSecret, because any change to it makes the
+engine create another SQL user.
 """
 
 from __future__ import annotations
@@ -29,28 +29,30 @@ ENGINE = "database/mariadb"
 ACCOUNT = "order-db-creds"
 """ServiceAccount by which External Secrets logs in for every order of a plane; the auth role is `order-db`."""
 CLIENT = "order-db-openbao-client"
-"""Certificate, and the Secret it makes, by which OpenBao's listener lets orders of a plane in."""
+"""The client Certificate, and its Secret, that a plane's orders present to OpenBao."""
 MAX_COMMON_NAME = 64
 """X.509's limit; cert-manager refuses a longer one."""
 CLIENT_KEYS = ("tls.crt", "tls.key", "ca.crt")
 
 SCHEMA_KEY = "c5c3.io/schema-key"
-"""Label of a schema's claim: the key by which the schema was claimed on the server, see `schema`. It is the uid of the
-order that first had the schema. A claim that an older release made has none, and counts without it."""
+"""Label of a schema's claim: the key that marks the schema on the server (see `schema`).
+
+The key is the uid of the first order that had the schema. Claims of earlier releases are valid without the label.
+"""
 
 REVOKED = "c5c3.io/revoked-user"
 """Annotation of the ExternalSecret: the fingerprint of a user that lost its access. Setting it causes one fetch."""
 
 SKIP = "Skip"
-"""mariadb-operator's word for a schema that stays when its Database is deleted."""
+"""mariadb-operator's cleanup policy that keeps the schema when its Database is deleted."""
 
 Body = dict[str, Any]
 
 
 class Ordered(Model):
-    """What every child is made of: the order, the uids that owner references need, its plane, and where OpenBao is.
+    """The input of every manifest: the order, the uids for owner references, the plane, and OpenBao's address.
 
-    new  the order has had no role in OpenBao yet, so nothing proves that the schema is its own
+    new  the order has had no role in OpenBao yet, so nothing proves that it owns the schema
     """
 
     order: OrderRef
@@ -69,7 +71,7 @@ class Ordered(Model):
 
     @property
     def mariadb(self) -> str:
-        """The shared MariaDB's name; the gates let no plane without one through."""
+        """The shared MariaDB's name. The gates refuse a plane without one."""
         return self.plane.database.cluster_ref.name if self.plane.database else ""
 
     @property
@@ -95,12 +97,12 @@ def credentials_name(order: OrderRef) -> str:
 
 
 def role_name(order: OrderRef, plane_namespace: str) -> str:
-    """The dot after the plane's namespace is what OpenBao's policy holds that namespace to."""
+    """OpenBao's policy restricts a plane's namespace to the prefix `order.<namespace>.`, including the last dot."""
     return f"order.{plane_namespace}.{prefix(order).removesuffix('-')}"
 
 
 def asking_role_name(order: OrderRef, plane_namespace: str) -> str:
-    """The role that is there only while the server is asked whose a schema is."""
+    """The role that exists only while a schema's owner is checked on the server."""
     return f"order.{plane_namespace}.{prefix(order)}claim"
 
 
@@ -110,7 +112,7 @@ def checking_role_name(order: OrderRef, plane_namespace: str) -> str:
 
 
 def creds_path(role: str) -> str:
-    """Where the engine issues a credential, a new SQL user at every read, and what its leases are revoked by."""
+    """The path that issues a credential, a new SQL user on every read. Leases are revoked by this prefix."""
     return f"{ENGINE}/creds/{role}"
 
 
@@ -119,7 +121,7 @@ def marks(order: OrderRef, uid: str) -> Marks:
 
 
 def claim(want: Ordered) -> str:
-    """The Lease that stands for this schema."""
+    """The Lease that claims this schema."""
     plane = want.plane
     return claim_of(plane.key, plane.keystone_cluster, plane.keystone_namespace, want.mariadb, want.schema_name)
 
@@ -132,13 +134,12 @@ def reported_claim(ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) 
 
 
 def claim_of(plane_key: str, cluster: str, namespace: str, mariadb: str, schema_name: str) -> str:
-    """The same by its parts. The name is spelled out, not folded: whether schemas differ by case only the server knows,
-    and it is asked."""
+    """`claim` from its parts. The name is not folded, because the server decides whether case matters."""
     return claim_name(plane_key, "Database", f"{cluster}/{namespace}/{mariadb}", schema_name.encode().hex())
 
 
 def mariadb(want: Ordered) -> Body:
-    """Whom to ask for; it is read, never written."""
+    """A reference to the shared MariaDB, which is never written."""
     return {"kind": "MariaDB", "metadata": {"name": want.mariadb, "namespace": want.plane.keystone_namespace}}
 
 
@@ -165,17 +166,17 @@ def database(want: Ordered, live: KorcObject | None = None) -> Body:
 
 
 def cleanup(spec: MariaDBDatabaseSpec) -> str:
-    """The order's policy in mariadb-operator's words."""
+    """The order's deletion policy as mariadb-operator's `cleanupPolicy`."""
     return "Delete" if spec.effective_policy == DELETE else SKIP
 
 
 def service_account(plane_namespace: str) -> Body:
-    """Shared by all orders of the plane, so it is nobody's: no labels, no owner."""
+    """Shared by all orders of the plane, so it has no labels and no owner."""
     return {"kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "namespace": plane_namespace}}
 
 
 def certificate(plane_namespace: str) -> Body:
-    """Shared likewise."""
+    """Shared like the ServiceAccount."""
     name = f"{CLIENT}.{plane_namespace}.svc"
     spec = {
         "secretName": CLIENT,
@@ -215,7 +216,7 @@ def generator(want: Ordered) -> Body:
 
 
 def external_secret(want: Ordered) -> Body:
-    """Fetches a credential every 24 hours; the labels on its Secret bring each new one to the order's notice."""
+    """Fetches a credential every 24 hours. The labels on its Secret route each change to the order."""
     ref = {
         "apiVersion": "generators.external-secrets.io/v1alpha1",
         "kind": "VaultDynamicSecret",

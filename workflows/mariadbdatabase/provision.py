@@ -1,6 +1,7 @@
-"""The judges of schema and credential, in two halves with OpenBao's role between them (contracts 4.12, provision).
+"""Decides on schema and credential: `decide_ground` before OpenBao's role is written, `decide_credential` after.
 
-A pure function of what was seen each; asked again after every write, until it wants none.
+Both are pure functions of the observed objects. Each is called again after every write, until it returns no more
+writes.
 """
 
 from __future__ import annotations
@@ -18,12 +19,15 @@ from workflows.reconcile.ownership import includes
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Act, Decision, Verdict, Write, false
 
 OVERDUE_SECONDS = 26 * 3600.0
-"""Age of a credential at which its refresh, due after a day, is taken for failed. External Secrets keeps its last
-condition between refreshes, and reports nothing while it does not run; so the order is looked at after that time."""
+"""The age of a credential at which its daily refresh counts as failed.
+
+The order is reconciled at that time, because External Secrets keeps its last condition between refreshes and reports
+nothing while it is down.
+"""
 
 
 def decide_ground(want: Ordered, seen: Seen) -> Decision:
-    """Whether there is a server, the schema is free, and OpenBao can be reached. True means: go on to the role."""
+    """Checks the server, the schema's name and the access to OpenBao. A True verdict allows writing the role."""
     refusal = decide_name(want, seen)
     if refusal is not None:
         return refusal
@@ -33,15 +37,16 @@ def decide_ground(want: Ordered, seen: Seen) -> Decision:
 
 
 def decide_name(want: Ordered, seen: Seen) -> Decision | None:
-    """What refuses the order before anything is written for it: no server is ready, or the schema is not for it.
+    """Refuses the order before any write if the server is not ready or the schema's name is unavailable.
 
-    A server is not Ready either while one of its replicas is away. A schema that is there can be used all the same.
+    An existing Database does not need a Ready server. One missing replica makes a server unready, but the schema stays
+    usable.
     """
     server, name = manifests.mariadb(want), want.schema_name
     live = seen.of(server)
     created = seen.of(manifests.database(want)) is not None
     if live is None or not (created or is_true(live.status.conditions, "Ready")):
-        state = f"is not Ready{_words(live)}" if live else "does not exist"
+        state = f"is not Ready{_ready_detail(live)}" if live else "does not exist"
         return _wait(reasons.CLUSTER_NOT_READY, f"{the(server)} {state}.")
     if not schema.is_identifier(name):
         message = f"{name!r} cannot be a schema: 1 to 64 of A-Z, a-z, 0-9 and _. Order under another databaseName."
@@ -54,7 +59,7 @@ def decide_name(want: Ordered, seen: Seen) -> Decision | None:
 
 
 def there_already(want: Ordered, key: str) -> Decision:
-    """The server has the schema, and not by this order."""
+    """The collision with a schema on the server that this order did not create."""
     name = want.schema_name
     return _refuse(
         reasons.COLLISION,
@@ -65,7 +70,7 @@ def there_already(want: Ordered, key: str) -> Decision:
 
 
 def taken_by(want: Ordered, seen: Seen) -> str | None:
-    """Who has the schema already, for the log alone: the name may be another tenant's."""
+    """The schema's other owner, if any. Only for the log, because it may name another tenant."""
     if want.plane.database is not None and want.schema_name == (want.plane.database.database or "keystone"):
         return f"ControlPlane {want.plane.key}"
     marks, place = manifests.marks(want.order, want.uid), want.plane.keystone_namespace
@@ -82,7 +87,7 @@ def taken_by(want: Ordered, seen: Seen) -> str | None:
 
 
 def decide_credential(want: Ordered, seen: Seen, revoked: str = "") -> Decision:
-    """How schema and credential stand, now that the role is there. True means provisioned.
+    """Decides on schema and credential once the role exists. A True verdict means provisioned.
 
     revoked  fingerprint of a user that has no access on the server
     """
@@ -111,7 +116,7 @@ def decide_credential(want: Ordered, seen: Seen, revoked: str = "") -> Decision:
 
 
 def fetched(want: Ordered, seen: Seen) -> bool:
-    """Whether External Secrets has fetched a credential: then the identity that it logs in by is there."""
+    """True if External Secrets has fetched a credential, which proves that its ServiceAccount exists."""
     external = seen.of(manifests.external_secret(want))
     return external is not None and is_true(external.status.conditions, "Ready")
 
@@ -123,18 +128,18 @@ def refresh_time(want: Ordered, seen: Seen) -> str:
 
 
 def issued(want: Ordered, seen: Seen) -> bool:
-    """Whether the Secret that External Secrets writes holds a credential. OpenBao names its users as it likes."""
+    """True if External Secrets has written a credential. Any user name counts, because OpenBao chooses it."""
     secret = seen.of(manifests.credentials(want))
     return secret is not None and all(secret.data.get(key) for key in ("username", "password"))
 
 
 def closed(message: str) -> Decision:
-    """OpenBao's connection to the MariaDB takes no roles of orders yet."""
+    """OpenBao's connection to the MariaDB does not allow the roles of orders yet."""
     return _wait(reasons.WAITING_FOR_CREDENTIALS, message)
 
 
 def role_due(want: Ordered) -> Decision:
-    """The role is not known to be there, and this is only a look."""
+    """The result of a read-only check that cannot confirm that the role exists."""
     role = Write(act=Act.APPLY, kind="OpenBao role", name=want.role_name)
     decision = _wait(reasons.WAITING_FOR_CREDENTIALS, f"OpenBao role {want.role_name} is yet to be written.")
     return decision.model_copy(update={"do": (role,)})
@@ -144,10 +149,10 @@ def role_due(want: Ordered) -> Decision:
 
 
 def _claimed(want: Ordered, seen: Seen) -> Decision | None:
-    """Two orders for one schema, both looking before either has written: one claim decides (contracts 14.3)."""
+    """Claims the schema. The claim decides between two orders that both found the name free."""
     name = manifests.claim(want)
     if name in seen.claims:
-        return None  # it is ours: another's is a collision already
+        return None  # ours, because `decide_name` has refused a foreign claim
     place = {"metadata": {"namespace": want.plane.namespace, "labels": {SCHEMA_KEY: want.uid} if want.new else {}}}
     claim = Write(act=Act.CLAIM, kind="Lease", name=name, body=place)
     decision = _wait(reasons.WAITING_FOR_DATABASE, f"Schema {want.schema_name!r} is about to be claimed.")
@@ -155,7 +160,7 @@ def _claimed(want: Ordered, seen: Seen) -> Decision | None:
 
 
 def _client(want: Ordered, seen: Seen) -> Decision:
-    """The shared identity and client certificate of the plane's orders; the identity matters until it has been used."""
+    """Ensures the client certificate that a plane's orders share, and their ServiceAccount until the first fetch."""
     namespace = want.plane.namespace
     account, certificate = manifests.service_account(namespace), manifests.certificate(namespace)
     do = []
@@ -167,8 +172,8 @@ def _client(want: Ordered, seen: Seen) -> Decision:
     secret = seen.of(manifests.client_secret(namespace))
     lacking = [each for each in manifests.CLIENT_KEYS if not (secret and secret.data.get(each))]
     if lacking or do:
-        words = _words(issued) if issued else ""
-        message = f"Secret {namespace}/{manifests.CLIENT} has no {', '.join(lacking)} yet: {the(certificate)}{words}."
+        detail = _ready_detail(issued) if issued else ""
+        message = f"Secret {namespace}/{manifests.CLIENT} has no {', '.join(lacking)} yet: {the(certificate)}{detail}."
         if not lacking:
             message = f"{the(certificate)} and its ServiceAccount are being brought up to date."
         decision = _wait(reasons.WAITING_FOR_CERTIFICATE, message)
@@ -180,7 +185,7 @@ def _client(want: Ordered, seen: Seen) -> Decision:
 
 
 def _reported(kind: str, child: KorcObject | None) -> bool:
-    """Whether its controller says Ready; a generator has no controller."""
+    """True if the child's controller reports Ready. A generator has no controller."""
     return kind == "VaultDynamicSecret" or (child is not None and is_true(child.status.conditions, "Ready"))
 
 
@@ -190,15 +195,15 @@ def _unready(want: Ordered, body: Body, reason: str, found: ChildState) -> Decis
     if not found.ready:
         stays = found.phase is Phase.WAITING
         return _wait(reason, found.message).model_copy(update={"do": found.do, "stays": stays})
-    said = f"{the(body)} is not Ready{_words(found.child)}"
+    message = f"{the(body)} is not Ready{_ready_detail(found.child)}"
     if body["kind"] == "ExternalSecret":
         meta = body["metadata"]
-        said = (
-            f"No credential from {manifests.creds_path(want.role_name)} yet: {said}. Its events say more (kubectl -n"
+        message = (
+            f"No credential from {manifests.creds_path(want.role_name)} yet: {message}. Its events say more (kubectl -n"
             f" {meta['namespace']} describe externalsecret {meta['name']}); a database that was onboarded before there"
             f" were orders needs {ONBOARDING} once more"
         )
-    return _wait(reason, f"{said}.").model_copy(update={"stays": True})
+    return _wait(reason, f"{message}.").model_copy(update={"stays": True})
 
 
 def _not_issued(want: Ordered, seen: Seen) -> Decision | None:
@@ -258,8 +263,8 @@ def _taken(name: str) -> Decision:
     return _refuse(reasons.COLLISION, message)
 
 
-def _words(child: KorcObject | None) -> str:
-    """What its controller says last of why it is not Ready."""
+def _ready_detail(child: KorcObject | None) -> str:
+    """The child's `Ready` condition, as a suffix for a message."""
     ready = find(child.status.conditions, "Ready") if child else None
     if ready is None:
         return " (its controller has not reported on it yet)"
@@ -267,7 +272,7 @@ def _words(child: KorcObject | None) -> str:
 
 
 def _refuse(reason: str, message: str) -> Decision:
-    """Nothing of ours cures it, so nobody looks every few seconds."""
+    """A refusal that only an outside change resolves, so it is polled rarely."""
     return Decision(verdict=false(reasons.DATABASE_READY, reason, message, REFRESH_SECONDS))
 
 

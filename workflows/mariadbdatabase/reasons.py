@@ -1,11 +1,11 @@
-"""MariaDBDatabase's conditions and their reasons (contracts 4.12; the CRD reference lists them)."""
+"""MariaDBDatabase's conditions and reasons."""
 
 from __future__ import annotations
 
 DATABASE_READY = "DatabaseReady"
 DELIVERY_READY = "DeliveryReady"
 CONDITIONS = (DATABASE_READY, DELIVERY_READY)
-"""Every sub-condition of the kind, in the order people read them."""
+"""The kind's sub-conditions, in display order."""
 
 # Either condition
 DYNAMIC_UNAVAILABLE = "DynamicCredentialsUnavailable"

@@ -1,7 +1,7 @@
-"""Taking a database's children back, once its leases are revoked and its role is gone: what now, in which order (4.12).
+"""Decides on the removal of a database's children, after its leases are revoked and its role is deleted.
 
-The order of the kinds is the order of the deletes; mariadb-operator drops or keeps the schema by the policy that the
-Database has at that moment, so it gets the one in force first.
+Children are deleted in the order of `KINDS`. The Database gets the current policy first, because mariadb-operator drops
+or keeps the schema by the policy at the time of deletion.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ KINDS = (*BESIDE_THE_PLANE, DATABASE, DELIVERED)
 
 
 class Schema(Enum):
-    """Whose the schema of a deleted order is, by the server's answer."""
+    """The owner of a deleted order's schema, according to the server."""
 
     ITS_OWN = "the order's policy decides"
     ANOTHERS = "it stays"
@@ -41,9 +41,9 @@ def decide_teardown(
     kinds: tuple[str, ...] = KINDS,
     schema: Schema | None = Schema.ITS_OWN,
 ) -> Removing:
-    """What is left of the order's children of these kinds, and what is to be done about it.
+    """The remaining children of these kinds, and the writes that remove them.
 
-    schema  None if the server was not asked; a Database's policy is not changed to Delete then
+    schema  None if the server was not queried; a Database's policy is not changed to Delete then
     """
     removing = decide_removal(kinds, marks, plane, seen)
     policies = [

@@ -1,13 +1,12 @@
-"""Names of schemas, and OpenBao's roles for them: one that issues credentials, and two that ask the server whose it is.
+"""Schema names and their OpenBao roles. One role issues credentials; the others run checks on the server.
 
-The placeholders in the statements are OpenBao's; the only text of a person's in them is the schema's name, which is
-an identifier by then.
+The placeholders in the statements are OpenBao's. The only user input in them is the schema's name, which has been
+validated as an identifier.
 
-Only the MariaDB itself knows which schemas exist, and OpenBao reaches it. The statements of a role run when its
-credential is read, and an error of the server comes back in the answer. So a schema is claimed there: it is created
-with the order's key as its comment, and a schema with another comment makes the statements fail with `TAKEN`. These
-roles make no user. The test is an assignment because OpenBao never ends a `SELECT` that fails, and a `DO` hides the
-error.
+Only the MariaDB has the list of existing schemas, and it is reached through OpenBao. Reading a role's credential runs
+the role's statements and returns any server error. A schema is claimed that way: it is created with the order's key as
+its comment, and a schema with another comment makes the statements fail with `TAKEN`. These roles create no user. The
+test is an assignment, because OpenBao never ends a failing `SELECT` and a `DO` hides the error.
 """
 
 from __future__ import annotations
@@ -26,11 +25,11 @@ DEFAULT_TTL = 48 * _HOUR
 MAX_TTL = 72 * _HOUR
 
 TAKEN = 1242
-"""MariaDB's error "Subquery returns more than 1 row": the statements report by it that a schema is not the order's."""
+"""MariaDB's error "Subquery returns more than 1 row". The statements raise it if a schema is not the order's."""
 
 CHARACTER_SET = "utf8mb4"
 COLLATION = "utf8mb4_unicode_520_ci"
-"""What mariadb-operator makes a schema with. No server has this collation by default."""
+"""The collation of the schemas that mariadb-operator creates. No server has it by default."""
 
 Role = dict[str, Any]
 
@@ -40,18 +39,18 @@ def is_identifier(schema: str) -> bool:
 
 
 def is_reserved(schema: str) -> bool:
-    """Whether it is one of the server's own, in any case: on some systems MariaDB folds names itself."""
+    """True for the server's own schemas. Case is ignored, because MariaDB folds names on some systems."""
     return schema.lower() in _RESERVED
 
 
 def grant(schema: str) -> str:
-    """What the statement says of the schema: in a grant on a database an unescaped _ stands for any letter."""
+    """The grant on the schema. `_` is escaped, because it would match any character."""
     escaped = schema.replace("_", "\\_")
     return f"GRANT ALL PRIVILEGES ON `{escaped}`.* TO '{{{{name}}}}'@'%';"
 
 
 def role(schema: str, keystone_namespace: str) -> Role:
-    """The role as OpenBao takes it, for the connection that the plane's database was onboarded with."""
+    """The role that issues credentials, on the connection that the plane's database was onboarded with."""
     return {
         "db_name": f"keystone-{keystone_namespace}",
         "creation_statements": ["CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';", grant(schema)],
@@ -62,36 +61,44 @@ def role(schema: str, keystone_namespace: str) -> Role:
 
 
 def claiming(schema: str, key: str, keystone_namespace: str) -> Role:
-    """The role that creates the schema for the order with this key. `TAKEN` if the schema is another one's."""
+    """The role that creates the schema with this key. It fails with `TAKEN` if the schema is foreign."""
     made = f"CREATE DATABASE IF NOT EXISTS `{schema}` CHARACTER SET {CHARACTER_SET} COMMENT '{key}'"
-    return _asking(keystone_namespace, _unless_keyed(schema, key), made, _unless_keyed(schema, key))
+    return _statement_role(keystone_namespace, _unless_keyed(schema, key), made, _unless_keyed(schema, key))
 
 
 def dropping(schema: str, key: str, keystone_namespace: str, *, with_data: bool) -> Role:
-    """The role that drops the schema of the order with this key. `TAKEN` if the schema is another one's, or if it has
-    tables that are to stay."""
+    """The role that drops the schema with this key.
+
+    It fails with `TAKEN` if the schema is foreign, or has tables and `with_data` is False.
+    """
     tables = f"SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA='{schema}'"
     empty = () if with_data else (_unless(tables),)
-    return _asking(keystone_namespace, _unless_keyed(schema, key), *empty, f"DROP DATABASE IF EXISTS `{schema}`")
+    return _statement_role(
+        keystone_namespace, _unless_keyed(schema, key), *empty, f"DROP DATABASE IF EXISTS `{schema}`"
+    )
 
 
 def clearing(schema: str, keystone_namespace: str) -> Role:
-    """The role that drops the schema if mariadb-operator has made it anew and nobody has used it since. The operator
-    does so some time after a schema was dropped by hand, without a comment, and with the collation that it was told."""
+    """The role that drops the schema if mariadb-operator has recreated it and it is still empty.
+
+    The operator recreates a manually dropped schema after some time, with `COLLATION` and without a comment.
+    """
     tables = f"SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA='{schema}'"
     by_hand = f"SCHEMA_NAME='{schema}' AND (SCHEMA_COMMENT<>'' OR DEFAULT_COLLATION_NAME<>'{COLLATION}')"
     others = f"SELECT 1 FROM information_schema.SCHEMATA WHERE {by_hand}"
-    return _asking(keystone_namespace, _unless(f"{tables} UNION ALL {others}"), f"DROP DATABASE IF EXISTS `{schema}`")
+    return _statement_role(
+        keystone_namespace, _unless(f"{tables} UNION ALL {others}"), f"DROP DATABASE IF EXISTS `{schema}`"
+    )
 
 
 def checking(username: bytes, keystone_namespace: str) -> Role:
     """The role that fails with `TAKEN` if the user has no grant. It changes nothing on the server."""
     grants = f"SELECT 1 FROM mysql.db WHERE User=X'{username.hex()}'"
-    asking = _asking(keystone_namespace, _unless(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({grants})"))
-    return {**asking, "revocation_statements": ["DO 0"]}
+    check = _statement_role(keystone_namespace, _unless(f"SELECT 1 FROM DUAL WHERE NOT EXISTS({grants})"))
+    return {**check, "revocation_statements": ["DO 0"]}
 
 
-def _asking(keystone_namespace: str, *statements: str) -> Role:
+def _statement_role(keystone_namespace: str, *statements: str) -> Role:
     return {
         "db_name": f"keystone-{keystone_namespace}",
         "creation_statements": list(statements),
@@ -106,13 +113,13 @@ def _unless_keyed(schema: str, key: str) -> str:
     return _unless(f"SELECT 1 FROM information_schema.SCHEMATA WHERE {of_others}")
 
 
-def _unless(found: str) -> str:
+def _unless(query: str) -> str:
     """Fails with `TAKEN` if the query finds anything."""
-    return f"SET @c5c3 = IF(EXISTS({found}), (SELECT 1 UNION ALL SELECT 2), 0)"
+    return f"SET @c5c3 = IF(EXISTS({query}), (SELECT 1 UNION ALL SELECT 2), 0)"
 
 
 def same_role(stored: Mapping[str, Any], wanted: Role) -> bool:
-    """Whether the stored role says what is wanted: statements exactly, times as times whatever their unit."""
+    """True if the stored role matches. Statements are compared exactly, and TTLs in seconds."""
     for field, value in wanted.items():
         have = stored.get(field)
         if field.endswith("_ttl"):

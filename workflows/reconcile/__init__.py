@@ -1,1 +1,1 @@
-"""What the kinds share."""
+"""The reconciliation code that all kinds share."""

@@ -1,7 +1,7 @@
-"""One K-ORC child of an order: how it stands, and the writes that would move it on.
+"""Decides on the state of one K-ORC child and on its next writes.
 
-Judged from what was seen; a kind's judge turns standings into its own conditions. A child that K-ORC could make of
-something that exists already is `workflows.reconcile.gated`'s.
+Each kind turns these states into its own conditions. `workflows.reconcile.gated` handles the children for which K-ORC
+could adopt an existing resource.
 """
 
 from __future__ import annotations
@@ -23,18 +23,18 @@ from workflows.reconcile.resource import deletable
 from workflows.reconcile.verdict import Act, Write
 
 Body = Mapping[str, Any]
-"""What a child should be: `kind`, `metadata` and `spec`."""
+"""A child's manifest: `kind`, `metadata` and `spec`."""
 
 
 class Seen(Model):
-    """What a step knows of an order's children.
+    """The state that a step has observed.
 
-    children  by `key`
-    claims    who holds a claim, by the Lease's name, as far as it was asked
-    absent    keys of the objects that were read by name and did not exist
-    unserved  kinds that the API server does not serve, of those that an order can do without
-    uid       the order's
-    ids       which resources in Keystone the order's status names, by the kind of their child
+    children    by `key`
+    claims      the holder of each claim that was read, by the Lease's name
+    absent      keys of the objects that were read by name and did not exist
+    unserved    optional kinds that the API server does not serve
+    uid         the order's uid
+    ids         the Keystone ids in the order's status, by the kind of their child
     references  the orders that this one refers to, by the `noun` of each reference
     """
 
@@ -58,7 +58,7 @@ class Seen(Model):
 
 
 class Phase(Enum):
-    """How a child stands, the worst first."""
+    """The phases of a child, worst first."""
 
     REFUSED = "an object that is not ours has its name"
     COLLISION = "what it would become exists already"
@@ -69,7 +69,7 @@ class Phase(Enum):
 
 
 class ChildState(Model):
-    """A child's standing in words, what to write now, and the object that is waited for."""
+    """A child's phase and message, its next writes, and the object that it waits for."""
 
     phase: Phase
     message: str = ""
@@ -82,29 +82,29 @@ class ChildState(Model):
 
 
 def key(kind: str, namespace: str, name: str) -> str:
-    """By its namespace too: beside the order a tenant may write what they like, under any name and labels."""
+    """Includes the namespace, because a tenant can create objects with any name and labels beside the order."""
     return f"{kind}/{namespace}/{name}"
 
 
 def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Body] | None = None) -> ChildState:
-    """How a child stands that can only ever be our own: an import, or what hangs on another child of the order.
+    """The state of a child that cannot adopt a foreign resource: an import, or a dependent of another child.
 
-    joins  fields of `status.resource` that hold an id in Keystone, and the order's child whose id it has to be
+    joins  maps each field of `status.resource` that holds a Keystone id to the child whose id it must equal
     """
-    found, joins = decide_declared(wanted, marks, seen), joins or {}
-    if found.child is None and found.do:
-        return _too_early(wanted, seen, joins) or found
-    if not found.ready or found.child is None:
-        return found
-    if korc.transport_latched(found.child):
-        return cleared(found.child, wanted, seen.now)
-    phase = state_of(found.child, wanted)
-    outlived = _outlived(found.child, wanted, marks, seen, joins) if phase.ready else None
-    return outlived or phase
+    state, joins = decide_declared(wanted, marks, seen), joins or {}
+    if state.child is None and state.do:
+        return _too_early(wanted, seen, joins) or state
+    if not state.ready or state.child is None:
+        return state
+    if korc.transport_latched(state.child):
+        return cleared(state.child, wanted, seen.now)
+    reported = state_of(state.child, wanted)
+    outlived = _outlived(state.child, wanted, marks, seen, joins) if reported.ready else None
+    return outlived or reported
 
 
 def decide_declared(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
-    """Whether a child of any controller's is there as declared; what its controller says of it is not asked."""
+    """Checks that a child of any kind exists as declared. Its status is ignored."""
     child = seen.of(wanted)
     if child is None:
         return going(wanted, marks, seen) or ChildState(
@@ -119,7 +119,7 @@ def decide_declared(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
 
 
 def state_before_spec(child: KorcObject, wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
-    """Whose it is and whether it is going: what decides before its spec may be looked at."""
+    """The state of a child that is foreign or being deleted. Both are checked before its spec."""
     meta = child.metadata
     if not marks.own(meta):
         return ChildState(phase=Phase.REFUSED, message=refusal(wanted["kind"], meta.namespace, meta.name))
@@ -132,8 +132,9 @@ def state_before_spec(child: KorcObject, wanted: Body, marks: Marks, seen: Seen)
 
 
 def credited(child: KorcObject, wanted: Body) -> tuple[Write, ...]:
-    """What gives a child that is going the plane's credentials as they are called now. K-ORC logs in to let go of any
-    object, an import too, and would hold it for ever for want of a cloud that was renamed since.
+    """Gives the plane's current credentials to a child that is being deleted.
+
+    K-ORC logs in before it releases any object, even an import. A renamed cloud would block the deletion forever.
     """
     ref = (wanted.get("spec") or {}).get("cloudCredentialsRef")
     if ref is None or child.spec.get("cloudCredentialsRef") == ref:
@@ -142,19 +143,20 @@ def credited(child: KorcObject, wanted: Body) -> tuple[Write, ...]:
 
 
 def let_go(wanted: Body) -> Write:
-    """The write after which K-ORC leaves the resource alone when the child is deleted.
+    """Detaches the child, so that deleting it leaves the resource in Keystone.
 
-    Any write wakes K-ORC, and it would first take over or change what has the name. So the same write takes away its
-    credentials. The child gets them back once it is being deleted (`credited`).
+    Any write wakes K-ORC, which would first adopt or change the resource of that name. So the same write removes the
+    child's credentials. `credited` restores them once the child is being deleted.
     """
-    nobody = {"cloudCredentialsRef": {"secretName": "c5c3-let-go", "cloudName": "none"}}
-    return write(Act.DETACH, {**wanted, "spec": nobody})
+    no_credentials = {"cloudCredentialsRef": {"secretName": "c5c3-let-go", "cloudName": "none"}}
+    return write(Act.DETACH, {**wanted, "spec": no_credentials})
 
 
 def _held_by(child: KorcObject, kind: str, marks: Marks, seen: Seen) -> list[Body]:
-    """The order's children that refer to one that somebody deletes: K-ORC lets it go only after them, so they are made
-    anew with it. Not for an import but a role's: its deletion takes nothing from Keystone, and a user's would. Nor one
-    whose deletion could take a stranger's resource.
+    """The order's children that block this child's deletion by referring to it. They are recreated with it.
+
+    Dependents of an import stay, except for a role's: deleting an import removes nothing from Keystone, but deleting
+    its user would. A child whose deletion could remove a foreign resource stays too.
     """
     if child.spec.get("managementPolicy") != "managed" and kind != "Role":
         return []
@@ -172,7 +174,7 @@ def _held_by(child: KorcObject, kind: str, marks: Marks, seen: Seen) -> list[Bod
 
 
 def going(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
-    """Nothing is made that refers to what is being deleted: K-ORC would hold that for its sake."""
+    """Delays a child that refers to an object in deletion, because the reference would block that deletion."""
     for each, other in seen.children.items():
         kind = each.partition("/")[0]
         if (
@@ -186,8 +188,9 @@ def going(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
 
 
 def _too_early(wanted: Body, seen: Seen, joins: Mapping[str, Body]) -> ChildState | None:
-    """Nothing is made of what is not there yet. K-ORC would wait by itself, but look at it, and write to it, with every
-    move of what it waits for.
+    """Delays a child until its dependencies are Available.
+
+    K-ORC would wait by itself, but would reconcile and write the child on every change of a dependency.
     """
     for other in joins.values():
         live = seen.of(other)
@@ -198,15 +201,15 @@ def _too_early(wanted: Body, seen: Seen, joins: Mapping[str, Body]) -> ChildStat
 
 
 def _refers(spec: Mapping[str, Any], kind: str, name: str) -> bool:
-    """By a field of its resource: `defaultProjectRef` to a Project."""
+    """True if a field of the resource refers to the object, as `defaultProjectRef` does to a Project."""
     resource = spec.get("resource") or {}
     return any(field.lower().endswith(f"{kind.lower()}ref") and value == name for field, value in resource.items())
 
 
 def state_of(child: KorcObject, wanted: Body, *, there: bool | None = None) -> ChildState:
-    """What K-ORC says of a child that is as declared.
+    """The state that K-ORC reports for a child that is as declared.
 
-    there  whether it counts as available; by default it has to be, for the generation that is declared now
+    there  overrides the test for availability, which by default requires the current generation
     """
     stopped = korc.terminal(child)
     if stopped is not None:
@@ -221,8 +224,10 @@ def state_of(child: KorcObject, wanted: Body, *, there: bool | None = None) -> C
 def _outlived(
     child: KorcObject, wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Body]
 ) -> ChildState | None:
-    """A newer K-ORC makes anew what vanished from Keystone, under another id, and does not look at what refers to it:
-    that goes on reading Available for something that is no more. What either side does not say yet is no difference.
+    """Recreates a child that refers to an outdated Keystone id. An id that is not reported yet does not count.
+
+    Newer versions of K-ORC recreate a vanished resource under a new id. They do not reconcile its dependents, which
+    stay Available.
     """
     for field, other in joins.items():
         live, was = seen.of(other), child.status.resource.get(field)
@@ -237,7 +242,7 @@ def _outlived(
 
 
 def cleared(child: KorcObject, wanted: Body, now: datetime) -> ChildState:
-    """K-ORC has stopped, and another attempt can succeed: its latch is cleared after a pause (contracts 4.14)."""
+    """Clears the latched error after a pause. For a child on which K-ORC has stopped although a retry can succeed."""
     due = korc.unlatch_due(child, now)
     return ChildState(
         phase=Phase.FAILED,
@@ -261,24 +266,24 @@ def annotate(wanted: Body, annotation: str, value: str) -> Write:
 
 
 def fingerprint(value: bytes) -> str:
-    """What stands for a Secret's value where values must not be; empty for an empty one."""
+    """The digest that replaces a Secret's value outside the Secret; empty for an empty value."""
     return hashlib.sha256(value).hexdigest() if value else ""
 
 
 def as_declared(child: KorcObject, wanted: Body) -> bool:
-    """Whether the live object says everything that is declared of it, so that an apply would change nothing."""
+    """True if the live object has every declared value, so that an apply would change nothing."""
     return not undeclared(child, wanted)
 
 
 def undeclared(child: KorcObject, wanted: Body) -> str:
-    """The first field of the live object that is not as declared, as `spec.resource.description`, or nothing."""
+    """The path of the first field that is not as declared, such as `spec.resource.description`, or empty."""
     meta = child.metadata
-    said = {"name": meta.name, "namespace": meta.namespace, "labels": meta.labels, "annotations": meta.annotations}
+    live_meta = {"name": meta.name, "namespace": meta.namespace, "labels": meta.labels, "annotations": meta.annotations}
     declared = {key: value for key, value in wanted["metadata"].items() if key != "ownerReferences"}
     # Others may own it as well, and an apply would leave their references there.
     if not all(any(includes(live, owner) for live in meta.owner_references) for owner in _owners(wanted)):
         return "metadata.ownerReferences"
-    live = {"metadata": said, "spec": child.spec, "data": child.data}
+    live = {"metadata": live_meta, "spec": child.spec, "data": child.data}
     data = {name: fingerprint(b64decode(value)) for name, value in (wanted.get("data") or {}).items()}
     return difference(live, {"metadata": declared, "spec": wanted.get("spec") or {}, "data": data})
 

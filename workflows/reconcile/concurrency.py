@@ -1,4 +1,4 @@
-"""What may be done at the same time, in a workflow as in a step."""
+"""Concurrent execution for workflows and steps."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ Answer = TypeVar("Answer")
 
 
 async def side_by_side(*blocks: Awaitable[Answer]) -> list[Answer]:
-    """Runs all to their ends, so that none works on when the caller is over; then raises what the first failed with."""
+    """Awaits all blocks, so that no block outlives the caller. Then raises the error of the first failed block."""
     answers = await asyncio.gather(*blocks, return_exceptions=True)
     for answer in answers:
         if isinstance(answer, BaseException):

@@ -1,6 +1,6 @@
-"""Status as it should read: our conditions and fields laid over the live ones, and only what differs written.
+"""Computes the status patch that lays our conditions and fields over the live status.
 
-Writing an equal status would wake every watch on the order, so `changes` answers None then.
+An unchanged status is not written, because that would wake every watch on the order.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ NOT_ALL_READY = "NotAllReady"
 
 
 def ready(types: Sequence[str], verdicts: Mapping[str, bool], note: str) -> Verdict:
-    """The aggregate: True iff every listed type is there and True, and nothing is noted (contracts 4.10, 14.9)."""
+    """The aggregate condition: True if every listed type is present and True, and there is no note."""
     missing = [type_ for type_ in types if not verdicts.get(type_)]
     if not missing and not note:
         return Verdict(type=READY, status=True, reason=ALL_READY, message="Everything that was ordered is there.")
@@ -34,11 +34,12 @@ def changes(
     note: str,
     now: datetime,
 ) -> dict[str, Any] | None:
-    """The JSON merge patch of `status` that makes it say this, or None when it says so already.
+    """The JSON merge patch for `status`, or None if nothing changes.
 
-    types  every sub-condition of the kind, in order; one that no verdict names keeps what it says
-    note   what `Ready` should say beyond its parts: a pause, an error, a teardown; Ready is then False
-    `lastTransitionTime` moves only when a condition's status flips. Foreign conditions are kept.
+    types  the kind's sub-conditions, in order; a condition without a verdict is kept
+    note   a message for `Ready` about a pause, an error or a teardown; it makes `Ready` False
+
+    `lastTransitionTime` changes only when a condition's status flips. Foreign conditions are kept.
     """
     before = {condition["type"]: condition for condition in live.get("conditions") or []}
     found = {verdict.type: verdict for verdict in verdicts}
@@ -55,7 +56,7 @@ def changes(
 
 
 def _replacing(old: Any, new: Any) -> Any:
-    """The merge patch that leaves nothing of the old value: keys of a map that are gone have to be named."""
+    """The merge patch that replaces the old value entirely. It has to name each removed key of a map."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         return {key: None for key in old if key not in new} | {k: _replacing(old.get(k), v) for k, v in new.items()}
     return new

@@ -1,9 +1,9 @@
-"""A managed child that K-ORC could make of something that exists already: probe first, claim, and only then create.
+"""Decides on a managed child for which K-ORC could adopt an existing resource: probe, claim, then create.
 
-A child is created so that K-ORC cannot adopt anything for it (`workflows.reconcile.resource`). The probe is there to
-report a collision before anything is created. A child that has its name is written only after an import has proven that
-its resource still exists: a write wakes K-ORC, and some versions look for the name again if the resource is gone. A
-child of an earlier release that has no id is woken or deleted only after a probe for its name.
+A child is created so that K-ORC cannot adopt anything for it (`workflows.reconcile.resource`). The probe reports a
+collision before anything is created. A named child is written only after an import has proved that its resource still
+exists, because a write wakes K-ORC, and some versions search by name again if the resource is gone. A child of an
+earlier release without an id is woken or deleted only after a probe for its name.
 """
 
 from __future__ import annotations
@@ -36,24 +36,24 @@ from workflows.reconcile.ownership import Marks, includes, refusal
 from workflows.reconcile.verdict import Act, Write
 
 _LONGEST_IMPORT = 36
-"""Characters of an id that K-ORC imports by. Those of LDAP users are longer, and are asked for by name."""
+"""The longest id that K-ORC can import. LDAP users have longer ids and are probed by name."""
 
 PROBE_TRUST = timedelta(minutes=2)
-"""How long a resolved probe is believed: an import never notices that what it found is gone, so it is asked anew."""
+"""The age at which a resolved probe is repeated. An import does not detect that its resource was deleted."""
 
 
 class Gated(Model):
-    """A managed child, the import that asks whether its resource exists, and what a person is told.
+    """A managed child, the import that probes for its resource, and the parts of its messages.
 
-    named   the resource as people call it: `project 'billing'`
-    where   what the name is unique in: `domain 'Default'`
-    remedy  what to do about one that exists already, as a sentence
-    anew    how to have one made again that was deleted in Keystone, as a sentence
-    adopt   the order consents to taking over what exists, so nothing is asked
-    same    whether a name in Keystone and the fields of a resource are those of the wanted one, for one that adopts
-    folded_claim  where Keystone tells spellings apart: the Lease by which earlier releases claimed all of them
-    blind   an available resource counts whatever generation its status speaks of
-    exact   it is written only as it was read: what others write to it must not be lost
+    named         the resource in messages: `project 'billing'`
+    where         the scope in which the name is unique: `domain 'Default'`
+    remedy        a sentence on how to resolve a collision
+    recreate      a sentence on how to recreate a resource that was deleted in Keystone
+    folded_claim  the Lease by which earlier releases claimed all spellings, if Keystone distinguishes them
+    adopt         the order may adopt an existing resource, so there is no probe
+    same          with `adopt`: True if a Keystone name and resource fields identify the wanted resource
+    blind         an available resource counts regardless of the observed generation
+    exact         a write requires the version that was read, to preserve concurrent changes
     """
 
     child: dict[str, Any]
@@ -72,7 +72,7 @@ class Gated(Model):
 
 
 def decide_gated(order: OrderRef, gated: Gated, seen: Seen) -> ChildState:
-    """How the child stands: a chain of early returns, in the order of contracts 4.2, 4.13 and 4.14."""
+    """The child's state and next writes. The first check that applies decides."""
     child = seen.of(gated.child)
     wanted = resource.declared(gated.child, child, seen.uid, adopt=gated.adopt)
     if child is None:
@@ -102,7 +102,7 @@ def _outdated(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Chil
         message = f"{the(wanted)} has yet to be brought up to date."
         do = (write(Act.APPLY, wanted, exact=gated.exact),)
         update = ChildState(phase=Phase.WAITING, message=message, do=do, child=child)
-        # K-ORC looks at nothing but the spec.
+        # Only a change of the spec wakes K-ORC.
         return update if includes(child.spec, wanted["spec"]) else _if_ours(gated, child, seen, update)
     return None
 
@@ -113,7 +113,7 @@ def _stopped(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Child
         clear = cleared(child, wanted, seen.now)
         return _if_ours(gated, child, seen, clear) if clear.do else clear
     if not child.status.id and korc.idle(child) and korc.terminal(child) is None:
-        # Somebody has taken the id away, and K-ORC would not look for it.
+        # The id was removed from the status, and an idle K-ORC would not search for it.
         message = f"{the(wanted)} has lost the id of its resource, which K-ORC is to find again."
         do = (write(Act.UNLATCH, wanted),)
         return _if_ours(gated, child, seen, ChildState(phase=Phase.WAITING, message=message, do=do, child=child))
@@ -125,15 +125,16 @@ def _reported(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Chil
     name = wanted["spec"]["resource"].get("name")
     named = child.status.resource.get("name", name) == name
     there = korc.available(child) and named if gated.blind else korc.up_to_date(child)
-    found = state_of(child, wanted, there=there and bool(child.status.id))
+    state = state_of(child, wanted, there=there and bool(child.status.id))
     if (probe := seen.of(gated.probe)) and not probe.deleting and gated.marks.own(probe.metadata):
-        return found.model_copy(update={"do": (write(Act.DELETE, gated.probe),)})
-    return found
+        return state.model_copy(update={"do": (write(Act.DELETE, gated.probe),)})
+    return state
 
 
 def _taken_over(gated: Gated, child: KorcObject, seen: Seen) -> ChildState:
-    """K-ORC let go of a resource that had vanished, and took over what has its name. That is left alone; the child
-    goes, and what is declared begins anew behind its probe.
+    """K-ORC has adopted a foreign resource of the same name after the order's resource vanished.
+
+    The child is detached and deleted, which preserves that resource. Provisioning then restarts with the probe.
     """
     made = resource.known_id(gated.child["kind"], child, seen.ids)
     detached = (child.spec.get("managedOptions") or {}).get("onDelete") == "detach"
@@ -146,8 +147,9 @@ def _taken_over(gated: Gated, child: KorcObject, seen: Seen) -> ChildState:
 
 
 def _refused_name(gated: Gated, child: KorcObject, seen: Seen) -> ChildState:
-    """Keystone has the name already, so what K-ORC has made is of no use. Once a probe has found whose the name is, the
-    child goes, and the collision is reported as that of any order that comes too late.
+    """Keystone has refused the name as a duplicate, so the child is useless.
+
+    The child is deleted once a probe has found the other resource. The order then reports an ordinary collision.
     """
     if gated.adopt and child.status.id:
         message = f"{the(gated.child)} is made anew, to take over {gated.named}."
@@ -155,40 +157,40 @@ def _refused_name(gated: Gated, child: KorcObject, seen: Seen) -> ChildState:
     return _unless_taken(gated, child, seen, cleared(child, gated.child, seen.now))
 
 
-def _if_ours(gated: Gated, child: KorcObject, seen: Seen, found: ChildState) -> ChildState:
-    """`found`, whose write wakes K-ORC, as soon as K-ORC can find nothing but the order's resource then."""
+def _if_ours(gated: Gated, child: KorcObject, seen: Seen, state: ChildState) -> ChildState:
+    """Returns `state`, whose write wakes K-ORC, once K-ORC can find only the order's own resource."""
     kind = gated.child["kind"]
     if gated.adopt:
-        return found
+        return state
     if resource.gets_name(kind, child) and kind == "Service":
-        return _unless_taken(gated, child, seen, found)  # Keystone would have two of one name
+        return _unless_taken(gated, child, seen, state)  # Keystone allows duplicate service names
     if resource.only_ours(kind, child) and not resource.gets_name(kind, child):
-        return found
+        return state
     if child.status.id:
-        return found if korc.just_fetched(child, seen.now) else _if_there(gated, child, seen, found)
-    return ask(gated, child, seen, found) if korc.idle(child) else found
+        return state if korc.just_fetched(child, seen.now) else _if_there(gated, child, seen, state)
+    return ask(gated, child, seen, state) if korc.idle(child) else state
 
 
 def _unless_taken(gated: Gated, child: KorcObject, seen: Seen, free: ChildState) -> ChildState:
-    """`free`, if nothing has the name. Otherwise a child that never got it goes."""
-    found = ask(gated, child, seen, free)
-    taken = found.phase is Phase.COLLISION and not found.do
-    return found.model_copy(update={"do": (write(Act.DELETE, gated.child),)}) if taken else found
+    """Returns `free` if the name is unused. Otherwise deletes the child, which never got the name."""
+    state = ask(gated, child, seen, free)
+    taken = state.phase is Phase.COLLISION and not state.do
+    return state.model_copy(update={"do": (write(Act.DELETE, gated.child),)}) if taken else state
 
 
-def _if_there(gated: Gated, child: KorcObject, seen: Seen, found: ChildState) -> ChildState:
-    """`found`, if an import by the child's id proves that its resource still exists."""
+def _if_there(gated: Gated, child: KorcObject, seen: Seen, state: ChildState) -> ChildState:
+    """Returns `state` if an import by the child's id proves that its resource still exists."""
     id_ = child.status.id
     if len(id_) <= _LONGEST_IMPORT:
         by_id = {**gated.probe, "spec": {**gated.probe["spec"], "import": {"id": id_}}}
         gated = gated.model_copy(update={"probe": by_id})
-    answer = _answer(gated, child, seen)
+    answer = _probe_result(gated, child, seen)
     if isinstance(answer, ChildState):
         return answer
     drop = (write(Act.DELETE, gated.probe),) if _stale(answer, seen) else ()
     if korc.read_probe(answer) is korc.Probe.RESOLVED and answer.status.id == id_:
         message = f"Whether {gated.named} still exists is asked anew."
-        return ChildState(phase=Phase.WAITING, message=message, do=drop) if drop else found
+        return ChildState(phase=Phase.WAITING, message=message, do=drop) if drop else state
     message = (
         f"{_first(gated.named)} is gone from Keystone, where it was {id_}. {the(gated.child)} is left as it is, because"
         f" K-ORC could take over what has the name by now. {gated.recreate}"
@@ -221,7 +223,7 @@ def _before_creation(order: OrderRef, gated: Gated, wanted: Body, seen: Seen) ->
 
 
 def _claimed(order: OrderRef, gated: Gated, wanted: Body, seen: Seen, drop: tuple[Write, ...]) -> ChildState:
-    """Nothing is in the way but another order, perhaps: the claim decides, and then the child is created."""
+    """Claims the name against other orders, and then creates the child."""
     holder = seen.claims.get(gated.claim)
     if holder is None:
         labels = {CLAIMS: gated.child["kind"].lower(), **({EXACT: "true"} if gated.folded_claim else {})}
@@ -241,8 +243,9 @@ def _claimed(order: OrderRef, gated: Gated, wanted: Body, seen: Seen, drop: tupl
 
 
 def _rival(gated: Gated, seen: Seen) -> ChildState | None:
-    """A managed object of somebody else's for the very resource. One that is adopted is not asked about, and an order
-    that was taken over holds no claim of what it has (contracts 12.15).
+    """The collision with a foreign managed object for the same resource.
+
+    Nothing else detects it: an adoption has no probe, and an order taken over from the reference operator has no claim.
     """
     kind, namespace = gated.child["kind"], gated.child["metadata"]["namespace"]
     for each, other in seen.children.items():
@@ -260,12 +263,11 @@ def _rival(gated: Gated, seen: Seen) -> ChildState | None:
 
 
 def ask(gated: Gated, child: KorcObject, seen: Seen, absent: ChildState, after: datetime | None = None) -> ChildState:
-    """Asks by a probe younger than the trouble whether a resource of the name exists; if not, or if it is the one that
-    the order made, `absent`.
+    """Probes for the name. Returns `absent` if no resource has it, or only the order's own.
 
-    after  the probe has to be younger than this, too
+    after  the probe must be newer than this time, as well as newer than the child's latched error
     """
-    answer = _answer(gated, child, seen)
+    answer = _probe_result(gated, child, seen)
     if isinstance(answer, ChildState):
         return answer
     since = max(filter(None, (korc.latched_since(child), after)), default=None)
@@ -279,8 +281,8 @@ def ask(gated: Gated, child: KorcObject, seen: Seen, absent: ChildState, after: 
     return _collision(gated, answer, seen)
 
 
-def _answer(gated: Gated, child: KorcObject, seen: Seen) -> KorcObject | ChildState:
-    """The probe once K-ORC has answered it, or what is to be done and waited for until then."""
+def _probe_result(gated: Gated, child: KorcObject, seen: Seen) -> KorcObject | ChildState:
+    """The probe once it has a result. Until then, the waiting state with its writes."""
     probe = seen.of(gated.probe)
     if probe is not None and not gated.marks.own(probe.metadata):
         return ChildState(phase=Phase.REFUSED, message=_refusal(gated))
@@ -288,7 +290,7 @@ def _answer(gated: Gated, child: KorcObject, seen: Seen) -> KorcObject | ChildSt
         message = f"Whether {gated.named} exists in Keystone is being asked."
         return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.CREATE, gated.probe),))
     if not probe.deleting and not as_declared(probe, gated.probe):
-        # Left from when something else was asked, it says nothing of what K-ORC would take or delete now.
+        # A probe with another filter does not show which resource K-ORC would adopt or delete now.
         message = f"The probe for {gated.named} is out of date."
         return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, gated.probe),))
     if probe.deleting or korc.read_probe(probe) is korc.Probe.PENDING:
@@ -300,13 +302,13 @@ def _answer(gated: Gated, child: KorcObject, seen: Seen) -> KorcObject | ChildSt
 
 
 def _stale(probe: KorcObject, seen: Seen) -> bool:
-    """Whether the probe's answer is too old: K-ORC does not renew it."""
+    """True if the probe's result is too old. K-ORC does not refresh it."""
     made = probe.metadata.creation_timestamp
     return made is not None and seen.now - made > PROBE_TRUST
 
 
 def _spent(probe: KorcObject) -> bool:
-    """What it had found was deleted since, and K-ORC has stopped looking: it is to be asked anew."""
+    """True if the probe must be repeated, because its resource was deleted and K-ORC has stopped."""
     return bool(probe.status.id) and korc.terminal(probe) is not None
 
 

@@ -1,7 +1,6 @@
-"""May this order be served at all: the gates every order of the scaffold passes, in order (contracts 4.11).
+"""The gates that an order passes before its steps run.
 
-Each is a pure function of what was read; the first that answers decides, and its verdict goes on every
-sub-condition of the kind.
+Each gate is a pure function. The first refusal decides, and its verdict is set on every sub-condition of the kind.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ class Gate(Verdict):
 
 
 def cluster_name(order: OrderRef) -> Gate | None:
-    """The cluster's name has to fit a label value; nothing but a rename cures it, so nobody looks again."""
+    """The cluster's name must fit a label value. Only a rename fixes that, so there is no requeue."""
     if len(order.cluster.encode()) <= LABEL_LIMIT:
         return None
     return Gate(
@@ -44,10 +43,9 @@ def plane_not_found(plane_key: str) -> Gate:
 
 
 def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> Gate | None:
-    """The plane exists and assigns the order's namespace.
+    """The plane must exist and assign the order's namespace.
 
-    For an order on a target cluster a plane that does not exist reads exactly like one that does not assign the
-    namespace, so that a tenant cannot find out which planes there are.
+    On a target cluster a missing plane is reported like a missing assignment, so that tenants cannot discover planes.
     """
     if plane is None and not order.cluster:
         return plane_not_found(plane_key)
@@ -74,9 +72,9 @@ def admin_credential(plane: ControlPlane) -> Gate | None:
 
 
 def order_name(order: OrderRef) -> Gate | None:
-    """The order's name has to fit a label value (contracts 14.8). Admission says so too, where its rules are.
+    """The order's name must fit a label value. The admission rules check that too, where they are installed.
 
-    Its reason, which the gate leaves empty, is the one by which each condition of the kind reads an error.
+    The reason is empty, because each condition of the kind supplies its own.
     """
     if len(order.name.encode()) <= LABEL_LIMIT:
         return None

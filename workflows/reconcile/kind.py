@@ -48,7 +48,7 @@ class Children:
     beside: Beside = Beside.PLANE
     name: Callable[[OrderRef], str] | None = None
     optional: bool = False
-    possible: Callable[[StepInput, Seen], bool] = lambda _task, _seen: True
+    possible: Callable[[StepInput, Seen], bool] = lambda _inputs, _seen: True
 
 
 @dataclass(frozen=True)
@@ -87,7 +87,7 @@ class Step:
     after: Step | None = None
     skipped: Callable[[Verdict], Verdict] | None = None
     errors: tuple[str, ...] | None = None
-    reads: Callable[[StepInput, Seen], Iterable[Body | Children]] = lambda _task, _seen: ()
+    reads: Callable[[StepInput, Seen], Iterable[Body | Children]] = lambda _inputs, _seen: ()
     decide: Callable[[StepInput, Seen], Decision] | None = None
 
 

@@ -1,4 +1,4 @@
-"""What K-ORC's conditions mean (contracts 4.1, 4.14, 5). The only place that knows K-ORC's words."""
+"""Interprets K-ORC's conditions, reasons and messages."""
 
 from __future__ import annotations
 
@@ -16,25 +16,25 @@ PENDING_EXTERNAL = "Waiting for OpenStack resource to be created externally"
 AMBIGUOUS = "found more than one matching OpenStack resource during import"
 VANISHED = "resource has been deleted from OpenStack"
 ASSIGNED_UNSEEN = "role assignment succeeded but could not be found in OpenStack"
-"""Of a RoleAssignment: the list that follows the PUT failed, which K-ORC takes for an empty one."""
+"""Reported on a RoleAssignment if the list after the PUT failed. K-ORC treats a failed list as empty."""
 
 INVALID_CONFIGURATION = "InvalidConfiguration"
 UNRECOVERABLE = "UnrecoverableError"
 
 STALLED_AFTER = timedelta(minutes=2)
 JUST = timedelta(seconds=10)
-"""How long K-ORC's word that a resource exists counts as proof that it still does."""
+"""How long K-ORC's report that a resource exists counts as proof."""
 
 UNLATCHED_AT = "c5c3.io/korc-transport-unlatched-at"
 """Annotation with the time of the last clearing of a transport latch, RFC 3339 in UTC."""
 UNLATCHES = "c5c3.io/korc-transport-unlatches"
-"""Annotation with the number of clearings that have followed each other."""
+"""Annotation with the number of consecutive clearings."""
 UNLATCH_BACKOFF = timedelta(seconds=30)
 UNLATCH_LONGEST = timedelta(minutes=2)
 
 
 class Probe(Enum):
-    """What a collision probe says."""
+    """The result of a collision probe."""
 
     PENDING = "pending"
     ABSENT = "absent"
@@ -42,8 +42,9 @@ class Probe(Enum):
 
 
 def up_to_date(child: KorcObject) -> bool:
-    """Available as it is declared now. K-ORC keeps `Available` True for a change that Keystone has refused; then it is
-    `Progressing`, or has stopped.
+    """True if the child is Available with its current spec.
+
+    `Progressing` is checked too, because K-ORC keeps `Available` True after Keystone has refused a change.
     """
     available, progressing = (find(child.status.conditions, each) for each in ("Available", "Progressing"))
     return (
@@ -55,7 +56,7 @@ def up_to_date(child: KorcObject) -> bool:
 
 
 def available(child: KorcObject) -> bool:
-    """Available, for whatever generation: what a child is that is being changed meanwhile."""
+    """True if the child is Available at any generation, as it is during an update."""
     condition = find(child.status.conditions, "Available")
     return condition is not None and condition.status == "True"
 
@@ -66,7 +67,7 @@ def finalizer(kind: str) -> str:
 
 
 def terminal(child: KorcObject) -> str | None:
-    """K-ORC's words when it has stopped retrying at the current generation, else None."""
+    """K-ORC's message if it has stopped retrying at the current generation, else None."""
     progressing = find(child.status.conditions, "Progressing")
     if progressing is None or progressing.observed_generation != child.metadata.generation:
         return None
@@ -74,7 +75,7 @@ def terminal(child: KorcObject) -> str | None:
 
 
 def http_status(message: str) -> int | None:
-    """The status of Keystone's answer that K-ORC relays, or None: then there was no answer."""
+    """The HTTP status from Keystone in a K-ORC message; None if there was no response."""
     found = _ANSWERED.search(message)
     return int(found[1]) if found else None
 
@@ -88,7 +89,7 @@ def conflicts(child: KorcObject) -> bool:
 
 
 def idle(child: KorcObject) -> bool:
-    """Whether K-ORC looks at the object again only after a change of its spec, or without a word on progress."""
+    """True if K-ORC will not reconcile the object until its spec changes or `Progressing` is removed."""
     progressing = find(child.status.conditions, "Progressing")
     return (
         progressing is not None
@@ -105,28 +106,30 @@ def just_fetched(child: KorcObject, now: datetime) -> bool:
 
 
 def vanished(child: KorcObject) -> bool:
-    """Whether what it had found in Keystone is no more, and K-ORC has given it up for that."""
-    words = terminal(child)
-    return bool(child.status.id) and words is not None and VANISHED in words
+    """True if K-ORC has stopped because the resource was deleted in Keystone."""
+    message = terminal(child)
+    return bool(child.status.id) and message is not None and VANISHED in message
 
 
 def read_probe(probe: KorcObject) -> Probe:
-    """The probe's verdict. Several matches are a match: something exists (doubt 12.16). So is an id alone, because
-    K-ORC cannot report a resource whose description is longer than its own kind admits.
+    """The probe's result.
+
+    Several matches count as resolved. So does an id alone, because K-ORC cannot report a resource whose description is
+    longer than its CRD allows.
     """
-    words = terminal(probe)
-    if up_to_date(probe) or (probe.status.id and words is None):
+    message = terminal(probe)
+    if up_to_date(probe) or (probe.status.id and message is None):
         return Probe.RESOLVED
-    if words is not None and AMBIGUOUS in words:
+    if message is not None and AMBIGUOUS in message:
         return Probe.RESOLVED
     # An import by id stops at once if there is no such resource.
     by_id = "id" in (probe.spec.get("import") or {})
-    gone = words is not None and by_id and not probe.status.id
+    gone = message is not None and by_id and not probe.status.id
     return Probe.ABSENT if gone or pending_external(probe) else Probe.PENDING
 
 
 def pending_external(child: KorcObject) -> bool:
-    """Whether an import has looked and found nothing."""
+    """True if an import has searched and found nothing."""
     available = find(child.status.conditions, "Available")
     return available is not None and available.status == "False" and PENDING_EXTERNAL in available.message
 
@@ -141,7 +144,7 @@ def stalled(child: KorcObject, now: datetime) -> bool:
 
 
 def words(child: KorcObject) -> str:
-    """K-ORC's last words on an object that is not Available, or that there are none yet."""
+    """K-ORC's latest message on an object that is not Available, or a placeholder."""
     for type_ in ("Progressing", "Available"):
         condition = find(child.status.conditions, type_)
         if condition is not None and condition.message:
@@ -156,31 +159,33 @@ _CLASSES = (
     (("but got 401", "Unauthorized"), "AuthenticationFailed"),
     (("no such host", "connection refused", "dial tcp", "i/o timeout", '"": '), "EndpointUnreachable"),
 )
-"""The last signal is what is left of any failed request, which Go reports as `Post "https://…": EOF`."""
+"""The last pattern matches any failed request once its URL is removed. Go reports `Post "https://…": EOF`."""
 CLASSES = tuple(reason for _, reason in _CLASSES)
-"""The reasons by which an External plane's waits are told apart."""
+"""The reasons that classify waits on an External plane."""
 
 
 def classify(message: str) -> str | None:
-    """The class of a K-ORC message by contracts 5: first row that matches wins, case-sensitive. What stands in a URL
-    does not count, because an id can read as anything.
+    """The first matching class of a K-ORC message, case-sensitive.
+
+    URLs are ignored, because an id in them can contain any text.
     """
-    said = _URL.sub("", message)
-    return next((reason for signals, reason in _CLASSES if any(signal in said for signal in signals)), None)
+    without_urls = _URL.sub("", message)
+    return next((reason for signals, reason in _CLASSES if any(signal in without_urls for signal in signals)), None)
 
 
 _URL = re.compile(r"https?://[^\s\"\]]*")
 
 
 def temporary(child: KorcObject | None) -> bool:
-    """True if what keeps the child from being Available can end without a change of the order."""
+    """True if the child can become Available without a change of the order."""
     return child is not None and (terminal(child) is None or transport_latched(child))
 
 
 def classify_wait(plane: ControlPlane, waited_on: Iterable[KorcObject]) -> tuple[str, str] | None:
-    """(reason, message) for a wait on an External plane whose cause K-ORC names, else None.
+    """Reason and message for a wait on an External plane, if K-ORC reports a known cause.
 
-    Objects in the order given, their conditions as stored; K-ORC's text is relayed verbatim.
+    The first match wins, in the given order of objects and the stored order of conditions. K-ORC's text is relayed
+    verbatim.
     """
     if not plane.external:
         return None
@@ -203,8 +208,10 @@ _MISMATCH_HINT = (
 
 
 def transport_latched(child: KorcObject) -> bool:
-    """True if K-ORC has stopped for something else than an answer to its request (contracts 14.16): a connection broke,
-    or a login was refused. It also stops if it cannot find the role that it has just assigned, and that is ours.
+    """True if K-ORC has stopped although Keystone did not reject the request itself.
+
+    The causes are a broken connection, a refused login, a busy or failing server, and a role assignment that K-ORC
+    cannot find right after creating it.
     """
     progressing = find(child.status.conditions, "Progressing")
     if progressing is None or progressing.observed_generation != child.metadata.generation:
@@ -212,12 +219,12 @@ def transport_latched(child: KorcObject) -> bool:
     if progressing.reason == UNRECOVERABLE:
         return ASSIGNED_UNSEEN in progressing.message
     status = http_status(progressing.message)
-    answered = status is not None and status not in _PASSING and (status < 500 or status == 501)
+    answered = status is not None and status not in _TRANSIENT and (status < 500 or status == 501)
     return progressing.reason == INVALID_CONFIGURATION and not answered
 
 
-_PASSING = (401, 408, 429)
-"""Of a login, or of a server that is busy: the request itself was not judged."""
+_TRANSIENT = (401, 408, 429)
+"""A refused login or a busy server. The request itself was not evaluated."""
 
 
 def unlatch_due(child: KorcObject, now: datetime) -> bool:
@@ -231,10 +238,10 @@ def unlatch_due(child: KorcObject, now: datetime) -> bool:
 
 
 def unlatched(child: KorcObject, now: datetime) -> dict[str, str]:
-    """The annotations of a child that is cleared now. After a while without trouble the pauses begin anew."""
+    """The annotations of a child that is cleared now. The back-off resets after a period without errors."""
     stamp = _time(child.metadata.annotations.get(UNLATCHED_AT, ""))
-    again = stamp is not None and now - stamp < 3 * UNLATCH_LONGEST
-    count = _unlatches(child) + 1 if again else 1
+    consecutive = stamp is not None and now - stamp < 3 * UNLATCH_LONGEST
+    count = _unlatches(child) + 1 if consecutive else 1
     return {UNLATCHED_AT: now.strftime("%Y-%m-%dT%H:%M:%SZ"), UNLATCHES: str(count)}
 
 

@@ -13,13 +13,14 @@ LABEL_LIMIT = 63
 """Longest label value the API server takes."""
 
 WATCHER_LEASE = "c5c3-orders-watcher"
-"""The Lease, in the watcher's namespace, that makes one of several watchers the active one."""
+"""The Lease for the watchers' leader election, in their namespace."""
 
 
 def child_prefix(order: OrderRef, segment: str) -> str:
-    """`<name>-<8 hex>-<segment>-`; the hash is over `<cluster>/<namespace>/<name>` (contracts 3.3, 3.4).
+    """`<name>-<8 hex>-<segment>-`.
 
-    The readable base stays in front; the hash tells apart same-named orders of two namespaces or clusters.
+    The hash covers `<cluster>/<namespace>/<name>`. It distinguishes orders of the same name in different namespaces or
+    clusters.
     """
     digest = hashlib.sha256(f"{order.labelled_cluster}/{order.namespace}/{order.name}".encode()).hexdigest()
     return f"{order.name}-{digest[:8]}-{segment}-"
@@ -33,9 +34,9 @@ def ownership_labels(order: OrderRef) -> dict[str, str]:
 
 
 def order_named(kind: str, labels: Mapping[str, str], *, at_home: bool = False) -> OrderRef | None:
-    """The order of this kind whose child carries the labels; None when one of them is missing.
+    """The order of this kind that a child's labels name; None if a label is missing.
 
-    at_home  the kind is served on the management cluster alone, so its children do not name one (contracts 3.1)
+    at_home  the kind is served only on the management cluster, so its children have no cluster label
     """
     stem = f"c5c3.io/{kind.lower()}"
     name, namespace = labels.get(f"{stem}-name"), labels.get(f"{stem}-namespace")
@@ -47,10 +48,10 @@ def order_named(kind: str, labels: Mapping[str, str], *, at_home: bool = False) 
 
 @lru_cache(maxsize=4096)
 def keystone_name_key(name: str) -> str:
-    """The name as Keystone's identity tables compare it (`*_general_ci`): without case, accents and blanks at its end.
+    """The name as Keystone's identity tables compare it (`*_general_ci`): without case, accents and trailing spaces.
 
-    NFD, drop category Mn, NFC, lower: `lower`, not `casefold`, which would also equate ß with ss (doubt 12.19). Three
-    letters have no accent to drop and are others to MariaDB all the same.
+    NFD, drop category Mn, NFC, then `lower`, because `casefold` would equate ß with ss. `_ALIKE` maps three letters
+    without an accent that MariaDB also equates with others.
     """
     bare = "".join(char for char in unicodedata.normalize("NFD", name) if unicodedata.category(char) != "Mn")
     return unicodedata.normalize("NFC", bare).lower().translate(_ALIKE).rstrip(" ")
@@ -62,19 +63,19 @@ _ALIKE = str.maketrans("ıſß", "iss")
 FIELD_MANAGER = "cobaltcore-operator"
 
 CLAIMS = "c5c3.io/claims"
-"""Label of a claim: the kind of the identity that it stands for, `User` for example."""
+"""Label of a claim: the kind of the claimed identity."""
 
 
 EXACT = "c5c3.io/claims-exactly"
-"""Label of a service's claim that stands for one spelling. Those of earlier releases stand for all."""
+"""Label of a service's claim that covers one spelling. Claims of earlier releases cover all spellings."""
 
 
 def claim_name(plane: str, kind: str, scope: str, name: str, *, exact: bool = False) -> str:
-    """Name of the Lease that stands for one identity in Keystone (contracts 14.3).
+    """The name of the Lease that claims one identity in Keystone.
 
     plane  `namespace/name` of the ControlPlane
     scope  the domain of a user or project, the type of a service
-    exact  Keystone tells spellings apart, as it does for services
+    exact  Keystone distinguishes spellings, as it does for services
     """
     names = (scope, name) if exact else (keystone_name_key(scope), keystone_name_key(name))
     identity = "\x00".join((plane, kind, *names))
@@ -82,11 +83,11 @@ def claim_name(plane: str, kind: str, scope: str, name: str, *, exact: bool = Fa
 
 
 def fairness_key(plane: str) -> str:
-    """The key by which Temporal takes turns between ControlPlanes (`namespace/name`); it refuses one over 64 bytes."""
+    """Temporal's fairness key for a ControlPlane (`namespace/name`). The server's limit is 64 bytes."""
     return shortened(plane, 64)
 
 
 def shortened(text: str, limit: int = 180) -> str:
-    """At most so many bytes: the server refuses a step whose summary, say, is longer, and the run would stand still."""
+    """Truncates to `limit` bytes. The server rejects oversized texts such as summaries, which would stall the run."""
     raw = text.encode()
     return text if len(raw) <= limit else raw[: limit - 3].decode(errors="ignore") + "…"

@@ -1,6 +1,6 @@
-"""Which order: its kind, cluster, namespace and name, and the workflow id that people type.
+"""The identity of an order: kind, cluster, namespace and name, and the workflow id that people type.
 
-There is no uid in it: a re-created order of the same name is the next thing the same workflow id sees.
+It has no uid, so a recreated order continues under the same workflow id.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class OrderRef(Model):
 
     @property
     def key(self) -> str:
-        """`namespace/name`, as kubectl people write it."""
+        """`namespace/name`."""
         return f"{self.namespace}/{self.name}"
 
     @classmethod
@@ -55,18 +55,18 @@ class OrderRef(Model):
 
 
 def finalizer(kind: str) -> str:
-    """Ours on an order of this kind (contracts 4.9)."""
+    """Our finalizer on orders of this kind."""
     return f"c5c3.io/{kind.lower()}-teardown"
 
 
 def plane_of(order: Mapping[str, Any]) -> tuple[str, str]:
-    """Namespace and name of the ControlPlane that an order names; without a namespace, one in the order's own."""
+    """Namespace and name of the order's ControlPlane. The namespace defaults to the order's."""
     ref = (order.get("spec") or {}).get("controlPlaneRef") or {}
     return str(ref.get("namespace") or order["metadata"].get("namespace") or ""), str(ref.get("name") or "")
 
 
 CHANGED = "changed"
-"""The signal by which the watcher rings an order. It carries nothing."""
+"""The signal by which the watcher requests a reconciliation. It has no payload."""
 
 RESYNC = "resync"
-"""The signal by which a person asks for a full pass. It carries nothing and clears any pause."""
+"""The signal by which a person requests a reconciliation. It has no payload and resets the back-off."""

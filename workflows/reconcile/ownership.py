@@ -1,4 +1,4 @@
-"""Whose object is it: the test before anything is written or deleted (contracts 3.4, 4.8)."""
+"""The ownership check that precedes every write and delete, and the comparison of an object with its manifest."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from workflows.reconcile.times import seconds
 
 
 class Marks(Model):
-    """By what an order's children are known: their labels, and how their names begin.
+    """The labels and name prefix that identify an order's children.
 
-    also    `Kind/name` of children that do not begin so
-    owner   the order's uid; being controlled by it counts as the labels do
-    beside  the labels of the Secret that is delivered beside the order, if they are others
+    also    `Kind/name` of the children without the prefix
+    owner   the order's uid; a controller reference to it counts like the labels
+    beside  the labels of the Secret that is delivered beside the order, if they differ
     """
 
     labels: dict[str, str]
@@ -31,15 +31,16 @@ class Marks(Model):
         return _carries(meta, self.labels) or self.controls(meta) or delivered or self._orphaned(meta)
 
     def delivered(self, meta: Meta) -> bool:
-        """Whether an object under the delivered Secret's name is that Secret. A backup has no owner references, so the
-        labels tell, unless the object has another controller.
+        """True if the object with the delivered Secret's name belongs to the order.
+
+        A restored Secret has no owner references, so its labels suffice unless it has another controller.
         """
         return self.controls(meta) or (bool(self.beside) and _carries(meta, self.beside) and not _controlled(meta))
 
     def _orphaned(self, meta: Meta) -> bool:
-        """Whether the garbage collector has taken the order's reference off, and its namespace is the only owner left.
+        """True if the garbage collector has removed the order's reference and left the namespace as the only owner.
 
-        What comes from the reference operator has no labels either.
+        Children from the reference operator have no labels that could identify them then.
         """
         bare = not any(key in meta.labels for key in self.labels)
         return bare and not _controlled(meta) and any(each.get("kind") == "Namespace" for each in meta.owner_references)
@@ -50,7 +51,7 @@ class Marks(Model):
         )
 
     def sweeps(self, kind: str, meta: Meta) -> bool:
-        """Whether a sweep may delete it: ownership and name must both say that it is the order's child."""
+        """True if a sweep may delete the object. Both its ownership and its name must match."""
         return self.own(meta) and (meta.name.startswith(self.prefix) or f"{kind}/{meta.name}" in self.also)
 
 
@@ -63,12 +64,12 @@ def _controlled(meta: Meta) -> bool:
 
 
 def owners(kind: str, namespace: str, name: str, uid: str, namespace_uid: str) -> list[dict[str, Any]]:
-    """The owner references of what lies beside an order: the order as its controller, and their namespace.
+    """The owner references of a child beside its order: the order as controller, and the namespace.
 
-    In a foreground deletion the garbage collector deletes at once whatever has no other owner, blocking or not, and so
-    would take the delivered Secret of an order that is paused. The finalizer alone orders the teardown.
+    A foreground deletion immediately collects every dependent without another owner, blocking or not. That would delete
+    the Secret of a paused order. With the second owner, only the finalizer controls the teardown.
 
-    namespace_uid  empty where we may not read namespaces: then the order is the only owner
+    namespace_uid  empty without the right to read namespaces; the order is then the only owner
     """
     order = {"apiVersion": "c5c3.io/v1alpha1", "kind": kind, "name": name, "uid": uid}
     both = [{**order, "controller": True, "blockOwnerDeletion": False}]
@@ -78,7 +79,7 @@ def owners(kind: str, namespace: str, name: str, uid: str, namespace_uid: str) -
 
 
 def refusal(kind: str, namespace: str, name: str) -> str:
-    """What is said of an object at a child's name that this order did not create."""
+    """The message for a foreign object that has a child's name."""
     return (
         f"{kind} {namespace}/{name} exists and was not created by this order, so it is left alone: order under another"
         " name, or delete it if nobody needs what it stands for. If it was this order's, put back its labels."
@@ -86,21 +87,21 @@ def refusal(kind: str, namespace: str, name: str) -> str:
 
 
 def includes(live: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
-    """Whether the live object says everything that is wanted of it, so that an apply would change nothing."""
+    """True if the live object has every wanted value, so that an apply would change nothing."""
     return not difference(live, wanted)
 
 
 def difference(live: Mapping[str, Any], wanted: Mapping[str, Any]) -> str:
-    """The first field of which the live object says something else than is wanted, as `resource.roles[1]`, or nothing.
+    """The path of the first field that differs from the wanted value, such as `resource.roles[1]`, or empty.
 
-    Items of a list are compared one by one: a server fills in defaults there, too. Whoever writes a whole object back,
-    as some versions of External Secrets do, writes its durations in another way; they say the same.
+    List items are compared one by one, because the server adds defaults to them too. Durations are compared by length,
+    because some versions of External Secrets write the whole object back in another notation.
     """
     for key, value in wanted.items():
         if key not in live:
             return key
         below = _differs(live[key], value)
-        if below is not None and not (key in _DURATIONS and _lasts(live[key], value)):
+        if below is not None and not (key in _DURATIONS and _same_duration(live[key], value)):
             return f"{key}{below}"
     return ""
 
@@ -108,12 +109,12 @@ def difference(live: Mapping[str, Any], wanted: Mapping[str, Any]) -> str:
 _DURATIONS = frozenset({"refreshInterval", "duration", "renewBefore"})
 
 
-def _lasts(have: Any, want: Any) -> bool:
+def _same_duration(have: Any, want: Any) -> bool:
     return seconds(want) is not None and seconds(have) == seconds(want)
 
 
 def _differs(have: Any, want: Any) -> str | None:
-    """Where below this value they differ, empty for the value itself; None when they say the same."""
+    """The relative path of the first difference; empty for the value itself, None if there is no difference."""
     if isinstance(want, Mapping):
         inner = difference(have, want) if isinstance(have, Mapping) else None
         return "" if inner is None else f".{inner}" if inner else None

@@ -1,8 +1,8 @@
-"""Taking an order's children back: what may be deleted now, in which order, and what is waited for.
+"""Decides on the removal of an order's children: the next deletes, their order, and the remaining waits.
 
-K-ORC deletes by name what it never got an id of. So a managed child without one is asked about first, by a probe made
-of the child itself, and let go of when a resource of its name may be a stranger's (contracts 14.2). So is what was
-pushed to a store that is certainly gone: the step asks for the store, whatever External Secrets says of it.
+K-ORC deletes by name if it has no id. So a managed child without an id is probed first, and is detached if the resource
+of its name may be foreign. A PushSecret is detached if its store is certainly gone. The step reads the store itself
+instead of relying on External Secrets' report.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ CREATE_GRACE = timedelta(seconds=30)
 """How long a managed child may be without an id because K-ORC is creating its resource at this moment."""
 
 STORE_GRACE = timedelta(seconds=30)
-"""How long External Secrets may take before its store is asked for. The owner of one that is gone may make it anew."""
+"""How long a PushSecret's deletion may take before its store is checked. A missing store may be recreated by then."""
 
 RESPONSE_TRUST = timedelta(seconds=30)
 """How long a response to a probe counts as proof that Keystone is up."""
@@ -37,13 +37,13 @@ _NOT_KORCS = {
     "Database": "mariadb-operator",
     "Secret": "",
 }
-"""Whose words are on an object that is not K-ORC's; nobody's on a Secret."""
+"""The controller of each kind that is not K-ORC's. A Secret has no controller."""
 
 
 class Removing(Model):
-    """What to do now, and what is left, in words; nothing left means that all is gone.
+    """The next writes, and descriptions of the remaining children. The removal is complete when `left` is empty.
 
-    stays  K-ORC may be done within seconds, so a step that has just written waits for it
+    stays  K-ORC may finish within seconds, so a step that has just written waits for it
     """
 
     do: tuple[Write, ...] = ()
@@ -60,51 +60,50 @@ def decide_removal(
     since: datetime | None = None,
     lost: Collection[str] = (),
 ) -> Removing:
-    """What may be deleted of the order's children of these kinds, which come dependents first.
+    """Decides which of the order's children can be deleted now. `kinds` lists dependents first.
 
-    plane  None when it is gone: nobody can be asked then, so what has no id is let go of
-    keep   whether a child of this name stays
-    since  when the order was deleted: what a probe found out before is not believed, for K-ORC deletes by name what it
-           has no id of, and a stranger may have taken the name meanwhile
-    lost   names of the PushSecrets that nobody can take back any more
+    plane  None if it is gone. No probe is possible then, so children without an id are detached
+    keep   True if the child of this name stays
+    since  when the order was deleted. Older probes are ignored, because a foreign resource may have the name by now
+    lost   names of the PushSecrets whose remote copies can no longer be deleted
     """
     do: list[Write] = []
     left: list[str] = []
-    asked: set[str] = set()
+    needed: set[str] = set()
     for kind, child in _ours(kinds, marks, seen, keep):
         body = _body(kind, child)
         if child.deleting:
             stranded = _bound(kind, child) and child.metadata.name in lost
-            anothers = not _kept(child) and resource.is_anothers(kind, child, seen.ids)
-            do += [write(Act.DETACH, body)] if stranded or anothers else []
+            foreign = not _kept(child) and resource.is_anothers(kind, child, seen.ids)
+            do += [write(Act.DETACH, body)] if stranded or foreign else []
             do += credited(child, {**body, "spec": _credentials(kind, child, plane)})
             do += _freed(kind, child, body) if _kept(child) or plane is None else []
             left.append(_to_be_gone(body, child))
             continue
-        if child.metadata.name in asked:
+        if child.metadata.name in needed:
             continue  # a probe or an import that a remaining child needs
         found = _may_go(kind, child, body, marks, plane, seen, since)
         refs = child.spec.get("resource") or {}
         # Keystone removes the assignments of a deleted user by itself.
         if found.ready and plane and kind == "RoleAssignment" and keep(refs.get("userRef", "")):
             found = _keystone_responds(child, body, marks, plane, seen)
-            asked.update(() if found.ready else (refs["roleRef"],))
+            needed.update(() if found.ready else (refs["roleRef"],))
         if found.ready:
             do.append(write(Act.DELETE, body))
             left.append(_to_be_gone(body, child))
         else:
-            asked.add(probe_name(child))
+            needed.add(probe_name(child))
             do += found.do
             left.append(f"{the(body)} to be deleted: {found.message}")
-    # Without the plane K-ORC has no credentials and answers nothing; External Secrets may have its store yet.
+    # Without the plane K-ORC has no credentials and cannot finish. External Secrets may still have its store.
     answers = [each for each in left if plane is not None or each.startswith(PUSHED)]
     return Removing(do=tuple(do), left=tuple(left), stays=bool(answers))
 
 
 def held_pushes(marks: Marks, seen: Seen, grace: timedelta | None = None) -> tuple[KorcObject, ...]:
-    """The order's PushSecrets that External Secrets was to take back by now and has not.
+    """The order's PushSecrets whose deletion is overdue.
 
-    grace  how long it may take, by default `STORE_GRACE`
+    grace  how long a deletion may take, by default `STORE_GRACE`
     """
     grace = STORE_GRACE if grace is None else grace
     pushed = [child for kind, child in _ours((PUSHED,), marks, seen, lambda _: False) if _bound(kind, child)]
@@ -116,37 +115,37 @@ def held_pushes(marks: Marks, seen: Seen, grace: timedelta | None = None) -> tup
 
 
 def decide_pushed(marks: Marks, seen: Seen, lost: Collection[str]) -> Removing:
-    """Lets go of the PushSecrets that nobody can take back any more."""
+    """Detaches the PushSecrets whose remote copies can no longer be deleted."""
     bound = [_body(PUSHED, child) for child in held_pushes(marks, seen, timedelta()) if child.metadata.name in lost]
     return Removing(do=tuple(write(Act.DETACH, body) for body in bound), left=tuple(the(body) for body in bound))
 
 
 def _bound(kind: str, child: KorcObject) -> bool:
-    """Whether its deletion waits until what was pushed is taken back."""
+    """True for a PushSecret whose deletion waits until its remote copy is deleted."""
     return kind == PUSHED and child.spec.get("deletionPolicy") == "Delete"
 
 
 def _credentials(kind: str, child: KorcObject, plane: ControlPlane | None) -> dict[str, Any]:
-    """By which K-ORC may log in for the child; nothing where there is no plane, or no K-ORC."""
+    """K-ORC's credentials for the child; empty without a plane, or for another controller's kind."""
     if plane is None or kind in _NOT_KORCS:
         return {}
     return {"cloudCredentialsRef": plane.cred_ref if _unmanaged(child) else plane.managed_cred_ref}
 
 
 def _to_be_gone(body: dict[str, Any], child: KorcObject) -> str:
-    """Whose turn it is, with the last words on it: K-ORC's, or of whoever holds the object."""
+    """Describes a pending deletion, with its controller's latest message or the finalizers that hold it."""
     if body["kind"] not in _NOT_KORCS:
-        words = f"{the(body)} to be gone (K-ORC: {korc.words(child)})"
+        message = f"{the(body)} to be gone (K-ORC: {korc.words(child)})"
         for finalizer, setter in _borrowed(body["kind"], child).items():
-            words += (
+            message += (
                 f"; {setter} has set the finalizer {finalizer}, which K-ORC does not take off: do so once the resource"
                 " is gone from Keystone"
             )
-        return words
+        return message
     ready = find(child.status.conditions, "Ready")
-    whose = _NOT_KORCS[body["kind"]]
-    words = f"; {whose}: {ready.message}" if ready is not None and ready.status != "True" else ""
-    return f"{the(body)} to be gone (held by {', '.join(child.metadata.finalizers) or 'nobody'}{words})"
+    controller = _NOT_KORCS[body["kind"]]
+    message = f"; {controller}: {ready.message}" if ready is not None and ready.status != "True" else ""
+    return f"{the(body)} to be gone (held by {', '.join(child.metadata.finalizers) or 'nobody'}{message})"
 
 
 def probe_name(child: KorcObject) -> str:
@@ -154,7 +153,7 @@ def probe_name(child: KorcObject) -> str:
 
 
 def _ours(kinds: Sequence[str], marks: Marks, seen: Seen, keep: Callable[[str], bool]) -> list[tuple[str, KorcObject]]:
-    """The order's children that do not stay: by kind, and of one kind the managed before the others."""
+    """The order's children to remove, sorted by kind, and managed children before imports."""
     ours: list[tuple[str, KorcObject]] = []
     for each, child in seen.children.items():
         kind = each.partition("/")[0]
@@ -172,7 +171,7 @@ def _may_go(
     seen: Seen,
     since: datetime | None,
 ) -> ChildState:
-    """READY when deleting it touches nothing but what is known to be the order's, and takes all of that along."""
+    """READY if deleting the child removes the order's own resource and nothing else."""
     if not _kept(child) and resource.is_anothers(kind, child, seen.ids):
         message = f"{the(body)} stands for another's resource in Keystone, {child.status.id}, which is left alone."
         return ChildState(phase=Phase.WAITING, message=message, do=(let_go(body),))
@@ -180,7 +179,7 @@ def _may_go(
         message = f"{the(body)} came out of a backup with K-ORC's finalizers, which K-ORC cannot take off again."
         return ChildState(phase=Phase.WAITING, message=message, do=tuple(freed), child=child)
     if plane is not None and _lost_finalizer(kind, child):
-        # Without a word on progress K-ORC looks at it again, and its finalizer is the first that it writes then.
+        # Removing `Progressing` makes K-ORC reconcile the child, and its first write restores the finalizer.
         wake = (write(Act.UNLATCH, body),) if find(child.status.conditions, "Progressing") else ()
         message = (
             f"{the(body)} lost K-ORC's finalizer, and what was made of it would stay; K-ORC is to put it on again."
@@ -238,8 +237,10 @@ def _keystone_responds(
 
 
 def _freed(kind: str, child: KorcObject, body: dict[str, Any]) -> list[Write]:
-    """Takes off K-ORC's finalizers that somebody else has set, as a restore does. K-ORC gives up what it has set itself
-    and nothing else, so the object would never go. What K-ORC has made gets its finalizer back (`_lost_finalizer`).
+    """Removes K-ORC's finalizers if another field manager has set them, as a restore does.
+
+    K-ORC releases only the finalizers that it has set, so the deletion would never end. A child with a resource then
+    gets the finalizer back from K-ORC (`_lost_finalizer`).
     """
     borrowed = _borrowed(kind, child)
     if not borrowed or not (child.status.id or korc.available(child) or _kept(child) or child.deleting):
@@ -249,7 +250,7 @@ def _freed(kind: str, child: KorcObject, body: dict[str, Any]) -> list[Write]:
 
 
 def _borrowed(kind: str, child: KorcObject) -> dict[str, str]:
-    """K-ORC's finalizers on its object that another field manager has set, and which."""
+    """Maps each of K-ORC's finalizers that other field managers have set to those managers."""
     if kind in _NOT_KORCS:
         return {}
     found = {}
@@ -261,8 +262,9 @@ def _borrowed(kind: str, child: KorcObject) -> dict[str, str]:
 
 
 def _lost_finalizer(kind: str, child: KorcObject) -> bool:
-    """Whether K-ORC has made something of it and would not hear of its deletion: it came back out of a backup with its
-    status and without its finalizers, and K-ORC does not look at what its status calls done.
+    """True if the child has a resource but lacks K-ORC's finalizer, so that deleting it would leave the resource.
+
+    This follows a restore with status and without finalizers, because K-ORC skips objects whose status is complete.
     """
     made = bool(child.status.id) or korc.available(child)
     reached = kind in _NOT_KORCS or korc.finalizer(kind) in child.metadata.finalizers
@@ -270,13 +272,13 @@ def _lost_finalizer(kind: str, child: KorcObject) -> bool:
 
 
 def _harmless(kind: str, child: KorcObject) -> bool:
-    """Its deletion touches nothing but what it is known to own."""
+    """True if deleting the child cannot affect a foreign resource."""
     known = bool(child.status.id) or resource.only_ours(kind, child)
     return known or _kept(child) or korc.finalizer(kind) not in child.metadata.finalizers
 
 
 def _kept(child: KorcObject) -> bool:
-    """Whether what it stands for stays in Keystone when it goes."""
+    """True if the resource stays in Keystone when the child is deleted."""
     return _unmanaged(child) or (child.spec.get("managedOptions") or {}).get("onDelete") == "detach"
 
 
@@ -290,7 +292,7 @@ def _let_go(body: dict[str, Any], do: Write) -> ChildState:
 
 
 def _gate(kind: str, child: KorcObject, body: dict[str, Any], marks: Marks, plane: ControlPlane) -> Gated:
-    """The probe for what the child is to be, made of the child: the order may not declare it any more."""
+    """Builds the probe from the live child, because the order may no longer declare it."""
     wanted = child.spec.get("resource") or {}
     probe = {
         "kind": kind,

@@ -1,16 +1,16 @@
-"""Whose resource in Keystone a managed child stands for.
+"""Establishes whether a managed child's resource in Keystone belongs to the order.
 
-Before K-ORC creates a resource it looks for one: a Project by name, domain and tags, a User by name and domain, a
-Service by name and type. It takes over what it finds, and deletes it together with the object. So it must be able to
-find nothing but the order's own:
+Before K-ORC creates a resource it searches for one: a Project by name, domain and tags, a User by name and domain, a
+Service by name and type. It adopts a match, and later deletes it together with the object. So the search must match
+only the order's own resource:
 
 - A Project is created with a tag that has the order's uid.
 - A User or Service is created without a name. K-ORC then uses the object's name, which carries the order's hash. The
   child gets its name once it has an id, and in the same write an annotation with that id.
 
-Children of an earlier release, and of the reference operator, have neither tag nor annotation. For them the id in the
-order's status tells. An id that differs belongs to another resource, which somebody else may have made. An order that
-adopts consents to whatever has the name, so its children have the name from the beginning.
+Children of an earlier release, and of the reference operator, have neither tag nor annotation. They are compared with
+the id in the order's status, and a different id may be a foreign resource. An order with `adopt` accepts any resource
+of the name, so its children are named from the start.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from workflows.api.korc import KorcObject
 from workflows.reconcile import korc
 
 BY_NAME = {"Project": ("name", "domainRef"), "User": ("name", "domainRef"), "Service": ("type", "name")}
-"""The kinds that K-ORC takes over and deletes by name, and by which fields it looks them up (contracts 6.3)."""
+"""The kinds that K-ORC adopts and deletes by name, with the fields by which it searches."""
 
 KEYSTONE_ID = "c5c3.io/keystone-id"
 """Annotation of a User or Service: the id in Keystone of the resource that got the child's name."""
@@ -30,14 +30,14 @@ KEYSTONE_ID = "c5c3.io/keystone-id"
 _TAG = "c5c3-order-"
 
 Ids = Mapping[str, str]
-"""Which resources in Keystone the order's status names, by the kind of their child."""
+"""The Keystone ids in the order's status, by the kind of their child."""
 
 
 def declared(wanted: Mapping[str, Any], live: KorcObject | None, uid: str, *, adopt: bool) -> dict[str, Any]:
-    """The child's body as it is to be now. Tags that are there stay, and so does a name without an annotation.
+    """The manifest for the child's current stage. Existing tags stay, and so does a name without an annotation.
 
-    uid    the order's
-    adopt  the order takes over what has the name
+    uid    the order's uid
+    adopt  the order adopts an existing resource of the name
     """
     resource, meta = dict(wanted["spec"]["resource"]), wanted["metadata"]
     if wanted["kind"] == "Project":
@@ -64,7 +64,7 @@ def gets_name(kind: str, child: KorcObject) -> bool:
 
 
 def never_named(kind: str, child: KorcObject) -> bool:
-    """True if nobody can use what K-ORC has made of the child: it has no resource, or one under the object's name."""
+    """True if the child cannot be in use: it has no resource, or the resource still has the object's name."""
     if not child.status.id:
         return only_ours(kind, child)
     return kind != "Project" and str(child.status.resource.get("name")) == child.metadata.name
@@ -76,7 +76,7 @@ def known_id(kind: str, child: KorcObject, ids: Ids) -> str:
 
 
 def is_anothers(kind: str, child: KorcObject, ids: Ids) -> bool:
-    """True if K-ORC has taken over another resource than the one that the order made."""
+    """True if K-ORC has adopted a resource other than the one that the order created."""
     if kind not in BY_NAME or not _managed(child) or not child.status.id or only_ours(kind, child):
         return False
     known = known_id(kind, child, ids)
@@ -84,7 +84,7 @@ def is_anothers(kind: str, child: KorcObject, ids: Ids) -> bool:
 
 
 def reported_id(kind: str, child: KorcObject | None, ids: Ids) -> str:
-    """The id for the order's status. What was known stays while K-ORC has no id, or another resource's."""
+    """The id for the order's status. The previous id stays while K-ORC reports no id or a foreign one."""
     if child is None:
         return ""
     kept = _managed(child) and (not child.status.id or is_anothers(kind, child, ids))

@@ -1,7 +1,7 @@
-"""What every order's run does whatever its kind: hear rings, pass, report, wait, hand over.
+"""The loop of every order's workflow: receive signals, reconcile, report, wait, continue as new.
 
-A run begins with a full pass and keeps nothing that the cluster does not hold, so losing, doubling or reordering a
-ring is harmless, and a run may start anew at any point.
+A run begins with a reconciliation, and all state is in the cluster. So a lost, duplicated or reordered signal is
+harmless, and a run can restart at any point.
 """
 
 from __future__ import annotations
@@ -37,9 +37,9 @@ Answer = TypeVar("Answer")
 
 
 class Trouble(Exception):
-    """A step could not find out or do what it is for, for as long as it was tried.
+    """A step has failed and will not be retried in this reconciliation.
 
-    known  status fields that it had found out by then
+    known  the status fields that it had determined by then
     """
 
     def __init__(self, text: str, type_: str = "", known: Mapping[str, Any] | None = None) -> None:
@@ -49,7 +49,7 @@ class Trouble(Exception):
 
 
 class Moved(Exception):
-    """The order is not what the pass began with: begin another."""
+    """The order changed during the reconciliation, which has to start again."""
 
 
 class Over(Exception):
@@ -57,7 +57,7 @@ class Over(Exception):
 
 
 class Run:
-    """One order's run: the handlers people and the watcher use, and the loop around a kind's pass."""
+    """One order's run: its signal, update and query handlers, and the loop around `reconcile`."""
 
     kind: ClassVar[OrderKind]
     phase: ClassVar[str]
@@ -86,23 +86,23 @@ class Run:
         self._first_run = run_state is None or workflow.info().attempt > 1
         self._moves = 0
 
-    # -- what others may ask ------------------------------------------------------------------------------------
+    # -- handlers -----------------------------------------------------------------------------------------------
 
-    @workflow.signal(description="Something this order depends on has changed. Carries nothing; rung by the watcher.")
+    @workflow.signal(description="Something this order depends on has changed. Sent by the watcher; no payload.")
     def changed(self) -> None:
         self._request_reconcile()
 
-    @workflow.signal(description="Make a full pass now and clear any pause. Carries nothing; rung by people.")
+    @workflow.signal(description="Reconcile now and reset the back-off. Sent by people; no payload.")
     def resync(self) -> None:
         self._troubles = 0
         self._request_reconcile()
 
-    @workflow.update(description="Make a full pass now, and answer with what it found.")
+    @workflow.update(description="Reconcile now and return the result.")
     async def resync_now(self) -> Described:
         await self.next_reconcile()
         return self.describe()
 
-    @workflow.query(description="What the last pass found, and what is waited for.")
+    @workflow.query(description="The result of the last reconciliation, and the current wait.")
     def describe(self) -> Described:
         ready = bool(self._verdicts) and all(verdict.status for verdict in self._verdicts) and not self._note
         return Described(
@@ -116,19 +116,19 @@ class Run:
         )
 
     async def next_reconcile(self) -> None:
-        """Asks for a whole pass that begins after this, and returns when it has ended, or the run does."""
+        """Requests a new reconciliation and waits until it, or the run, has ended."""
         self.resync()
         wanted = self.hold_for_next_reconcile()
         await workflow.wait_condition(lambda: self._reconciles_ended >= wanted or self._closing)
 
     def hold_for_next_reconcile(self) -> int:
-        """The number of the next pass; the run does not start anew of itself before it has ended."""
+        """Defers continue-as-new until the next reconciliation has ended, and returns that reconciliation's number."""
         self._reconcile_wanted = self._reconciles_begun + 1
         return self._reconcile_wanted
 
     @property
     def verdicts(self) -> tuple[Verdict, ...]:
-        """What the last pass found."""
+        """The verdicts of the last reconciliation."""
         return self._verdicts
 
     def _request_reconcile(self) -> None:
@@ -142,7 +142,7 @@ class Run:
         raise NotImplementedError
 
     async def reconcile_loop(self) -> None:
-        """Passes and waits until the order is over. `reconcile` says by `report` and `leave` what it found."""
+        """Alternates between reconciling and waiting until `reconcile` raises `Over`."""
         while True:
             self._signalled = False
             self._reconciles_begun += 1
@@ -214,15 +214,15 @@ class Run:
             if isinstance(cause, TemporalTimeout):
                 self._late_until = workflow.now() + steps.STEP_DEADLINE
                 raise Trouble(f"{summary}: no answer in time") from None
-            if isinstance(cause, CancelledError):  # of the whole run, by a person; the step does not hear of it
+            if isinstance(cause, CancelledError):  # a person cancelled the run; the activity keeps running
                 self._late_until = workflow.now() + steps.START_TO_CLOSE
             raise Trouble(f"{summary}: {cause or error}") from None
 
     async def report(self, outcome: Outcome, note: str = "") -> None:
-        """Makes the order's status say what was found, by a write only if it says something else now.
+        """Writes the outcome to the order's status, unless the status is unchanged.
 
-        Whether it writes is replayed: other words in `conditions`, or in a note, are another step order for runs that
-        have written the old ones, and need `workflow.patched` like it.
+        That decision is replayed. Rewording a note or a text in `conditions` changes the commands of runs that wrote
+        the old text, and needs `workflow.patched`.
         """
         self._verdicts, self._note = outcome.verdicts, note
         self._due_at = min((verdict.until for verdict in outcome.verdicts if verdict.until), default=None)
@@ -236,7 +236,7 @@ class Run:
             workflow.now(),
         )
         if patch is None:
-            self.orphaned = None  # its admission has said it
+            self.orphaned = None  # the admission has written this status
             return
         report = steps.Report(
             ref=self.ref, uid=self.order.uid, resource_version=self.order.resource_version, status=patch
@@ -246,9 +246,9 @@ class Run:
         self.orphaned = None
 
     def trouble_verdict(self, type_: str, reason: str, trouble: Trouble) -> Outcome:
-        """The `…Error` verdict of a step that could not be done; a whole pass follows after a growing pause.
+        """The `…Error` verdict of a failed step. A reconciliation follows after a growing pause.
 
-        A step that may not clear a transport error says so by a reason of its own.
+        A step that is not permitted to clear a transport error has a reason of its own.
         """
         reason = trouble.type if trouble.type == steps.TRANSPORT_RETRY_FAILED else reason
         text = f"{trouble} (tried again after a pause)"
@@ -258,11 +258,11 @@ class Run:
         return Outcome(verdicts=(verdict,), fields=dict(trouble.known))
 
     def leave(self, left: Sequence[str]) -> None:
-        """What a deletion waits for."""
+        """Records the remaining obstacles to a deletion."""
         self._left = tuple(left)
 
     async def hand_over(self, workflow_type: str) -> NoReturn:
-        """Starts the run anew, as this type or as the order's other one, once every caller has its answer."""
+        """Continues as new with this workflow type, after all update handlers have finished."""
         if workflow_type != workflow.info().workflow_type:
             self._note = f"The order goes on as {workflow_type}."
         await self._close()
@@ -276,17 +276,19 @@ class Run:
         workflow.continue_as_new(args=[run_state], workflow=workflow_type)
 
     def finds_served(self, *, begun: bool) -> None:
-        """The order is there: what is deleted from now on is deleted under this run, which knows of its steps.
+        """Records that the order is not deleted. A later deletion happens under this run, which tracks its own steps.
 
-        begun  it is new, and had no run before this one
+        begun  the order is new and had no earlier run
         """
         if not begun:
             self.finds_deleted()
         self._first_run = False
 
     def finds_deleted(self) -> None:
-        """A run that has never seen the order otherwise may follow one that was terminated or failed. Steps of that one
-        live on, and nobody hears whether they time out."""
+        """Allows for late writes if this run may follow a terminated or failed one.
+
+        The activities of that run may still be running, and their timeouts are not reported to this run.
+        """
         if self._first_run:
             self._late_until = workflow.now() + steps.START_TO_CLOSE
 
@@ -295,7 +297,7 @@ class Run:
         if workflow.info().attempt > 1 and workflow.patched("a-reborn-teardown-waits"):
             self.finds_deleted()
         if self._late_until is not None and self._late_until > workflow.now():
-            # Not longer than that ever is, whatever the server's clock said when the time was set.
+            # Capped, because the server's clock may have been wrong when the time was set.
             longest = max(steps.START_TO_CLOSE, steps.STEP_DEADLINE)
             left = min(self._late_until - workflow.now(), longest)
             await workflow.sleep(left, summary="until no step that timed out, or was left behind, can write")
@@ -304,28 +306,28 @@ class Run:
     # -- inner parts --------------------------------------------------------------------------------------------
 
     def _fair(self) -> Priority:
-        """Workers take turns between control planes, so that one tenant's storm delays nobody else."""
+        """Workers alternate between control planes, so that one tenant's load does not delay the others."""
         return Priority(fairness_key=fairness_key(self.order.plane_key or self.ref.namespace))
 
     def _pause(self) -> float:
-        if self._paused_in != self._reconciles_begun:  # several blocks of one pass fail together
+        if self._paused_in != self._reconciles_begun:  # failures in one reconciliation count once
             self._paused_in = self._reconciles_begun
             self._troubles += 1
         self._troubled_since = self._troubled_since or workflow.now()
         return doubled(FIRST_PAUSE, self._troubles - 1, LONGEST_PAUSE)
 
     async def _report_trouble(self, trouble: Trouble) -> None:
-        """Puts a trouble that no condition is for into `Ready`, if the order can be written at all."""
+        """Reports a failure that belongs to no sub-condition on `Ready`, if the order can be written."""
         since = self._troubled_since.strftime("%Y-%m-%dT%H:%M:%SZ") if self._troubled_since else ""
         self._note = f"{trouble} (since {since}; tried again after a pause)"
         if not self.order.uid:
             return
         known = self._verdicts
         try:
-            # Not what was found before: it may be of an order that was another then, and must not be said of this one.
+            # Earlier verdicts are omitted, because the order may have changed or been replaced since.
             await self.report(Outcome(verdicts=(), fields=dict(trouble.known)), self._note)
-        except (Moved, Trouble) as again:
-            workflow.logger.info("the trouble could not be reported: %s", again)
+        except (Moved, Trouble) as error:
+            workflow.logger.info("could not report the failure in the status: %s", error)
         finally:
             self._verdicts = known
 
@@ -335,13 +337,13 @@ class Run:
         return "ready" if self.describe().ready else "waiting"
 
     def _measure(self, begun: datetime, result: str) -> None:
-        """How long a pass took, its steps and their waiting for a worker included. A replay measures nothing."""
+        """Records a reconciliation's duration, including the waits for a worker. A replay records nothing."""
         workflow.metric_meter().create_histogram_timedelta(
             "c5c3_pass_duration", "Duration of a whole pass over an order", "s"
         ).record(workflow.now() - begun, {"kind": self.kind.name, "result": result})
 
     def _plan(self, pause: float | None) -> None:
-        """When the order is looked at again if nobody rings; None means never."""
+        """Sets the requeue delay. None means that the order is not polled."""
         refresh = self._refresh()
         delays = [verdict.requeue_after for verdict in self._verdicts if verdict.requeue_after is not None]
         delays += [FIRST_PAUSE] if self._left else []
@@ -368,10 +370,10 @@ class Run:
             await workflow.wait_condition(lambda: self._signalled, timeout=left, timeout_summary="until the next date")
 
     def _refresh(self) -> float | None:
-        """Seconds until a whole pass is due in any case: no plane event need reach an order on a target cluster, and
-        what an order waits for may need a step again that its looks do not ask about, like its role in OpenBao.
+        """Seconds until an unconditional reconciliation; None if not needed, or for a refusal without a requeue.
 
-        A refusal that asks for no look at all is left alone.
+        An order on a target cluster can miss events of its plane. A waiting order can need a step that polls do not
+        cover, such as writing its role in OpenBao.
         """
         unready = [verdict for verdict in self._verdicts if not verdict.status]
         if any(verdict.requeue_after is None for verdict in unready):
@@ -409,15 +411,15 @@ class Run:
             task.cancel()
         result, _ = await asyncio.gather(polling, wakeup, return_exceptions=True)
         if isinstance(result, ActivityError) and not (self._signalled or due):
-            # A look is tried for ever; one that failed for good must not make us pass at full speed.
-            workflow.logger.warning("the looks ended: %s", result.cause or result)
+            # Polls are retried forever. A permanent failure must not cause a busy loop of reconciliations.
+            workflow.logger.warning("polling failed permanently: %s", result.cause or result)
             with contextlib.suppress(asyncio.TimeoutError):
                 await workflow.wait_condition(lambda: self._signalled, timeout=every)
 
     def _should_continue_as_new(self) -> bool:
         length = workflow.info().get_current_history_length()
         if self._reconcile_wanted > self._reconciles_ended and length < 2 * LONG_HISTORY:
-            return False  # an accepted update has still to hear of its own pass
+            return False  # an accepted update still waits for its reconciliation
         return (
             length > LONG_HISTORY
             or self._signals > MANY_SIGNALS

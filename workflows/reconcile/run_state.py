@@ -1,4 +1,4 @@
-"""What a run says of itself: to the run after it, and to people who ask."""
+"""The state that a run passes to the next run and reports to clients."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from workflows.reconcile.verdict import Verdict
 
 
 class RunState(Model):
-    """What one run tells the next.
+    """The state that survives continue-as-new.
 
-    late_until  until when a step that timed out, or was left behind, might still be writing
-    bereft      what is to be taken down if the order is gone: it got its finalizer, and was not seen with it since
+    late_until  the time until which a timed-out or abandoned step might still write
+    orphaned    the input for a teardown if the order vanishes; set from adding the finalizer until it is confirmed
     """
 
     verdicts: tuple[Verdict, ...] = ()
@@ -26,9 +26,9 @@ class RunState(Model):
 
 
 class Described(Model):
-    """What `describe` and `resync_now` answer: the verdicts of the last pass, and what is waited for.
+    """The result of `describe` and `resync_now`: the last verdicts and the current wait.
 
-    left  what a deletion waits for, in words
+    left  describes the obstacles to a deletion
     """
 
     order: str

@@ -1,6 +1,6 @@
-"""The search attributes of an order's workflow, so that people list orders by what they wait for.
+"""The search attributes by which people list and filter the workflows of orders.
 
-They must exist before the first start; both programs check, and say the command.
+They must be registered before the first start. Worker and watcher check that and print the command.
 """
 
 from __future__ import annotations

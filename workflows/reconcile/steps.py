@@ -18,8 +18,10 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import Outcome, Verdict
 
 STEP_DEADLINE = timedelta(seconds=15)
-"""After this a step begins no more write. One that it just began lasts 10 seconds at most, which is START_TO_CLOSE: so
-two attempts never write at the same time."""
+"""A step begins no write after this deadline.
+
+A write takes at most 10 seconds and so ends within START_TO_CLOSE. Two attempts therefore never write concurrently.
+"""
 START_TO_CLOSE = timedelta(seconds=25)
 RETRY = RetryPolicy(
     initial_interval=timedelta(milliseconds=500),
@@ -27,26 +29,26 @@ RETRY = RetryPolicy(
     maximum_interval=timedelta(seconds=8),
     maximum_attempts=6,
 )
-"""About 20 seconds of trying; then the workflow says what failed and comes back after a pause."""
+"""Retries for about 20 seconds. The workflow then reports the failure and tries again after a pause."""
 
 POLL_START_TO_CLOSE = timedelta(seconds=30)
 POLL_RETRY = RetryPolicy(
     initial_interval=timedelta(seconds=10), backoff_coefficient=1.0, maximum_interval=timedelta(hours=1)
 )
-"""A look repeats until something moved; each says when the next is due (`next_retry_delay`), up to the maximum."""
+"""A poll repeats until something changes. Each attempt sets `next_retry_delay`, up to the maximum."""
 
 MOVED = "OrderMoved"
 """Error type of a step that found its order gone, replaced, being deleted or paused before its first write."""
 
 TRANSPORT_RETRY_FAILED = "TransportErrorRetryFailed"
-"""Error type of a step that may not clear a latched transport error, and the reason that is read of it."""
+"""Error type and condition reason of a step that is not permitted to clear a latched transport error."""
 
 OPENBAO = "OpenBaoError"
-"""Error type of a step that OpenBao refused, or that could not ask it."""
+"""Error type of a step that OpenBao refused, or that could not reach OpenBao."""
 
 
 class State(Enum):
-    """What a read of the order found."""
+    """The lifecycle state of an order."""
 
     GONE = "gone"
     DELETING = "deleting"
@@ -54,15 +56,15 @@ class State(Enum):
 
 
 class OrderSeen(Model):
-    """The order as a pass read it.
+    """The order as a reconciliation read it.
 
-    plane_key     `namespace/name` of the ControlPlane it names
-    finalized     whether our finalizer is on it
-    paused        why nothing may be written for it, or empty
-    deleted       when its deletion was asked for
-    status, spec  as the API server holds them
-    namespace_uid  of its namespace; empty where we may not read it
-    refresh       value of the annotation that requests a new database credential
+    namespace_uid  empty without the right to read the namespace
+    plane_key      `namespace/name` of its ControlPlane
+    finalized      it has our finalizer
+    paused         the reason why writes are suspended, or empty
+    deleted        its deletion timestamp
+    refresh        value of the annotation that requests a new database credential
+    spec, status   as stored by the API server
     """
 
     uid: str = ""
@@ -80,7 +82,7 @@ class OrderSeen(Model):
 
     @property
     def was_ready(self) -> bool:
-        """Whether it was Ready, for the generation that it has now."""
+        """True if the order is Ready at its current generation."""
         return any(
             each.get("type") == "Ready"
             and each.get("status") == "True"
@@ -94,15 +96,15 @@ class OrderSeen(Model):
 
 
 class Admitted(Model):
-    """The answer of `admit` and `examine`.
+    """The result of `admit` and `examine`.
 
     refused  verdicts of the gate that holds the order
     found    the outcome of the read-only check, if the order was Ready and still is; no step has to run then
-    trouble  what could not be found out although the order itself could be read
-    begun    this admission put the finalizer on
+    trouble  a failure that occurred after the order was read
+    begun    this admission added the finalizer
     unknown  the order is not served under this name: its cluster is not registered, or has an older registration
-    made_on  the name of its cluster that its children carry, if that is another one
-    names    of an order that is being deleted: other names of its cluster that a run may have served it under
+    made_on  the cluster name that its children carry, if it differs from the current one
+    names    for a deleted order, other names of its cluster under which it may have been served
     """
 
     state: State
@@ -118,9 +120,9 @@ class Admitted(Model):
 
 
 class StepInput(Model):
-    """What a step of a kind works on.
+    """The input of a kind's step.
 
-    gone  the order is no more, and nobody had a chance to take down what was made for it
+    gone  the order vanished before its children could be removed
     """
 
     ref: OrderRef
@@ -136,22 +138,22 @@ class StepInput(Model):
         return self.plane
 
     def with_status(self, fields: Mapping[str, Any]) -> Self:
-        """The same of an order whose status says this as well: what a step found, for the next one."""
+        """A copy with these fields added to the order's status. It passes one step's results to the next."""
         order = self.order.model_copy(update={"status": {**self.order.status, **fields}})
         return self.model_copy(update={"order": order})
 
 
 class RotationRequest(Model):
-    """Asks for the next password of an account that is at this generation."""
+    """Requests the password that follows this generation."""
 
     inputs: StepInput = Field(alias="task")
     generation: int
 
 
 class Removal(Model):
-    """What is left of an order's children, in words; nothing means that the finalizer may go.
+    """Describes an order's remaining children. The finalizer can be removed once both fields are empty.
 
-    held  verdicts of what keeps the deletion from starting at all
+    held  verdicts that keep the deletion from starting
     """
 
     left: tuple[str, ...] = ()
@@ -159,7 +161,7 @@ class Removal(Model):
 
 
 class Report(Model):
-    """A JSON merge patch of `status`, to be written onto exactly the version that was judged."""
+    """A JSON merge patch of `status`, bound to the resource version on which it was decided."""
 
     ref: OrderRef
     uid: str
@@ -168,11 +170,11 @@ class Report(Model):
 
 
 class Wait(Model):
-    """What a settling order waits for: the looks go on while they find what is said here.
+    """The input of the polling activity. Polling continues while the observed state equals this one.
 
-    every    seconds between looks
-    refresh  seconds after which a whole pass is due in any case
-    blind    no look can tell more than a whole pass: one follows after `every`
+    every    seconds between polls
+    refresh  seconds until an unconditional reconciliation
+    blind    polling cannot detect progress, so a reconciliation follows after `every`
     """
 
     ref: OrderRef

@@ -1,16 +1,16 @@
-"""Lengths of time: as other programs write them, to be compared as what they are, and of pauses."""
+"""Parses durations and computes back-offs."""
 
 from __future__ import annotations
 
 import re
 
 _COUNT = "[0-9]{1,15}"
-"""More digits than any time has. Python refuses to read thousands of them, and anybody may write them."""
+"""Long enough for any duration. Bounded because the input is untrusted and `int` rejects thousands of digits."""
 _UNITS = {"d": 86400, "h": 3600, "m": 60, "s": 1}
 
 
 def seconds(value: object) -> int | None:
-    """As a number or text of seconds, as OpenBao prints them, or as a duration like 48h0m0s; None if it is neither."""
+    """Parses seconds as OpenBao returns them (number or text), or a duration like 48h0m0s. None if invalid."""
     if isinstance(value, bool):
         return None
     if isinstance(value, int | float):
@@ -24,5 +24,5 @@ def seconds(value: object) -> int | None:
 
 
 def doubled(first: float, times: int, longest: float) -> float:
-    """A pause that doubles up to the longest. After days of trouble the power alone would be too large for a float."""
+    """Exponential back-off up to `longest`. The exponent is capped, because days of failures would overflow it."""
     return min(first * 2.0 ** min(times, 16), longest)

@@ -1,4 +1,4 @@
-"""A verdict: something that was found out about an order, as its conditions will say it. Data, never raised."""
+"""Verdicts, writes and decisions. A verdict is the content of one condition; it is returned, never raised."""
 
 from __future__ import annotations
 
@@ -16,22 +16,22 @@ MESSAGE_LIMIT = 32768
 _CUT = " […truncated]"
 
 WAIT_SECONDS = 10.0
-"""Next look while K-ORC, a store or a credential is waited for (contracts 4)."""
+"""Poll interval while waiting for K-ORC, a store or a credential."""
 FROZEN_SECONDS = 60.0
-"""Next look of an order without an assignment, and of a deletion held by references."""
+"""Poll interval of an order without an assignment, and of a deletion held by references."""
 REFRESH_SECONDS = 600.0
-"""Next full pass of an order on a target cluster, and of a refusal that only an edit elsewhere cures."""
+"""Reconciliation interval of an order on a target cluster, and of a refusal that only an edit elsewhere resolves."""
 UNREADY_REFRESH_SECONDS = 6 * 3600.0
-"""Next full pass of any other order that waits."""
+"""Reconciliation interval of any other waiting order."""
 
 
 class Verdict(Model):
-    """One condition's finding.
+    """The result for one condition.
 
-    type     condition type
-    again    seconds until the next look by our own; None waits for a ring alone
-    trouble  it could not be found out: after `again` a whole pass follows, not a look
-    until    when a True condition expires without any event; the order is reconciled then
+    type           the condition type
+    requeue_after  seconds until the next poll; None waits for a signal
+    trouble        the step failed, so a reconciliation follows after `requeue_after` instead of a poll
+    until          when a True condition expires without any event; the order is reconciled then
     """
 
     type: str
@@ -59,7 +59,7 @@ class Outcome(Model):
 
     @classmethod
     def merged(cls, outcomes: Iterable[Outcome]) -> Outcome:
-        """All of them as one. A later verdict or field replaces an earlier one."""
+        """Merges the outcomes. A later verdict or field replaces an earlier one."""
         every = list(outcomes)
         return cls(
             verdicts=tuple({verdict.type: verdict for each in every for verdict in each.verdicts}.values()),
@@ -68,7 +68,7 @@ class Outcome(Model):
 
 
 class Act(Enum):
-    """One write to a child, or for one."""
+    """The operation of a write."""
 
     CREATE = "create, unless an object has the name"
     APPLY = "apply"
@@ -80,9 +80,9 @@ class Act(Enum):
 
 
 class Write(Model):
-    """A write that a judge wants. `namespace` and `name` are the child's; for a claim the Lease's name.
+    """A write that a decision requests. `namespace` and `name` identify the child; a claim has the Lease's name.
 
-    exact  nobody may have written the object since it was read, or the write is refused
+    exact  the write is refused if the object has changed since it was read
     """
 
     act: Act
@@ -94,10 +94,10 @@ class Write(Model):
 
 
 class Decision(Model):
-    """A judge's answer: how things stand, and the writes that would move them on.
+    """A verdict and the next writes. The step decides again after these writes.
 
-    do     writes in their order, those of one act and kind perhaps side by side; the judge is asked again after them
-    stays  K-ORC may answer within seconds, so a step that has just written waits for it
+    do     the writes in order; those with the same act and kind may run side by side
+    stays  K-ORC may respond within seconds, so a step that has just written waits for it
     """
 
     verdict: Verdict
@@ -111,12 +111,12 @@ class Decision(Model):
 
 
 def false(type_: str, reason: str, message: str, requeue_after: float | None = WAIT_SECONDS) -> Verdict:
-    """A condition that does not hold, and when it is looked at again."""
+    """A False verdict with its requeue delay."""
     return Verdict(type=type_, status=False, reason=reason, message=message, requeue_after=requeue_after)
 
 
 def cut(message: str) -> str:
-    """The message, cut to `MESSAGE_LIMIT` bytes on a character boundary, saying so."""
+    """Truncates the message to `MESSAGE_LIMIT` bytes on a character boundary, and marks the cut."""
     raw = message.encode()
     if len(raw) <= MESSAGE_LIMIT:
         return message
