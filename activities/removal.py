@@ -54,7 +54,7 @@ async def _delete(ctx: StepContext, stage: Delete) -> Removing:
     inputs, marks = ctx.inputs, ctx.marks
     kinds = [each.resource.kind for each in stage.children]
     async with await declared.projection_of(ctx, may_lack=() if inputs.plane else kinds) as projection:
-        await declared.read(ctx, projection, lambda _task, _seen: stage.children)
+        await declared.read(ctx, projection, lambda _inputs, _seen: stage.children)
         lost = await stores.lost(ctx.management, held_pushes(marks, projection.seen))
         removing = await projection.drive(
             lambda seen: decide_removal(kinds, marks, inputs.plane, seen, stage.spares, inputs.order.deleted, lost)

@@ -15,7 +15,7 @@ STEPS = {
     "types": (sys.executable, "-m", "mypy", "--no-error-summary"),
     "pure tests": (
         *(sys.executable, "-m", "pytest", "-m", "not api and not real and not prove"),
-        *("tests/workflows", "tests/docs"),
+        *("tests/workflows", "tests/kinds", "tests/docs"),
     ),
 }
 

@@ -76,6 +76,7 @@ class Step:
     summary  its line in the Temporal UI, with `{order}` for namespace and name
     after    the step whose condition has to be True first. Steps without one run side by side
     skipped  its verdict while that step is not True; not needed if both report on one condition
+    despite  True if it runs although that step is not True
     errors   the error types that `condition` reports, by default all. `Ready` reports the others
     reads    the objects to read. It is called again with the result until it names no new ones
     decide   the verdict and the next writes. It is called again after every write until it wants none
@@ -86,6 +87,7 @@ class Step:
     condition: ConditionType
     after: Step | None = None
     skipped: Callable[[Verdict], Verdict] | None = None
+    despite: Callable[[StepInput], bool] = lambda _inputs: False
     errors: tuple[str, ...] | None = None
     reads: Callable[[StepInput, Seen], Iterable[Body | Children]] = lambda _inputs, _seen: ()
     decide: Callable[[StepInput, Seen], Decision] | None = None
