@@ -189,7 +189,7 @@ class Cluster:
         try:
             answer = await self._request("DELETE", kind, namespace, name, body={"preconditions": only})
         except Conflict:
-            _log.debug("not deleted, it is not what was read: %s %s/%s", kind.kind, namespace, name)
+            _log.debug("not deleted, it changed since it was read: %s %s/%s", kind.kind, namespace, name)
             # A list, because we have no right to get some kinds.
             found = await self.list(kind, namespace, name=name)
             return next(iter(found["items"]), None)
@@ -290,7 +290,7 @@ class Cluster:
                 if error.status not in (400, 422):
                     raise
             self._lists_first = True
-            _log.info("this API server does not begin a watch with what is there: it is listed first")
+            _log.info("this API server does not support WatchList, listing before each watch")
         found = await self.list(kind, namespace, **which)
         for item in found["items"]:
             yield {"type": "ADDED", "object": item}
@@ -349,7 +349,7 @@ class Cluster:
         try:
             api = await self._renew()
         except Exception as error:
-            _log.warning("the login%s was refused, and there is no other: %s", _at(self.name), error)
+            _log.warning("the login%s was refused and cannot be renewed: %s", _at(self.name), error)
             return False
         self._former.append(self._api)
         self._api = api

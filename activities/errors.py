@@ -130,7 +130,7 @@ def holding_nothing(log: Mapping[str, str]) -> Iterator[None]:
     except ClusterError as error:
         if another_attempt(error):
             raise
-        _log.error("the ControlPlane is gone, and something of an order may be left: %s", error, extra=log)
+        _log.error("the ControlPlane is gone, and some of the order's objects may be left: %s", error, extra=log)
 
 
 @contextmanager
@@ -146,14 +146,16 @@ def at_boundary() -> Iterator[None]:
             str(error), type=MOVED, non_retryable=True, category=ApplicationErrorCategory.BENIGN
         ) from None
     except StepExpired as error:
-        raise ApplicationError(str(error), *_told(error), type="StepExpired") from None
+        raise ApplicationError(str(error), *_details(error), type="StepExpired") from None
     except ChangedBack as error:
-        raise ApplicationError(str(error), *_told(error), type="ChangedBack", non_retryable=True) from None
+        raise ApplicationError(str(error), *_details(error), type="ChangedBack", non_retryable=True) from None
     except ClusterError as error:
-        raise ApplicationError(str(error), *_told(error), type=error.reason, non_retryable=not error.passing) from None
+        raise ApplicationError(
+            str(error), *_details(error), type=error.reason, non_retryable=not error.passing
+        ) from None
     except OpenBaoError as error:
-        raise ApplicationError(str(error), *_told(error), type=OPENBAO, non_retryable=not error.passing) from None
+        raise ApplicationError(str(error), *_details(error), type=OPENBAO, non_retryable=not error.passing) from None
 
 
-def _told(error: Failure) -> tuple[dict[str, Any], ...]:
+def _details(error: Failure) -> tuple[dict[str, Any], ...]:
     return (dict(error.known),) if error.known else ()

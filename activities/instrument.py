@@ -20,16 +20,16 @@ BUCKETS = (0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
 _meter = metrics.get_meter("c5c3.steps")
 _seconds = _meter.create_histogram(
     "c5c3_operator_reconcile_duration_seconds",
-    description="Duration of a block of an order's pass, failed ones included.",
+    description="Duration of a reconciliation step, including failed ones.",
     explicit_bucket_boundaries_advisory=BUCKETS,
 )
 _errors = _meter.create_counter(
     "c5c3_operator_reconcile_errors_total",
-    description="Errors of a block of an order's pass. Refusals and waits are none.",
+    description="Errors of a reconciliation step. Refusals and waits are not errors.",
 )
 _openbao = metrics.get_meter("c5c3.openbao").create_histogram(
     "c5c3_openbao_request_duration_seconds",
-    description="Requests to OpenBao, by method and status; the status is `none` where no answer came.",
+    description="Requests to OpenBao, by method and status. The status is `none` if there was no response.",
     explicit_bucket_boundaries_advisory=BUCKETS,
 )
 

@@ -110,7 +110,7 @@ async def _reissue(ctx: DatabaseContext, guard: WriteGuard) -> None:
         return
     await guard.check()
     await ctx.management.delete(SECRET, namespace, CLIENT, meta["uid"], meta["resourceVersion"])
-    _log.warning("the client certificate for OpenBao is of a former authority, and is issued anew", extra=ctx.log)
+    _log.warning("the client certificate for OpenBao is from a former authority, reissuing it", extra=ctx.log)
 
 
 async def key_of(ctx: DatabaseContext, claim: str) -> str | None:

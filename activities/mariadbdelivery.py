@@ -50,12 +50,12 @@ async def _read(
 ) -> tuple[delivery.DeliveryState, dict[str, bytes]]:
     """The fingerprints for the decision, and the values for the write."""
     ca_raw, where = await _ca(ctx)
-    live, (credential, refreshed, told) = await asyncio.gather(
+    live, (credential, refreshed, login) = await asyncio.gather(
         ctx.home.get(SECRET, ctx.inputs.ref.namespace, delivered_name(ctx.inputs.ref)),
         _credential(ctx, known),
     )
     place = {"host": to.host, "port": str(to.port), "database": ctx.want.schema_name}
-    data = {key: value.encode() for key, value in place.items()} | told
+    data = {key: value.encode() for key, value in place.items()} | login
     ca = None
     if where is not None:
         bundle = values(ca_raw).get(delivery.CA, b"")
@@ -110,8 +110,8 @@ async def _credential(ctx: DatabaseContext, known: Seen | None) -> tuple[KorcObj
         ctx.management.get(SECRET, want.plane.namespace, manifests.credentials_name(want.order)),
         ctx.management.get(EXTERNAL_SECRET, want.plane.namespace, manifests.credentials_name(want.order)),
     )
-    told = {key: value for key, value in values(secret).items() if key in ("username", "password")}
-    return child(secret), _refresh_time(fetched), told
+    login = {key: value for key, value in values(secret).items() if key in ("username", "password")}
+    return child(secret), _refresh_time(fetched), login
 
 
 async def _server(ctx: DatabaseContext, known: Seen | None) -> KorcObject | None:

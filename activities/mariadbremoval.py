@@ -181,7 +181,7 @@ async def _schema(
         return Schema.ITS_OWN  # gone with all its schemas, or going
     more = {**ctx.log, "schema": ctx.schema_name}
     if bao is None:
-        _log.warning("a schema is kept, for OpenBao cannot be asked whose it is", extra=more)
+        _log.warning("a schema is kept because its owner cannot be checked without OpenBao", extra=more)
         return Schema.UNKNOWN
     role = dropping(ctx.schema_name, key, claimed.namespace, with_data=goes)
     client = values(await ctx.management.get(SECRET, order.plane_namespace, manifests.CLIENT))
@@ -197,7 +197,7 @@ async def _schema(
             return Schema.UNKNOWN
         if not dropped and goes and order.status.get("databaseName"):
             dropped = await session.run(name, clearing(ctx.schema_name, claimed.namespace))
-    _log.info("schema dropped" if dropped else "a schema is left alone, for it is not the order's", extra=more)
+    _log.info("schema dropped" if dropped else "a schema is left alone because it is not the order's", extra=more)
     return Schema.ITS_OWN if dropped else Schema.ANOTHERS
 
 
@@ -206,7 +206,7 @@ def _log_withdrawal(ctx: DatabaseContext, bao: Bao | None, *, withdrawn: bool) -
     if withdrawn:
         _log.info("leases revoked and role deleted", extra={**ctx.log, "role": role})
         return
-    why = "the OpenBao client certificate is gone" if bao else "no secret store says where OpenBao is"
+    why = "the OpenBao client certificate is gone" if bao else "no secret store has OpenBao's address"
     text = f'{why}; database role "{role}" stays in OpenBao'
     _log.warning(text, extra=ctx.log)
 
@@ -241,7 +241,7 @@ async def _withdrawn_late(ctx: DatabaseContext, guard: WriteGuard) -> Bao | None
     try:
         withdrawn = await _withdraw(ctx, bao, guard, _WITHOUT_PLANE_SECONDS)
     except OpenBaoError as error:
-        _log.error("the ControlPlane is gone, and what OpenBao issued may be left: %s", error, extra=ctx.log)
+        _log.error("the ControlPlane is gone, and OpenBao leases may be left: %s", error, extra=ctx.log)
         return None
     _log_withdrawal(ctx, bao, withdrawn=withdrawn)
     return bao if withdrawn else None

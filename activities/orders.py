@@ -49,7 +49,7 @@ class Orders:
             if admitted.state is not State.PRESENT or raw is None or home is None or admitted.trouble:
                 return admitted
             if not self._owes_finalizer(ref, admitted):
-                return await self._state(ref, admitted)
+                return await self._with_outcome(ref, admitted)
             kind = self._kinds[ref.kind]
             meta = raw["metadata"]
             body = {**raw, "metadata": {**meta, "finalizers": [*(meta.get("finalizers") or []), kind.finalizer]}}
@@ -97,7 +97,7 @@ class Orders:
                 if isinstance(error, Conflict) or (error.status == 404 and not isinstance(error, NotServed)):
                     return False
                 raise
-            _log.info("status written", extra={"order": ref.workflow_id, "says": _says(live.get("status") or {})})
+            _log.info("status written", extra={"order": ref.workflow_id, "says": _summary(live.get("status") or {})})
             return True
 
     @activity.defn(name="release")
@@ -159,10 +159,10 @@ class Orders:
             result = await self._runner.check(inputs)
             return (result.due and not order.paused) or result.outcome.verdicts != wait.verdicts
         except Exception as error:
-            _log.info("a look failed, a pass follows: %s", error, extra={"order": wait.ref.workflow_id})
+            _log.info("read-only check failed, reconciling: %s", error, extra={"order": wait.ref.workflow_id})
             return True
 
-    async def _state(self, ref: OrderRef, admitted: Admitted) -> Admitted:
+    async def _with_outcome(self, ref: OrderRef, admitted: Admitted) -> Admitted:
         """Adds the outcome of an order that is still Ready, and the cluster name that its children carry."""
         found = await self._found(ref, admitted)
         if found is None and ref.cluster and not admitted.refused:
@@ -206,7 +206,7 @@ class Orders:
             return Admitted(state=State.GONE), None, home
         order = _seen(raw, kind.finalizer)
         if ref.cluster and (served := (await self._registered.names(ref, order.uid))[0]) != ref.cluster:
-            text = "skipped: cluster %s is registered as %s for longer, and the order is served under that name"
+            text = "skipped: cluster %s was first registered as %s, and the order is served under that name"
             _log.info(text, ref.cluster, served, extra={"order": ref.workflow_id, "cluster": ref.cluster})
             return Admitted(state=State.GONE, unknown=True), None, home
         state = State.DELETING if raw["metadata"].get("deletionTimestamp") else State.PRESENT
@@ -262,7 +262,7 @@ def _with_plane_pause(read: Admitted) -> Admitted:
     return read.model_copy(update={"order": read.order.model_copy(update={"paused": paused})})
 
 
-def _says(status: Object) -> str:
+def _summary(status: Object) -> str:
     """Type, status and reason of each condition, for the log."""
     return ", ".join(f"{c['type']} {c['status']} {c['reason']}" for c in status.get("conditions") or ())
 

@@ -158,7 +158,7 @@ class Projection:
     def take(self, kind: str, raw: Object | None) -> None:
         """Adds an object that the caller has read."""
         if raw is not None:
-            self._learn(kind, raw)
+            self._record(kind, raw)
 
     async def follow(self, kind: str, namespace: str, name: str = "") -> None:
         """Reads the order's objects of a kind, or the one with this name. A step that writes also watches them."""
@@ -198,7 +198,7 @@ class Projection:
             if decision.do:
                 rounds, alike = rounds + 1, alike + 1 if decision.do == done else 1
                 if alike > _MOST_ALIKE:
-                    self._refuse_to_fight(decision.do)
+                    self._raise_changed_back(decision.do)
                 await self._write(decision.do)
                 done = decision.do
                 until = self._lingering()
@@ -209,10 +209,10 @@ class Projection:
             else:
                 until, waited = self._lingering(), True
             decision = decide(self.seen)
-        _log.warning("much was written at once, a later pass goes on", extra={"order": self._ref.workflow_id})
+        _log.warning("write limit of the step reached, continuing later", extra={"order": self._ref.workflow_id})
         return decision
 
-    def _refuse_to_fight(self, writes: Iterable[Write]) -> None:
+    def _raise_changed_back(self, writes: Iterable[Write]) -> None:
         """Raises `ChangedBack` if the repeated writes include an apply."""
         for write in writes:
             live = self._children.get(key(write.kind, write.namespace, write.name))
@@ -376,9 +376,9 @@ class Projection:
         spec = {"deletionPolicy": "None"} if pushed else {"managedOptions": {"onDelete": "detach"}}
         await self._patch(kind, child, {"spec": spec | more}, exact=True)
         done = (
-            "let go of what was pushed to a store that is gone: it stays in OpenBao"
+            "detached a PushSecret whose store is gone: its data stays in OpenBao"
             if pushed
-            else "let go of a resource in Keystone that may be a stranger's: it stays when the child is deleted"
+            else "detached a resource in Keystone that may not be the order's: it stays when the child is deleted"
         )
         self._log_write(done, kind.kind, meta.namespace, meta.name, logging.WARNING)
 
@@ -399,7 +399,7 @@ class Projection:
                 self._absent.add(key(kind, namespace, name))
                 self._children.pop(key(kind, namespace, name), None)
             else:
-                self._learn(kind, raw)
+                self._record(kind, raw)
 
     async def _list(self, kind: str, namespace: str, any_owner: bool, contents: bool) -> None:
         labels, partial = None if any_owner else self._marks.labels, kind == "Secret" and not contents
@@ -407,7 +407,7 @@ class Projection:
             found = await self._at(kind).list(self._resources[kind], namespace, labels=labels, metadata_only=partial)
             self._since.setdefault((kind, namespace), found["metadata"]["resourceVersion"])
             for item in found["items"]:
-                self._learn(kind, item, partial=partial)
+                self._record(kind, item, partial=partial)
 
     @contextmanager
     def _unless_unserved(self, kind: str) -> Iterator[None]:
@@ -418,15 +418,15 @@ class Projection:
             if kind not in self._may_lack:
                 raise
             self._unserved.add(kind)
-            _log.debug("nothing is there: %s", error, extra={"order": self._ref.workflow_id})
+            _log.debug("unserved kind treated as empty: %s", error, extra={"order": self._ref.workflow_id})
 
     def _written(self, kind: str, raw: Object) -> None:
         """Records a write's response. A later subscription starts at the first version recorded for the kind."""
         meta = raw["metadata"]
         self._since.setdefault((kind, meta["namespace"]), meta["resourceVersion"])
-        self._learn(kind, raw)
+        self._record(kind, raw)
 
-    def _learn(self, kind: str, raw: Object, *, partial: bool = False) -> None:
+    def _record(self, kind: str, raw: Object, *, partial: bool = False) -> None:
         """Records an object, unless this version or a newer one is already recorded."""
         child = child_of(raw).model_copy(update={"partial": partial})
         name = key(kind, child.metadata.namespace, child.metadata.name)
@@ -460,7 +460,7 @@ class Projection:
     def _subscribe(self, kind: str, namespace: str) -> None:
         """Subscribes to a shared watch for the order's objects of one kind, from the first recorded version."""
 
-        def told(event: Event) -> None:
+        def on_event(event: Event) -> None:
             raw, meta = event["object"], event["object"]["metadata"]
             known = self._children.get(key(kind, namespace, meta["name"]))
             mine = self._marks.labels.items() <= (meta.get("labels") or {}).items()
@@ -468,11 +468,11 @@ class Projection:
                 if event["type"] == "DELETED":
                     self._forget(kind, raw)
                 else:
-                    self._learn(kind, raw)
+                    self._record(kind, raw)
 
         since = self._since[kind, namespace]
         self._subscriptions[kind, namespace] = self._at(kind).watches.subscribe(
-            self._resources[kind], namespace, since, told
+            self._resources[kind], namespace, since, on_event
         )
 
     async def _stream(
@@ -509,7 +509,7 @@ class Projection:
                         case "DELETED":
                             self._forget(kind, raw)
                         case _ if not contents:
-                            self._learn(kind, raw, partial=partial)
+                            self._record(kind, raw, partial=partial)
                         case _ if self._has_changed(kind, raw["metadata"]):
                             await self._get(kind, namespace, name)
             if ready and not ready.done() and kind in self._unserved:

@@ -78,17 +78,17 @@ class Registered:
         if lease is None or holder is None or (holder.kind, holder.key) != (ref.kind, ref.key):
             return ref.under(ref.cluster)
         if holder.cluster != ref.cluster:
-            if not await self._passes(holder, ref, order.uid):
+            if not await self._inherits_claim(holder, ref, order.uid):
                 return ref.under(ref.cluster)
             if not order.paused:
                 meta = {key: lease["metadata"][key] for key in ("uid", "resourceVersion")}
                 body = {"metadata": meta, "spec": {"holderIdentity": ref.workflow_id}}
                 await self._clusters.management.patch(LEASE, order.plane_namespace, name, body)
-                _log.info("continues what it made as %s", holder.workflow_id, extra={"order": ref.workflow_id})
+                _log.info("took over its claim from %s", holder.workflow_id, extra={"order": ref.workflow_id})
         labelled = order_named(ref.kind, lease["metadata"].get("labels") or {})
         return ref.under((labelled or holder).cluster)
 
-    async def _passes(self, holder: OrderRef, ref: OrderRef, uid: str) -> bool:
+    async def _inherits_claim(self, holder: OrderRef, ref: OrderRef, uid: str) -> bool:
         """True if the holder's claim belongs to this order: its registration is gone, or reaches this order."""
         every = await self._registrations()
         other = next((each for each in every if each.name == holder.cluster), None)

@@ -77,14 +77,14 @@ class Watches:
         try:
             while True:
                 try:
-                    told = self._watch(*shared.place, version, seconds=_LASTS_SECONDS, silence=_SILENT_SECONDS)
-                    async for event in told:
+                    events = self._watch(*shared.place, version, seconds=_LASTS_SECONDS, silence=_SILENT_SECONDS)
+                    async for event in events:
                         at = max(at, int(event["object"]["metadata"]["resourceVersion"]))
                         if event["type"] != "BOOKMARK":
                             shared.publish(event)
                     version = str(at)
                 except ClusterError as error:
-                    _log.debug("a shared watch begins anew: %s", error)
+                    _log.debug("restarting a shared watch: %s", error)
                     version = "" if error.status == 410 else str(at)
                 await asyncio.sleep(_PAUSE_SECONDS)
         finally:
@@ -105,27 +105,27 @@ class _Shared:
         self.place = place
         self.since = since
         self.listeners: dict[Callable[[Event], None], int] = {}
-        self._told: deque[Event] = deque()
+        self._recent: deque[Event] = deque()
 
     def add(self, since: int, listener: Callable[[Event], None]) -> None:
         self.listeners[listener] = since
-        for event in self._told:
-            _hand(event, listener, since)
+        for event in self._recent:
+            _deliver(event, listener, since)
 
     def publish(self, event: Event) -> None:
-        self._told.append(event)
-        if len(self._told) > _REMEMBERED:
-            self.since = max(self.since, _version(self._told.popleft()))
+        self._recent.append(event)
+        if len(self._recent) > _REMEMBERED:
+            self.since = max(self.since, _version(self._recent.popleft()))
         for listener, since in list(self.listeners.items()):
-            _hand(event, listener, since)
+            _deliver(event, listener, since)
 
 
-def _hand(event: Event, listener: Callable[[Event], None], since: int) -> None:
+def _deliver(event: Event, listener: Callable[[Event], None], since: int) -> None:
     if _version(event) > since:
         try:
             listener(event)
         except Exception as error:
-            _log.warning("what a watch told could not be taken: %s", error)
+            _log.warning("a watch event could not be handled: %s", error)
 
 
 def _version(event: Event) -> int:

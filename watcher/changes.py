@@ -74,10 +74,10 @@ def child(found: Object) -> object:
 def ids(found: Object) -> tuple[str, ...]:
     """The child's Keystone id, followed by the ids in `JOINS`. An id that is not reported is empty."""
     status = found.get("status")
-    told = status if isinstance(status, dict) else {}
-    resource = told.get("resource")
+    reported = status if isinstance(status, dict) else {}
+    resource = reported.get("resource")
     joins = resource if isinstance(resource, dict) else {}
-    return tuple(str(each or "") for each in (told.get("id"), *(joins.get(field) for field in JOINS)))
+    return tuple(str(each or "") for each in (reported.get("id"), *(joins.get(field) for field in JOINS)))
 
 
 def user(found: Object) -> object:
@@ -115,11 +115,11 @@ def written(found: Object) -> object:
     The interval is normalized, because External Secrets respells it when it adds its finalizer.
     """
     meta, spec = _meta(found), found.get("spec")
-    wish = meta.get("generation") or meta.get("resourceVersion")
+    desired = meta.get("generation") or meta.get("resourceVersion")
     if isinstance(spec, dict) and (every := seconds(spec.get("refreshInterval"))) is not None:
-        wish = {**spec, "refreshInterval": every}
+        desired = {**spec, "refreshInterval": every}
     marks = [meta.get(field) for field in ("labels", "annotations", "ownerReferences")]
-    return [meta.get("uid"), wish, marks]
+    return [meta.get("uid"), desired, marks]
 
 
 def reference(declared: Reference, found: Object) -> object:

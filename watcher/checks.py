@@ -59,7 +59,7 @@ async def _may_list(
                     f"the management cluster does not serve {kind.kind} ({kind.api_version}): install the"
                     " CustomResourceDefinitions of deploy/crds (kubectl apply --server-side -f deploy/crds)"
                 ) from None
-            _log.info("%s is not served here; it is asked for again every minute", _name(kind))
+            _log.info("%s is not served here; retrying every minute", _name(kind))
             return True
         except ClusterError as error:
             if error.status == 403:
@@ -93,7 +93,7 @@ async def _pause_or_give_up(error: ClusterError, pause: float) -> None:
         ) from None
     if not error.passing:
         raise CannotStart(f"the management cluster cannot be used: {error}") from None
-    _log.warning("waiting for the management cluster, next look in %g s: %s", pause, error)
+    _log.warning("waiting for the management cluster, retrying in %g s: %s", pause, error)
     await asyncio.sleep(pause)
 
 

@@ -98,7 +98,7 @@ class Engine:
         if not self.streams:
             return ["no stream has begun"]
         return [
-            f"{stream}: not heard for {stream.age:.0f} s" + (f" ({stream.trouble})" if stream.trouble else "")
+            f"{stream}: nothing received for {stream.age:.0f} s" + (f" ({stream.trouble})" if stream.trouble else "")
             for stream in self.streams
             if stream.counts and (stream.served is None or stream.age > seconds)
         ]
@@ -182,9 +182,7 @@ class Engine:
         self.queue.cold((), sorted(again, key=lambda ref: ref.workflow_id))
         served = sum(stream.served is True for stream in streams)
         where, took = cluster_name(name), time.monotonic() - began
-        _log.info(
-            "listening to %s: %d of %d kinds are served there, listed in %.1f s", where, served, len(streams), took
-        )
+        _log.info("watching %s: %d of %d kinds are served there, listed in %.1f s", where, served, len(streams), took)
 
     async def _enqueue_orphans(self) -> None:
         """After each first list of orders, signals the open runs whose order was deleted while unwatched."""
@@ -222,7 +220,7 @@ class Engine:
                     _log.warning("the open runs of %s cannot be listed: %s", kind, error)
             runless = sorted((ref for ref in missing & before if ref in self.index), key=lambda ref: ref.workflow_id)
             if runless:
-                _log.warning("%d orders have no run and are rung, %s first", len(runless), runless[0].workflow_id)
+                _log.warning("%d orders have no run and are signalled, %s first", len(runless), runless[0].workflow_id)
                 self.queue.cold((), runless)
             before = missing.difference(runless)
 
@@ -246,9 +244,7 @@ class Engine:
                 except Exception as error:  # a malformed Secret must not end the streams of other clusters
                     self.engaged[name] = False
                     text = str(error) if isinstance(error, BadKubeconfig) else f"its kubeconfig: {type(error).__name__}"
-                    _log.error(
-                        "cluster %s is not listened to: %s. Correct the Secret; it is read again then", name, text
-                    )
+                    _log.error("cluster %s is not watched: %s. Correct the Secret to have it read again", name, text)
                     await changed.wait()
                 else:
                     pause = 0.5
@@ -275,7 +271,7 @@ class Engine:
         finally:
             self.streams = [stream for stream in self.streams if stream not in streams]
             self.queue.enqueue(self.index.drop_cluster(name))
-            _log.info("cluster %s: no longer listening to it as it was registered", name)
+            _log.info("cluster %s: stopped the watches of its registration", name)
 
     async def _until_different(self, secret: Object, changed: asyncio.Event) -> None:
         """Returns when the Secret is deleted or its data changes."""

@@ -129,9 +129,9 @@ class EventHandler:
             before = self._known.get(key)
             orders = self._seen(found)
             untouched = self._created(type_, found) if before is None else self._untouched(before, key, found)
-            calm = untouched and not self._undeclared(found)
-            of = (self._source.kind.kind, self._cluster, *key) if calm else None
-            self._enqueue(orders, irrelevant_when_ready=calm and self._source.irrelevant_when_ready(found), of=of)
+            routine = untouched and not self._undeclared(found)
+            of = (self._source.kind.kind, self._cluster, *key) if routine else None
+            self._enqueue(orders, irrelevant_when_ready=routine and self._source.irrelevant_when_ready(found), of=of)
 
     def _created(self, type_: str, found: Object) -> bool:
         """True for the creation of an object without status, which cannot harm a Ready order."""
@@ -173,7 +173,7 @@ class EventHandler:
         now = _Snapshot(changes.digest(facts), changes.digest(written), changes.ids(found), named, ours)
         self._known[key] = now
         if self._source.is_order:
-            self._write_down(found, named)
+            self._update_index(found, named)
         if before is not None and before.facts == now.facts and not now.lost_ours(before):
             return self._count("unchanged")
         if (
@@ -208,7 +208,7 @@ class EventHandler:
                 self._index.drop(ref)
         return self._count("deleted" if orders else "foreign", orders)
 
-    def _write_down(self, found: Object, orders: Iterable[OrderRef]) -> None:
+    def _update_index(self, found: Object, orders: Iterable[OrderRef]) -> None:
         for ref in orders:
             if wants_us(self._source.kind, found):
                 ready, keeps = changes.converged(found), self._keeps(ref, found)

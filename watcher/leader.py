@@ -102,7 +102,7 @@ class Leader:
             level = logging.DEBUG if self._trouble else logging.WARNING
             self._trouble = True
             what = f"the Lease {self._namespace}/{NAME} cannot be read or written"
-            _log.log(level, "%s, which is tried again every few seconds: %s", what, error or "no answer")
+            _log.log(level, "%s, retrying every few seconds: %s", what, error or "no answer")
             return False
         return self._holder == self._identity
 
@@ -114,7 +114,7 @@ class Leader:
         self.read_at = time.monotonic()
         if self._trouble:
             self._trouble = False
-            _log.info("the Lease %s/%s answers again", self._namespace, NAME)
+            _log.info("the Lease %s/%s is readable again", self._namespace, NAME)
         self._holder = (lease.get("spec") or {}).get("holderIdentity") or ""
         version = lease["metadata"]["resourceVersion"]
         if version != self._seen[0]:

@@ -16,18 +16,18 @@ from workflows.reconcile.search import MANAGEMENT
 
 _meter = metrics.get_meter("c5c3.watcher")
 
-RECONNECTS = _meter.create_counter("c5c3_watcher_reconnects", description="Watches begun again")
-RELISTS = _meter.create_counter("c5c3_watcher_relists", description="Lists read, the first ones included")
-SIGNALS = _meter.create_counter("c5c3_watcher_rings", description="Rings, by what Temporal made of them")
-EVENTS = _meter.create_counter("c5c3_watcher_events", description="Objects heard of, by whether that was news")
+RECONNECTS = _meter.create_counter("c5c3_watcher_reconnects", description="Watches restarted")
+RELISTS = _meter.create_counter("c5c3_watcher_relists", description="Lists completed, including initial ones")
+SIGNALS = _meter.create_counter("c5c3_watcher_rings", description="Signals to workflows, by outcome")
+EVENTS = _meter.create_counter("c5c3_watcher_events", description="Objects received, by kind and outcome")
 SIGNAL_LATENCY = _meter.create_histogram(
     "c5c3_watcher_ring_latency_seconds",
-    description="From the news of an order to the ring that Temporal took, the folding included",
+    description="Time from an event until Temporal accepts its signal, including the time in the queue",
     explicit_bucket_boundaries_advisory=(0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300),
 )
 TIME_TO_READY = _meter.create_histogram(
     "c5c3_order_time_to_ready_seconds",
-    description="From the creation of an order to its first Ready",
+    description="Time from the creation of an order to its first Ready",
     explicit_bucket_boundaries_advisory=(1, 2, 3, 5, 7.5, 10, 15, 20, 30, 60, 120, 300, 600, 1800, 3600),
 )
 
@@ -82,39 +82,39 @@ def _gauge(name: str, description: str, values: Callable[[Snapshot], Iterable[Ob
 
 
 _gauge(
-    "c5c3_watcher_stream_age_seconds", "Seconds since a stream was last heard, by the stalest of a cluster and kind",
+    "c5c3_watcher_stream_age_seconds", "Seconds since the stalest stream of a cluster and kind received data",
     lambda s: (Observation(age, {"cluster": cluster_label(c), "kind": k}) for (c, k), age in s.stream_ages.items()),
 )  # fmt: skip
 _gauge(
-    "c5c3_watcher_cluster_engaged", "Whether a registered target cluster is listened to",
+    "c5c3_watcher_cluster_engaged", "Whether a registered target cluster is watched",
     lambda snapshot: (Observation(int(engaged), {"cluster": name}) for name, engaged in snapshot.clusters.items()),
 )  # fmt: skip
 _gauge(
-    "c5c3_watcher_cluster_duplicate_orders", "Orders that are served under an older name of their cluster, by both",
+    "c5c3_watcher_cluster_duplicate_orders", "Orders served under an older name of their cluster, by both names",
     lambda snapshot: (
         Observation(count, {"cluster": name, "served_as": served}) for (name, served), count in snapshot.doubles.items()
     ),
 )  # fmt: skip
-_gauge("c5c3_watcher_pending_rings", "Rings that Temporal has not taken yet", lambda s: [Observation(s.pending)])
-_gauge("c5c3_watcher_backlog_rings", "Orders of a cold start still to be rung", lambda s: [Observation(s.backlog)])
+_gauge("c5c3_watcher_pending_rings", "Signals not yet accepted by Temporal", lambda s: [Observation(s.pending)])
+_gauge("c5c3_watcher_backlog_rings", "Orders of a cold start not yet signalled", lambda s: [Observation(s.backlog)])
 _gauge(
-    "c5c3_watcher_oldest_pending_ring_age_seconds", "Age of the oldest ring that Temporal has not taken",
+    "c5c3_watcher_oldest_pending_ring_age_seconds", "Age of the oldest signal not yet accepted by Temporal",
     lambda snapshot: [Observation(snapshot.oldest_pending)],
 )  # fmt: skip
 _gauge("c5c3_watcher_leading", "Whether this replica is the active one", lambda s: [Observation(int(s.leading))])
 _gauge(
-    "c5c3_orders", "Orders there are, by kind, whether they are Ready, and the first reason why not",
+    "c5c3_orders", "Orders by kind, readiness, and the reason of the first unmet condition",
     lambda snapshot: (
         Observation(count, {"kind": kind, "ready": str(ready), "reason": reason})
         for (kind, ready, reason), count in snapshot.orders.items()
     ),
 )  # fmt: skip
 _gauge(
-    "c5c3_oldest_unready_order_age_seconds", "Seconds since the first order of a kind and reason ceased to be Ready",
+    "c5c3_oldest_unready_order_age_seconds", "Longest time that an order has been unready, by kind and reason",
     lambda s: (Observation(age, {"kind": kind, "reason": reason}) for (kind, reason), age in s.unready.items()),
 )  # fmt: skip
 _gauge(
-    "c5c3_oldest_deletion_age_seconds", "Seconds since the first order of a kind was deleted that is still here",
+    "c5c3_oldest_deletion_age_seconds", "Age of the oldest unfinished deletion, by kind and reason",
     lambda s: (Observation(age, {"kind": kind, "reason": reason}) for (kind, reason), age in s.deletions.items()),
 )  # fmt: skip
 _gauge(

@@ -74,6 +74,6 @@ class Names:
         if (cluster, served) not in self._reported:
             self._reported.add((cluster, served))
             _log.warning(
-                "clusters %s and %s are the same: its orders are served as those of %s, which is registered for longer."
+                "clusters %s and %s are the same: its orders are served as those of %s, which was registered first."
                 " Delete the Secret that registers %s", served, cluster, served, cluster,
             )  # fmt: skip

@@ -12,12 +12,12 @@ class WatcherSettings(ConnectionSettings):
     operator_namespace: str = Field("c5c3-system", min_length=1, description="the namespace of the watcher's Lease")
     leader_election: bool = Field(True, description="whether a Lease makes one of several replicas the active one")
     rings_per_second: float = Field(
-        50.0, ge=1, le=1000, description="how many rings a second Temporal is given at most"
+        50.0, ge=1, le=1000, description="the maximum number of signals sent to Temporal per second"
     )
     cold_rings_per_second: float = Field(
-        10.0, ge=0.1, le=1000, description="how many converged orders a second are rung after a start"
+        10.0, ge=0.1, le=1000, description="the number of Ready orders signalled per second after a start"
     )
-    ring_concurrency: int = Field(10, ge=1, le=200, description="how many rings are on their way at once")
+    ring_concurrency: int = Field(10, ge=1, le=200, description="the maximum number of signals in flight")
 
     @property
     def rates(self) -> Rates:

@@ -103,15 +103,15 @@ class Stream:
             except ClusterError as error:
                 if error.status == 410:
                     self._version = ""
-                    _log.info("%s: the version heard last is too old; listing again", self)
+                    _log.info("%s: the last received version is too old; listing again", self)
                 elif error.reason == SILENT:
                     self._version = ""  # happens about every minute for a quiet kind
-                    _log.debug("%s: nothing was heard for %g s; listing again", self, self._pace.silence)
+                    _log.debug("%s: nothing received for %g s; listing again", self, self._pace.silence)
                 else:
-                    self._complain(self._sentence(error), f"{error.status} {error.reason}")
+                    self._log_trouble(self._sentence(error), f"{error.status} {error.reason}")
             except Exception as error:  # one cluster's malformed response must not end the other streams
                 self._version = ""
-                self._complain(f"{self}: its answer cannot be read; listing again ({error!r:.200})", "unreadable")
+                self._log_trouble(f"{self}: its answer cannot be read; listing again ({error!r:.200})", "unreadable")
             metrics.RECONNECTS.add(1, self._counted_as)
             if time.monotonic() - began >= self._pace.lived_long:
                 self._failures = 0
@@ -138,7 +138,7 @@ class Stream:
             begins = False
             del page  # free its memory before waiting for the next page
         self._version = version
-        self._subscriptions()
+        self._mark_fresh()
 
     async def _watch(self) -> None:
         seconds = int(self._pace.watch * random.uniform(1, 1.5)) or 1
@@ -152,12 +152,12 @@ class Stream:
                 self.listener.on_event(event["type"], found)
             # After the listener, so that an object that it fails on is received again and the stream turns stale.
             self._version = found["metadata"].get("resourceVersion") or self._version
-            self._subscriptions()
+            self._mark_fresh()
 
-    def _subscriptions(self) -> None:
+    def _mark_fresh(self) -> None:
         self.fresh_at = time.monotonic()
         if self.trouble:
-            _log.info("%s: heard again", self)
+            _log.info("%s: recovered", self)
             self.trouble = ""
 
     def _pause(self) -> float:
@@ -174,7 +174,7 @@ class Stream:
             self.served = False
         self.answered.set()
         sentence = f"{self}: this kind is not served; asking again every minute ({error})"
-        self._complain(sentence, "unserved", logging.INFO if usual else logging.WARNING)
+        self._log_trouble(sentence, "unserved", logging.INFO if usual else logging.WARNING)
 
     def _sentence(self, error: ClusterError) -> str:
         if error.status == 403:
@@ -186,7 +186,7 @@ class Stream:
             return f"{self}: the cluster does not accept our credentials; renew them ({error})"
         return f"{self}: {error}"
 
-    def _complain(self, sentence: str, sort: str, level: int = logging.WARNING) -> None:
+    def _log_trouble(self, sentence: str, sort: str, level: int = logging.WARNING) -> None:
         """Logs a problem. Repetitions of the same `sort` are logged at debug level, even if the text differs."""
         _log.log(logging.DEBUG if self.trouble and sort == self._sort else level, "%s", sentence)
         self.trouble, self._sort = sentence, sort

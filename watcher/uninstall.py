@@ -33,27 +33,27 @@ async def orders_left(settings: WatcherSettings) -> list[str]:
     """One sentence per obstacle to an uninstall. Errors of the management cluster are raised."""
     home = await connect_management(settings.kubeconfig)
     try:
-        said = await _on(home, [None])
+        obstacles = await _on(home, [None])
         registered = await home.list(SECRET, settings.clusters_namespace, labels=REGISTRATION_LABEL)
         for secret in registered["items"]:
             name = secret["metadata"]["name"]
             try:
                 target = await connect_target(name, kubeconfig_of(secret))
                 try:
-                    said += await _on(target, namespaces_of(secret) or [None])
+                    obstacles += await _on(target, namespaces_of(secret) or [None])
                 finally:
                     await target.close()
             except (ClusterError, BadKubeconfig) as error:
-                said.append(
+                obstacles.append(
                     f"whether cluster {name} has orders is not known ({error}): mend or delete its registration"
                 )
     finally:
         await home.close()
-    return said
+    return obstacles
 
 
 async def _on(cluster: Cluster, namespaces: Sequence[str | None]) -> list[str]:
-    said = []
+    obstacles = []
     where = f"on cluster {cluster.name}" if cluster.name else "on the management cluster"
     for kind in (each.resource for each in REGISTRY if each.on_targets or not cluster.name):
         found: list[str] = []
@@ -65,19 +65,19 @@ async def _on(cluster: Cluster, namespaces: Sequence[str | None]) -> list[str]:
             found += [f"{one['metadata']['namespace']}/{one['metadata']['name']}" for one in listed["items"]]
         if found:
             more = f" and {len(found) - _NAMED} more" if len(found) > _NAMED else ""
-            said.append(f"{kind.kind} {', '.join(found[:_NAMED])}{more} {where}: delete what is ordered first")
-    return said
+            obstacles.append(f"{kind.kind} {', '.join(found[:_NAMED])}{more} {where}: delete what is ordered first")
+    return obstacles
 
 
 def main() -> int:
     """Prints the obstacles and returns the exit code."""
     try:
-        said = asyncio.run(orders_left(load(WatcherSettings)))
+        obstacles = asyncio.run(orders_left(load(WatcherSettings)))
     except (BadSettings, BadKubeconfig, ClusterError) as error:
-        said = [str(error)]
-    if said:
-        print("c5c3-orders stays: nobody else would serve or release these.", *said, sep="\n", file=sys.stderr)
-    return 1 if said else 0
+        obstacles = [str(error)]
+    if obstacles:
+        print("c5c3-orders stays: nobody else would serve or release these.", *obstacles, sep="\n", file=sys.stderr)
+    return 1 if obstacles else 0
 
 
 if __name__ == "__main__":

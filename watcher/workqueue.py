@@ -243,7 +243,7 @@ class WorkQueue:
         self._wanted[ref] = wanted
         metrics.SIGNALS.add(1, {"outcome": "refused"})
         known = wanted.attempts > 1 if wanted.alone else str(error) == self._refused
-        text, more = "the ring for %s was not taken and is kept: %s", {"order": ref.workflow_id}
+        text, more = "the signal for %s was not accepted and is retried: %s", {"order": ref.workflow_id}
         _log.log(logging.DEBUG if known else logging.WARNING, text, ref.workflow_id, error, extra=more)
         if not wanted.alone:
             self._refused = str(error)
@@ -254,7 +254,7 @@ class WorkQueue:
         if not self._refused:
             return
         self._refused = ""
-        _log.info("Temporal takes rings again; %d were kept", len(self._wanted))
+        _log.info("Temporal accepts signals again; %d were kept", len(self._wanted))
         for ref, wanted in self._wanted.items():
             if wanted.attempts and not wanted.alone:
                 wanted.due = min(wanted.due, time.monotonic())

@@ -94,7 +94,7 @@ async def test_orders_written_while_temporal_is_down_are_signalled_afterwards(ri
         await asyncio.sleep(0.3)
         assert rig.signaller.signals == []
         health = Health(engine=rig.engine, queue_seconds=0.2)
-        assert any("a ring waits" in why for why in health.why_not_ready())
+        assert any("a signal has waited" in why for why in health.why_not_ready())
         rig.signaller.refusing = None
         await until(lambda: {ref("new"), ref("gone")} <= set(rig.signaller.signalled))
         assert health.why_not_ready() == []
@@ -133,7 +133,7 @@ async def test_a_bad_registration_disturbs_nobody_and_is_read_again_when_correct
                 await until(lambda: rig.signaller.signalled == [ref("o", cluster="good")])
                 await until(lambda: len(rig.engine.engaged) == 4)
                 assert rig.engine.engaged == {"bad": False, "strange": False, "empty": False, "good": True}
-                assert [len(m) < 300 and "is not listened to" in m for m in caplog.messages] == [True] * 3
+                assert [len(m) < 300 and "is not watched" in m for m in caplog.messages] == [True] * 3
                 assert any("exec" in message for message in caplog.messages)
                 assert rig.engine.stale(30) == []
                 target.objects = [order("t")]
@@ -251,7 +251,7 @@ async def test_health_names_the_stream_that_is_stale(rig: Rig) -> None:
         projects.cut()
         await until(lambda: health.why_not_ready() != [])
         (why,) = health.why_not_ready()
-        assert why.startswith("projects on the management cluster: not heard for")
+        assert why.startswith("projects on the management cluster: nothing received for")
         assert "Grant list and watch on projects.openstack.k-orc.cloud" in why
         projects.always, projects.usual = None, None
         await until(lambda: health.why_not_ready() == [])
