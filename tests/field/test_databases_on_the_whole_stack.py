@@ -31,7 +31,9 @@ async def test_d10_leases_are_revoked_before_their_role_goes_and_a_failure_keeps
         witness = Witness(real_stack)
         await order.delete()
         held = await until(
-            order.live, lambda live: condition(live, "Ready").get("message", "").startswith("removing OpenBao"), 60
+            order.live,
+            lambda live: condition(live, "Ready").get("message", "").startswith("Deletion waits for OpenBao"),
+            60,
         )
         assert f'database role "{order.role}"' in condition(held, "Ready")["message"]
         asked = await witness.asked()
