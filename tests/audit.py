@@ -1,6 +1,6 @@
-"""What was asked of an API server, from its own audit log: the only count that no code of ours can embellish.
+"""Reads requests from an API server's audit log, so that counts do not depend on the product.
 
-A watch is written down when it starts and again when it ends: it is one request, with the last code it got.
+A watch is logged at its start and at its end. It counts as one request, with its last status code.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ WRITES = frozenset({"create", "update", "patch", "delete", "deletecollection"})
 
 @dataclass(frozen=True)
 class Request:
-    """One request. `at` is in epoch seconds; `resource` has its subresource; `name` is the object's, also created."""
+    """One request. `at` is in epoch seconds, `resource` includes the subresource, `name` is set for creates too."""
 
     at: float
     user: str
@@ -53,11 +53,11 @@ class Audit:
         self._from = self.mark()
 
     def mark(self) -> int:
-        """A place in the log to read on from."""
+        """The current position in the log."""
         return self.path.stat().st_size if self.path.exists() else 0
 
     def since(self, mark: int, user: str = "") -> list[Request]:
-        """Every request (of the user) that was written down after the mark, in order of arrival."""
+        """The requests (of one user) logged after the mark, in order of arrival."""
         if self.mark() < mark:
             raise RuntimeError("the audit log was begun anew meanwhile: measure again")
         found: dict[str, Request] = {}
@@ -69,7 +69,7 @@ class Audit:
                 try:
                     entry = json.loads(line)
                 except ValueError:
-                    continue  # one that a killed server left half-written, or that is being written now
+                    continue  # a partial line: the server was killed or is still writing
                 if user in ("", entry["user"].get("username", "")):
                     found[entry["auditID"]] = _request(entry)
         return sorted(found.values(), key=lambda request: request.at)
@@ -86,13 +86,14 @@ def requests(stack: Stack, cluster: str, since: float = 0) -> list[Request]:
 
 
 def writes(asked: Iterable[Request]) -> list[str]:
-    """Those that would change something, as text."""
+    """The write requests, as text."""
     return [str(one) for one in asked if one.verb in WRITES]
 
 
 def naming(requests: Iterable[Request], names: Collection[str], token: str | None = None) -> list[Request]:
-    """Those that name one of the objects, in a selector too. `token` is a text that all names of ours carry; what is
-    created is named in the body alone.
+    """The requests that name one of the objects, selectors included.
+
+    `token` is a substring of all our names. A create request has the name only in its body.
     """
     known = frozenset(names)
     return [

@@ -1,4 +1,4 @@
-"""OpenBao by hand: an HTTPS server that asks for client certificates and answers what a test has it say."""
+"""A fake OpenBao: an HTTPS server that requires client certificates and returns scripted responses."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ NAME = ROLE.rpartition("/")[2]
 
 @dataclass
 class Asked:
-    """One request, as it came."""
+    """A received request."""
 
     method: str
     path: str
@@ -79,10 +79,10 @@ class Server:
 
 @contextmanager
 def serving(folder: Path, *hosts: str, intermediate: bool = False) -> Iterator[Server]:
-    """One that lets everybody in who has a certificate of its authority, which is the folder's.
+    """Runs a server that accepts every client certificate issued by the folder's CA.
 
-    hosts         what its own certificate is for, where that is not this machine
-    intermediate  its authority is one that another authority has signed
+    hosts         the names in the server certificate, if not this machine's
+    intermediate  use an intermediate CA
     """
     ca = authority(folder, "ca")
     ca = signed(ca, folder) if intermediate else ca
@@ -121,7 +121,7 @@ def serving(folder: Path, *hosts: str, intermediate: bool = False) -> Iterator[S
         daemon_threads = True
 
         def handle_error(self, *_: object) -> None:
-            """A client that goes away is what half of these tests are about."""
+            """Ignores errors, because many tests disconnect on purpose."""
 
     listener = Quiet(("127.0.0.1", 0), Handler)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -138,7 +138,7 @@ def serving(folder: Path, *hosts: str, intermediate: bool = False) -> Iterator[S
 
 
 def signed(root: Pair, folder: Path) -> Pair:
-    """An authority below this one."""
+    """An intermediate CA signed by this CA."""
     made = authority(folder, "intermediate")
     own = x509.load_pem_x509_certificate(made.certificate.read_bytes())
     above = x509.load_pem_x509_certificate(root.certificate.read_bytes())
@@ -153,7 +153,7 @@ def signed(root: Pair, folder: Path) -> Pair:
 
 
 def expired(signer: Pair) -> tuple[bytes, bytes]:
-    """A client's certificate that was good until yesterday, and its key."""
+    """A client certificate that expired yesterday, and its key."""
     root = x509.load_pem_x509_certificate(signer.certificate.read_bytes())
     root_key = serialization.load_pem_private_key(signer.key.read_bytes(), password=None)
     assert isinstance(root_key, ec.EllipticCurvePrivateKey)

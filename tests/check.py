@@ -1,4 +1,4 @@
-"""`make check`: what takes seconds and needs no stack, each step's own words only when it fails."""
+"""`make check`: the fast checks that need no stack. A step's output is shown only if it fails."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ STEPS = {
 
 
 def run(*names: str) -> int:
-    """Runs the steps of these names, one after the other. How many failed."""
+    """Runs the named steps in order. Returns the number of failures."""
     failed = 0
     for name in names:
         command = STEPS[name]

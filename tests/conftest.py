@@ -1,6 +1,6 @@
-"""What tests of several folders stand on: a Temporal dev server, real API servers, and this process's telemetry.
+"""Shared fixtures: a Temporal dev server, real API servers and this process's telemetry.
 
-A thing that cannot be started is an error of the tests that need it, never a skip.
+A service that cannot start is a test error, never a skip.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ API_PARTS = ("crds", "operator", "controllers-management", "controllers-target",
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """What looks back at the whole run comes last, whatever its file is called."""
+    """Moves the tests that inspect the whole run to the end."""
     items.sort(key=lambda item: item.get_closest_marker("last") is not None)
 
 
@@ -65,11 +65,9 @@ async def temporal_env() -> AsyncIterator[WorkflowEnvironment]:
 
 @pytest_asyncio.fixture(scope="session", loop_scope="session")
 async def api_stack() -> AsyncIterator[Stack]:
-    """Two real API servers with their controllers, our kinds, our rights and everybody's CRDs, and Temporal; no K-ORC.
+    """Two real API servers with their controllers, all CRDs and our rights, and Temporal. K-ORC does not run.
 
-    It is an instance of this run's own.
-
-    C5C3_STACK_FOR_TESTS names an instance to use and to leave running instead: bringing one up takes a while.
+    Each run starts its own instance, which is slow. C5C3_STACK_FOR_TESTS names an instance to reuse and leave running.
     """
     kept = os.environ.get("C5C3_STACK_FOR_TESTS")
     instance = kept or f"tests-{os.getpid()}"
@@ -84,7 +82,7 @@ async def api_stack() -> AsyncIterator[Stack]:
 
 @pytest_asyncio.fixture
 async def world(api_stack: Stack) -> AsyncIterator[World]:
-    """A plane's and an order's namespace for this test alone, and the product's steps over them, run by the test."""
+    """Private plane and order namespaces, in which the test runs the product's steps itself."""
     await alone(api_stack)
     async with made(api_stack) as one:
         yield one
@@ -92,7 +90,7 @@ async def world(api_stack: Stack) -> AsyncIterator[World]:
 
 @pytest_asyncio.fixture
 async def product(api_stack: Stack) -> AsyncIterator[Product]:
-    """The same, served by the running watcher and worker; they stay up until a test wants its orders to itself."""
+    """A world served by the watcher and worker. They stay up until a test needs to run steps itself."""
     async with over(api_stack) as one:
         yield one
 
@@ -116,13 +114,13 @@ def _telemetry() -> Told:
     started = telemetry.start(ConnectionSettings(), "tests")
     logging.root.handlers[:] = handlers
     logging.root.setLevel(level)
-    started.tracers.sampler = ALWAYS_ON  # as where there is a collector
+    started.tracers.sampler = ALWAYS_ON  # as with a collector
     started.tracers.add_span_processor(SimpleSpanProcessor(exporter))
     return Told(started, exporter)
 
 
 @pytest.fixture
 def told(_telemetry: Told) -> Told:
-    """Telemetry with no span ended yet; metrics go on from earlier tests, so compare before and after."""
+    """Telemetry with no finished spans. Metrics accumulate across tests, so compare before and after."""
     _telemetry.exporter.clear()
     return _telemetry

@@ -1,7 +1,7 @@
-"""External Secrets played by hand over a dictionary that stands for OpenBao: pushes, fetches, and what it says of both.
+"""A fake External Secrets that pushes, fetches and writes status. A dictionary stands in for OpenBao.
 
-Like the real one it acts on a PushSecret when its generation, labels or annotations changed, never when the source
-did; keeps `Ready` True across a push that is due; and gives what it makes the labels of its ExternalSecret.
+Like the real controller, it acts on a PushSecret when its generation, labels or annotations change, but not when the
+source changes. `Ready` stays True while a push is due. A Secret gets the labels of its ExternalSecret.
 """
 
 from __future__ import annotations
@@ -31,15 +31,15 @@ def version(live: Object) -> str:
 
 @dataclass
 class ExternalSecretsByHand:
-    """One namespace's External Secrets. `bao` is what OpenBao holds, by its path."""
+    """One namespace's External Secrets. `bao` is OpenBao's content by path."""
 
     cluster: Cluster
     namespace: str
     bao: dict[str, dict[str, str]] = field(default_factory=dict)
     sealed: str = ""
-    """Why every push fails, if it does."""
+    """If set, every push fails with this message."""
 
-    # -- one answer at a time ------------------------------------------------------------------------------------
+    # -- single actions ------------------------------------------------------------------------------------------
 
     async def push(self, name: str) -> Object:
         """Acts on the PushSecret of that name, whether or not it changed."""
@@ -94,11 +94,11 @@ class ExternalSecretsByHand:
             kind, self.namespace, live["metadata"]["name"], {"status": status}, sub="status"
         )  # fmt: skip
 
-    # -- answering by itself -------------------------------------------------------------------------------------
+    # -- automatic reconciliation --------------------------------------------------------------------------------
 
     @asynccontextmanager
     async def playing(self) -> AsyncIterator[None]:
-        """Answers every object of the namespace until the block ends."""
+        """Reconciles every object in the namespace until the block ends."""
         changed = asyncio.Event()
         kinds = (PUSH_SECRET, EXTERNAL_SECRET, SECRET)
         tasks = [asyncio.create_task(self._subscribe(kind, changed)) for kind in kinds]

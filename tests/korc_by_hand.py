@@ -1,8 +1,8 @@
-"""K-ORC played by hand: its finalizers and its two conditions, as version 2.6.0 writes them, and nothing it would not.
+"""A fake K-ORC that writes finalizers and the two conditions exactly as version 2.6.0 does.
 
-No K-ORC runs in the instances of these tests, so a test decides what K-ORC found and when. `play` answers by itself,
-over a set of projects that stands for Keystone. It takes over what has the name and the tags, creates what it does not
-find, and looks for it in the same way before it deletes what it has no id of.
+No K-ORC runs in these tests' instances, so the test decides the results and their timing. `playing` reconciles
+automatically against a set of projects that stands in for Keystone. It adopts a project with matching name and tags, or
+creates one. To delete an object without an id, it uses the same lookup.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ NO_CONNECTION = (
 AMBIGUOUS = "invalid configuration: found more than one matching OpenStack resource during import"
 VANISHED = "resource has been deleted from OpenStack"
 NOT_THERE = "referenced resource does not exist in OpenStack"
-"""Of an import by an id."""
+"""The message of an import by id that finds nothing."""
 TAKEN = (
     "invalid configuration creating resource: Expected HTTP response code [201] when accessing"
     ' [POST http://127.0.0.1:5000/v3/projects], but got 409 instead: {"error":{"code":409,"title":"Conflict"}}'
@@ -57,9 +57,9 @@ class KorcByHand:
     cluster: Cluster
     namespace: str
     keystone: dict[str, str] = field(default_factory=dict)
-    """Projects that exist in the admin domain, id by name; `play` reads and writes it."""
+    """The admin domain's project ids by name. `playing` reads and writes it."""
     tags: dict[str, list[str]] = field(default_factory=dict)
-    """Those of the projects that K-ORC created, by id."""
+    """The tags of the projects that K-ORC created, by id."""
     kind: Kind = KORC_PROJECT
 
     @property
@@ -78,7 +78,7 @@ class KorcByHand:
         return found
 
     async def notice(self, name: str) -> Object:
-        """The finalizer goes on before anything else happens."""
+        """Adds the finalizer, which is always K-ORC's first action."""
         live = await self.there(name)
         finalizers = live["metadata"].get("finalizers") or []
         if self.finalizer in finalizers or live["metadata"].get("deletionTimestamp"):
@@ -86,7 +86,7 @@ class KorcByHand:
         return await self._guard(live, [self.finalizer])
 
     async def absent(self, name: str) -> Object:
-        """An import of something that is not there."""
+        """Reports that an import found nothing."""
         return await self.say(name, ("False", "Progressing", ABSENT), ("True", "Progressing", ABSENT))
 
     async def available(
@@ -97,7 +97,7 @@ class KorcByHand:
         generation: int | None = None,
         resource: dict[str, Any] | None = None,
     ) -> Object:
-        """Done: an import that found its resource, or a managed one that exists. It keeps the id that it has."""
+        """Reports that the imported or managed resource exists. An existing id is kept."""
         known = (await self.there(name)).get("status") or {}
         return await self.say(
             name,
@@ -159,7 +159,7 @@ class KorcByHand:
         return await self._apply(name, body, "status")
 
     async def let_go(self, name: str) -> None:
-        """The deletion is done: K-ORC's finalizer goes. Others on the object stay."""
+        """Completes the deletion by removing only K-ORC's finalizer."""
         live = await self.get(name)
         if live is None:
             return
@@ -167,7 +167,7 @@ class KorcByHand:
             await self._guard(live, [])
 
     async def _guard(self, live: Object, finalizers: list[str]) -> Object:
-        """Sets these finalizers by an apply, which takes off what K-ORC has set before, and nothing of others."""
+        """Applies these finalizers. This replaces K-ORC's earlier ones and keeps those of other managers."""
         meta = {key: live["metadata"][key] for key in ("name", "namespace", "uid")}
         body = {"apiVersion": self.kind.api_version, "kind": self.kind.kind}
         return await self._apply(meta["name"], {**body, "metadata": {**meta, "finalizers": finalizers}})
@@ -180,7 +180,7 @@ class KorcByHand:
         )  # fmt: skip
 
     async def _found(self, live: Object) -> dict[str, Any]:
-        """What K-ORC says of the resource, as far as anybody reads it."""
+        """The fields of the resource's status that are read."""
         match self.kind.kind:
             case "RoleAssignment":
                 return await self._joined(live)
@@ -196,7 +196,7 @@ class KorcByHand:
                 return {"name": _wanted(live), "domainID": "default", "enabled": True}
 
     async def _joined(self, live: Object) -> dict[str, str]:
-        """The ids of what it is made of, as far as those are answered."""
+        """The ids of the referenced objects, where they have one."""
         said, ids = live["spec"].get("resource") or {}, {}
         for field_, ref, kind in _JOINS:
             other = await self.cluster.get(kind, self.namespace, said[ref]) if ref in said else None
@@ -204,11 +204,11 @@ class KorcByHand:
                 ids[field_] = id_
         return ids
 
-    # -- answering by itself -------------------------------------------------------------------------------------
+    # -- automatic reconciliation --------------------------------------------------------------------------------
 
     @asynccontextmanager
     async def playing(self) -> AsyncIterator[None]:
-        """Answers every Project of the namespace until the block ends."""
+        """Reconciles every Project in the namespace until the block ends."""
         task = asyncio.create_task(self.play())
         try:
             yield
@@ -270,7 +270,7 @@ class KorcByHand:
             await self.absent(name)
 
     def _found_for(self, live: Object) -> str | None:
-        """What K-ORC would take over, and would delete, for an object without an id."""
+        """The resource that K-ORC would adopt or delete for an object without an id."""
         id_ = self.keystone.get(_wanted(live))
         tags = live["spec"]["resource"].get("tags") or []
         return id_ if id_ is not None and set(tags) <= set(self.tags.get(id_, [])) else None

@@ -1,8 +1,8 @@
-"""All of K-ORC played by hand, over a dictionary that stands for Keystone: dependencies, adopt-or-create, passwords.
+"""A fake K-ORC for all kinds, with dependencies, adoption and passwords. A dictionary stands in for Keystone.
 
-It does as the real one: takes over what has the name and the tags, deletes by them what it has no id of, renames what
-it has an id of, sends a password when the reference changes, and only records the first one of a user that was there
-before. With `newer` it looks for a resource again that has vanished, as versions after 2.6 do.
+Like the real controller, it adopts by name and tags, deletes by them if it has no id, and renames a resource whose id
+it has. It sends a password when the reference changes, but only records the first password of an adopted user. With
+`newer` it looks up a vanished resource again, as versions after 2.6 do.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ Identity = tuple[str, ...]
 
 
 class Keystone:
-    """What exists, by kind and by what it is found by; and which Secret each user's password came from."""
+    """Resources by kind and identity, and the source Secret of each user's password."""
 
     def __init__(self) -> None:
         self.rows: dict[tuple[str, Identity], str] = {}
@@ -50,7 +50,7 @@ class Keystone:
         self.tags: dict[str, list[str]] = {}
 
     def add(self, kind: str, *identity: str) -> str:
-        """Something that was there before. A user's and a project's identity is (handle of the domain, name)."""
+        """Adds a pre-existing resource. The identity of a user or project is (domain handle, name)."""
         return self.rows.setdefault((kind, identity), uuid.uuid4().hex)
 
     def of(self, kind: str) -> list[str]:
@@ -58,7 +58,7 @@ class Keystone:
 
 
 class Korc:
-    """One namespace's K-ORC. `of` is the hand for one kind; `playing` answers all by itself."""
+    """One namespace's K-ORC. `of` gives manual control of one kind; `playing` reconciles all kinds."""
 
     def __init__(self, cluster: Cluster, namespace: str) -> None:
         self._cluster = cluster
@@ -115,7 +115,7 @@ class Korc:
         managed = live["spec"].get("managementPolicy") != "unmanaged"
         by_id = (live["spec"].get("import") or {}).get("id")
         if by_id and not name.endswith("-probe"):
-            return  # a stranger's, which the test answers itself
+            return  # a foreign object, which the test handles
         identity = () if by_id else _identity(kind, live)
         if live["metadata"].get("deletionTimestamp"):
             detached = (live["spec"].get("managedOptions") or {}).get("onDelete") == "detach"
@@ -170,11 +170,11 @@ class Korc:
             if before or not existed:
                 self.keystone.passwords[id_] = wanted
             resource = {"appliedPasswordRef": wanted}
-        # What was acted on is the version that was heard of; a newer one is yet to be.
+        # Report the generation that was processed. A newer one gets its own turn.
         await hand.available(name, id_, generation=live["metadata"]["generation"], resource=resource)
 
     async def _refuse(self, hand: KorcByHand, name: str, id_: str | None) -> None:
-        """The name is another's. A resource that exists stays as it is called."""
+        """Reports a name conflict. An existing resource keeps its name."""
         if id_ is None:
             await hand.terminal(name, TAKEN)
             return
@@ -191,7 +191,7 @@ class Korc:
         return f"Secret/{secret}" if secret and secret not in self._secrets else None
 
     def _found_for(self, kind: str, identity: Identity, live: Object) -> str | None:
-        """What K-ORC would take over, and would delete, for an object without an id."""
+        """The resource that K-ORC would adopt or delete for an object without an id."""
         id_ = self.keystone.rows.get((kind, identity))
         tags = (live["spec"].get("resource") or {}).get("tags") or []
         return id_ if id_ is not None and set(tags) <= set(self.keystone.tags.get(id_, [])) else None

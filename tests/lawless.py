@@ -1,4 +1,4 @@
-"""An API server without our admission rules, as with an older definition or somebody else's: the target cluster's."""
+"""Removes our admission rules from the target cluster, to imitate an older or foreign definition."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ NAME = "keystoneprojects.c5c3.io"
 
 @asynccontextmanager
 async def without_rules(world: World) -> AsyncIterator[None]:
-    """The definition has lost the rules on the whole object, for as long as the block lasts."""
+    """Removes the definition's object-level rules for the duration of the block."""
     whole = definition("keystoneprojects.yaml")
     try:
         await _rules(world, None)

@@ -1,6 +1,6 @@
-"""A connection that a test can meddle with: hold a request back, lose its answer, or slip something in before it.
+"""A connection with hooks to delay a request, lose its response or act just before it.
 
-The requests themselves are real; only their moment and their answer are in the test's hand.
+The requests are real. The test controls only their timing and their responses.
 """
 
 from __future__ import annotations
@@ -92,5 +92,5 @@ class Meddled(Cluster):
 
 
 def lost(call: Call) -> ClusterError:
-    """The error of a request whose answer never came."""
+    """The error for a lost response."""
     return ClusterError(str(call), 0, "ServerDisconnectedError", "the answer was lost")

@@ -1,7 +1,7 @@
-"""Ordered databases on the real API servers: the steps one by one, with everybody around them played by hand.
+"""Runs a database's steps one by one on the real API servers, with fake controllers.
 
-cert-manager, mariadb-operator and External Secrets answer at once through `Neighbours`; OpenBao is `Vault`, which keeps
-roles and writes down who asked for what. What the product does is its own, with its own rights.
+`neighbours` stands in for cert-manager, mariadb-operator and External Secrets, and responds immediately. `Vault` stands
+in for OpenBao, stores roles and records calls. The product's code and rights are real.
 """
 
 from __future__ import annotations
@@ -43,9 +43,9 @@ CLIENT = manifests.CLIENT
 
 
 class Vault(OpenBao):
-    """OpenBao by hand, and the MariaDB behind it.
+    """A fake OpenBao and its MariaDB.
 
-    refuse   maps a call to what it fails with
+    refuse   the error to raise, by call
     schemas  each schema's comment
     """
 
@@ -84,7 +84,7 @@ class Vault(OpenBao):
         self.roles.pop(name, None)
 
     async def run(self, name: str, role: Object, seconds: float | None = None) -> bool:
-        """As MariaDB takes the statements. A call that is refused here was carried out, and its answer was lost."""
+        """Runs statements as MariaDB would. A refused call still takes effect, as if its response were lost."""
         statements = " ".join(role["creation_statements"])
         if user := re.search(r"mysql.db WHERE User=X'(\w+)'", statements):
             self._call("check")
@@ -110,7 +110,7 @@ class Vault(OpenBao):
 
 
 class Ordering:
-    """What a test needs beside its `World`, for databases."""
+    """Database helpers on top of a `World`."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -144,7 +144,7 @@ class Ordering:
         await ready_on(on, MARIADB, meta["namespace"], meta["name"], status, "Running")
 
     async def without_server(self) -> None:
-        """Somebody deletes the MariaDB."""
+        """Deletes the MariaDB."""
         live = await self.admin.get(MARIADB, self.world.plane_ns, "mariadb")
         assert live is not None
         await self.admin.delete(MARIADB, self.world.plane_ns, "mariadb", live["metadata"]["uid"])
@@ -174,7 +174,7 @@ class Ordering:
             while (await self.reasons(ref)).get(type_) != reason:
                 await self.reconcile(ref)
 
-    # -- looking --------------------------------------------------------------------------------------------------
+    # -- observations ---------------------------------------------------------------------------------------------
 
     async def find(self, ref: OrderRef) -> Object | None:
         return await self.world.home(ref.cluster).get(MARIADB_DATABASE, ref.namespace, ref.name)
@@ -201,7 +201,7 @@ class Ordering:
         return {key: b64decode(value).decode() for key, value in data.items()}
 
     async def children(self) -> list[str]:
-        """What is in the plane's namespace of the kinds that orders make there."""
+        """All objects of the children's kinds in the plane's namespace."""
         kinds = (DATABASE, VAULT_DYNAMIC_SECRET, EXTERNAL_SECRET, CERTIFICATE)
         return [
             f"{kind.kind} {one['metadata']['name']}"
@@ -215,7 +215,7 @@ class Ordering:
     # -- the product's steps --------------------------------------------------------------------------------------
 
     async def reconcile(self, ref: OrderRef) -> Admitted:
-        """A pass as the workflow walks it, with the real steps and without Temporal."""
+        """Runs the real steps in the workflow's order, without Temporal."""
         admitted = await run(self.orders.admit, ref)
         assert admitted.state is State.PRESENT, admitted
         assert not admitted.trouble, admitted.trouble
@@ -245,7 +245,7 @@ class Ordering:
             await run(self.orders.report, report)
 
     async def inputs(self, ref: OrderRef) -> StepInput:
-        """What `admit` would hand on; it is not asked, for it may do the work itself."""
+        """Builds the step input without calling `admit`, which might do the work itself."""
         live = await self.live(ref)
         plane = await run(self.orders.examine, ref)
         order = OrderSeen(
@@ -265,16 +265,16 @@ class Ordering:
         return removal
 
     async def taken_down(self, ref: OrderRef) -> None:
-        """Until the order is gone."""
+        """Runs the teardown until the order is gone."""
         async with asyncio.timeout(30):
             while await self.find(ref) is not None:
                 await self.torn_down(ref)
 
-    # -- who else acts --------------------------------------------------------------------------------------------
+    # -- other controllers ----------------------------------------------------------------------------------------
 
     @asynccontextmanager
     async def neighbours(self, *, database: bool = True, external: bool = True, username: str = "v-user") -> AsyncIterator[None]:  # noqa: E501  # fmt: skip
-        """cert-manager, mariadb-operator and External Secrets, answering whatever is there."""
+        """Acts as cert-manager, mariadb-operator and External Secrets on all existing objects."""
 
         async def play() -> None:
             while True:
@@ -295,7 +295,7 @@ class Ordering:
                 await playing
 
     async def certificate(self, *keys: str) -> None:
-        """What cert-manager writes once it is asked."""
+        """Issues the requested certificate as cert-manager would."""
         namespace = self.world.plane_ns
         if await self.admin.get(CERTIFICATE, namespace, CLIENT) is None:
             return
@@ -316,7 +316,7 @@ class Ordering:
                 await self.issue(one["metadata"]["name"], username)
 
     async def issue(self, name: str, username: str = "v-user") -> str:
-        """A new user, as External Secrets fetches it; answers its name."""
+        """Fetches a new user as External Secrets would. Returns its name."""
         user = await self.write(name, username)
         await self.say(name, _now())
         return user
@@ -342,7 +342,7 @@ class Ordering:
         return user
 
     async def say(self, name: str, when: str) -> None:
-        """The second half: what is said of it."""
+        """The second half of a fetch: the status."""
         said = _condition("True", "SecretSynced")
         status = {"conditions": [said], "refreshTime": when, "syncedResourceVersion": str(self.users)}
         await self.admin.patch(EXTERNAL_SECRET, self.world.plane_ns, name, {"status": status}, sub="status")

@@ -1,6 +1,6 @@
-"""Watcher and worker as the programs they are, on the API servers of the tests, and their Temporal as a person sees it.
+"""Runs watcher and worker as processes on the test API servers, and observes their workflows.
 
-Tests of single steps want the orders to themselves: they end the programs first.
+Tests that run single steps stop the programs first.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class Product:
     # -- orders, as people see them ------------------------------------------------------------------------------
 
     async def reads(self, ref: OrderRef, reason: str, seconds: float = 60) -> Object:
-        """Waits until ProjectReady has this reason, and answers the order."""
+        """Waits until ProjectReady has this reason. Returns the order."""
         last: Object = {}
 
         async def holds() -> bool:
@@ -74,7 +74,7 @@ class Product:
     # -- runs, as the Temporal UI shows them ----------------------------------------------------------------------
 
     async def events(self, ref: OrderRef) -> int:
-        """How long the history of the order's current run is."""
+        """The history length of the order's current run."""
         described = await self.client.get_workflow_handle(ref.workflow_id).describe()
         return int(described.history_length)
 
@@ -84,7 +84,7 @@ class Product:
         return [event.WhichOneof("attributes") or "" for event in found.events]
 
     async def passes(self, ref: OrderRef) -> int:
-        """How many passes its current run has begun: each begins with one of two steps."""
+        """Counts the current run's reconciliations by the two steps that can begin one."""
         found = await self.client.get_workflow_handle(ref.workflow_id).fetch_history()
         names = [e.activity_task_scheduled_event_attributes.activity_type.name for e in found.events]
         return sum(name in ("admit", "examine") for name in names)
@@ -110,7 +110,7 @@ class Product:
         await until(holds, seconds)
 
     async def quiet(self, ref: OrderRef, still: float = 3, seconds: float = 60) -> int:
-        """Waits until nothing has been added to its history for a while, and answers its length."""
+        """Waits until the history has stopped growing. Returns its length."""
         deadline, length, since = time.monotonic() + seconds, -1, time.monotonic()
 
         async def holds() -> bool:
@@ -125,14 +125,14 @@ class Product:
 
 
 async def alone(stack: Stack) -> None:
-    """Ends the programs, whoever left them: who calls steps itself wants nobody else to serve its orders."""
+    """Stops any running watcher and worker, so that a test can run steps itself."""
     for program in reversed(PROGRAMS):
         await local.stop_part(stack, program)
 
 
 @asynccontextmanager
 async def over(stack: Stack) -> AsyncIterator[Product]:
-    """A world for one test, with the programs up and K-ORC still in the test's hand."""
+    """A world with the programs running. The test still controls K-ORC."""
     await local.up(stack.instance, PROGRAMS)
     client = await Client.connect(temporal.address(stack), data_converter=pydantic_data_converter)
     async with made(stack) as world:

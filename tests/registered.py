@@ -1,6 +1,6 @@
-"""Registrations on the real API servers: a plane that lets the test's namespace register, and the steps, one by one.
+"""Runs a registration's steps one by one on the real API servers, with a plane that allows the test's namespace.
 
-K-ORC and External Secrets are played by hand; what the product does is its own, with its own rights.
+K-ORC and External Secrets are fakes. The product's code and rights are real.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ ACCOUNT: Object = {"project": {"name": "imaging", "create": True}, "roles": ["re
 
 
 class Registered:
-    """What a test needs beside its `World`, for registrations."""
+    """Registration helpers on top of a `World`."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -70,7 +70,7 @@ class Registered:
     async def plane(
         self, *, listed: bool = True, store: bool = True, external: bool = False, credential: bool = True, **admin: str
     ) -> None:
-        """A plane with its own domain import, and the tenant's store where it lets register."""
+        """A plane with its own domain import, and a tenant store where it allows registrations."""
         names = {"userName": "admin", "projectName": "admin", "domainName": "Default", **admin}
         cloud = {"secretName": "k-orc-clouds-yaml", "cloudName": "admin"}
         korc = {
@@ -129,13 +129,13 @@ class Registered:
         async with self.korc.playing(), self.eso.playing():
             yield
 
-    # -- looking ------------------------------------------------------------------------------------------------
+    # -- observations -------------------------------------------------------------------------------------------
 
     def name(self, ref: OrderRef, suffix: str) -> str:
         return f"{manifests.prefix(ref)}{suffix}"
 
     def hand(self, ref: OrderRef, suffix: str) -> tuple[KorcByHand, str]:
-        """K-ORC's hand on a child, and its name."""
+        """The fake K-ORC for a child, and the child's name."""
         kind = {"service": "Service", "endpoint": "Endpoint", "user": "User", "project": "Project", "domain": "Domain",
                 "role": "Role", "assign": "RoleAssignment"}[suffix.split("-")[0]]  # fmt: skip
         return self.korc.of(kind), self.name(ref, suffix)
@@ -151,7 +151,7 @@ class Registered:
         return found
 
     async def names(self, *kinds: str) -> list[str]:
-        """Their names without what all of an order's share."""
+        """The children's names without the order's prefix."""
         return sorted(
             f"{kind}/{item['metadata']['name'].partition('-registration-')[2] or item['metadata']['name']}"
             for kind, item in await self.children()
@@ -159,7 +159,7 @@ class Registered:
         )
 
     async def left_nothing(self) -> None:
-        """What is delivered goes with its ExternalSecret, when the garbage collector comes to it."""
+        """The garbage collector deletes the delivered Secret some time after its ExternalSecret."""
         for _ in range(400):
             if not await self.names():
                 return
@@ -193,13 +193,13 @@ class Registered:
     # -- the product's steps ------------------------------------------------------------------------------------
 
     def through(self, cluster: Cluster | None) -> Runner:
-        """Leads the steps through another connection from now on, within `admit` too; None is the product's own."""
+        """Routes all steps, including `admit`, through another connection. None restores the product's."""
         self.steps = self.world.services if cluster is None else Runner(Clusters(cluster, REGISTRATIONS))
         self.world.orders = Orders(self.world.clusters, self.steps)
         return self.steps
 
     async def moved(self, ref: OrderRef) -> bool:
-        """Whether the look of an order that waits calls for a pass, after what its status says."""
+        """True if a waiting order's poll requests a reconciliation, given its status."""
         live, found = await self.world.live(ref), []
         for each in live["status"]["conditions"]:
             if each["type"] != "Ready":
@@ -222,7 +222,7 @@ class Registered:
         return verdict
 
     async def account(self, ref: OrderRef) -> Verdict:
-        """The account's two steps, as the workflow walks them."""
+        """Runs the account's two steps in the workflow's order."""
         outcome = await self._account(await self.world.inputs(ref))
         return outcome.verdicts[0]
 
@@ -235,7 +235,7 @@ class Registered:
         return Outcome(verdicts=published.verdicts, fields=outcome.fields)
 
     async def reconcile(self, ref: OrderRef) -> Admitted:
-        """A pass as the workflow walks it, with the real steps and without Temporal."""
+        """Runs the real steps in the workflow's order, without Temporal."""
         admitted = await run(self.world.orders.admit, ref)
         assert admitted.state is State.PRESENT, admitted
         assert not admitted.trouble, admitted.trouble
@@ -261,7 +261,7 @@ class Registered:
             await run(self.world.orders.report, report)
 
     async def ready(self, name: str = "images", **order: Any) -> OrderRef:
-        """A registration that was served by the product until it was Ready, everybody playing along."""
+        """Reconciles a registration until it is Ready, with the fake controllers running."""
         ref = await self.order(name, **order)
         async with self.playing():
             await self.reconcile_until_ready(ref)
@@ -274,7 +274,7 @@ class Registered:
                 await self.reconcile(ref)
 
     async def torn_down(self, ref: OrderRef) -> Removal:
-        """A teardown's pass: what is left, after the release if nothing is."""
+        """Runs the teardown once and returns the remains. Releases the order if there are none."""
         inputs = await self.world.removal(ref)
         removal = await retried(self.steps.remove_registration, inputs)
         if not removal.left:
@@ -282,7 +282,7 @@ class Registered:
         return removal
 
     async def removed(self, ref: OrderRef, seconds: float = 60) -> None:
-        """Deletes the order and tears it down, everybody playing along, until it is gone."""
+        """Deletes the order and runs its teardown to the end, with the fake controllers running."""
         await self.world.delete(ref)
         async with self.playing(), asyncio.timeout(seconds):
             while await self.world.find(ref) is not None:

@@ -1,4 +1,4 @@
-"""Temporal's sandbox around workflow code: it refuses what no replay could repeat, a clock or a random number."""
+"""Temporal's workflow sandbox, which rejects non-deterministic calls such as clocks and random numbers."""
 
 from __future__ import annotations
 
@@ -13,8 +13,10 @@ _ROOT = Path(workflows.__path__[0])
 
 
 def sandbox() -> SandboxedWorkflowRunner:
-    """Holds every module that has workflow code in it. The others are imported once and passed through, one by one:
-    Temporal matches by prefix, so naming a package would let the workflows inside it out.
+    """Sandboxes every module with workflow code.
+
+    The others are passed through individually, because Temporal matches by prefix and a package name would exempt the
+    workflows inside it.
     """
     pure = [name for name, runs in modules().items() if not runs]
     return SandboxedWorkflowRunner(SandboxRestrictions.default.with_passthrough_modules(*pure))

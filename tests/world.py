@@ -1,7 +1,7 @@
-"""A plane, its namespaces and its orders on the real API servers, for one test, and the steps called as Temporal would.
+"""One test's plane, namespaces and orders on the real API servers, with steps called as Temporal would.
 
-Everything of a test lives in namespaces of its own, so tests neither meet nor clean up after each other. The product's
-steps run with the operator's own rights; the admin's hand only arranges and looks.
+Each test has its own namespaces, so tests are independent. Steps run with the operator's rights. The administrator's
+rights are used only for setup and inspection.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ Answer = TypeVar("Answer")
 async def run(
     step: Callable[Parameters, Coroutine[Any, Any, Answer]], *args: Parameters.args, **kwargs: Parameters.kwargs
 ) -> Answer:
-    """One attempt of a step, the first."""
+    """Runs the first attempt of a step."""
     return await run_attempt(1, step, *args, **kwargs)
 
 
@@ -71,7 +71,7 @@ async def run_attempt(
     *args: Parameters.args,
     **kwargs: Parameters.kwargs,
 ) -> Answer:
-    """One attempt of a step, whichever."""
+    """Runs a given attempt of a step."""
     environment = ActivityEnvironment()
     environment.info = dataclasses.replace(environment.info, attempt=attempt, scheduled_time=datetime.now(UTC))
     return await environment.run(step, *args, **kwargs)
@@ -80,7 +80,7 @@ async def run_attempt(
 async def retried(
     step: Callable[Parameters, Coroutine[Any, Any, Answer]], *args: Parameters.args, **kwargs: Parameters.kwargs
 ) -> Answer:
-    """Attempts as Temporal makes them: until success or an error that says not to, without its pauses."""
+    """Retries like Temporal, without the pauses, until success or a non-retryable error."""
     for attempt in range(1, 6):
         try:
             return await run_attempt(attempt, step, *args, **kwargs)
@@ -91,7 +91,7 @@ async def retried(
 
 
 async def until(holds: Callable[[], Awaitable[bool]], seconds: float = 30) -> None:
-    """Looks until it holds; past the limit it is an error."""
+    """Polls until the predicate holds. Raises on timeout."""
     deadline = time.monotonic() + seconds
     while not await holds():
         assert time.monotonic() < deadline, f"it did not come to hold within {seconds:g} s"
@@ -102,9 +102,9 @@ async def until(holds: Callable[[], Awaitable[bool]], seconds: float = 30) -> No
 class World:
     """One test's part of the two clusters.
 
-    admin, target  the clusters by the admin's hand
-    clusters       the same as the product reaches them
-    plane_ns, order_ns  namespaces of this test alone; `order_ns` is there on both clusters
+    admin, target       the clusters with the administrator's rights
+    clusters            the clusters with the product's rights
+    plane_ns, order_ns  this test's namespaces; `order_ns` exists on both clusters
     """
 
     stack: Stack
@@ -164,7 +164,7 @@ class World:
         ]
 
     async def assign(self, *clusters: str, name: str = "cp") -> None:
-        """Makes these clusters, and no others, the ones the test's namespace is assigned on."""
+        """Assigns the test's namespace on exactly these clusters."""
         body = {"spec": {"namespaceAssignments": self.entries(*clusters)}}
         await self.admin.patch(CONTROL_PLANE, self.plane_ns, name, body)
 
@@ -224,11 +224,11 @@ class World:
         await self.admin.delete(CONTROL_PLANE, self.plane_ns, name, live["metadata"]["uid"])
 
     async def child(self, name: str, body: Object) -> Object:
-        """An object at that name in the plane's namespace, made by somebody else."""
+        """A foreign object with this name in the plane's namespace."""
         meta = {**body.get("metadata", {}), "name": name, "namespace": self.plane_ns}
         return await self.admin.create(KORC_PROJECT, {**body, "metadata": meta})
 
-    # -- looking ------------------------------------------------------------------------------------------------
+    # -- observations -------------------------------------------------------------------------------------------
 
     async def find(self, ref: OrderRef) -> Object | None:
         return await self.home(ref.cluster).get(REGISTRY.resources[ref.kind], ref.namespace, ref.name)
@@ -258,7 +258,7 @@ class World:
     # -- the product's steps ------------------------------------------------------------------------------------
 
     async def inputs(self, ref: OrderRef) -> StepInput:
-        """What `admit` hands to the kind's step, which it does not take itself where the finalizer is on already."""
+        """The step input from `admit`, which does not run the step itself if the finalizer is already set."""
         meta = (await self.live(ref))["metadata"]
         finalizer = REGISTRY[ref.kind].finalizer
         if finalizer not in (finalizers := meta.get("finalizers") or []):
@@ -271,14 +271,14 @@ class World:
         return StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
 
     async def removal(self, ref: OrderRef) -> StepInput:
-        """What `examine` hands to the teardown's steps."""
+        """The input that `examine` returns for the teardown's steps."""
         examined = await run(self.orders.examine, ref)
         assert examined.state is State.DELETING, examined
         assert not examined.trouble, examined.trouble
         return StepInput(ref=ref, order=examined.order, plane=examined.plane)
 
     async def reconcile(self, ref: OrderRef) -> Admitted:
-        """A pass as the workflow walks it, with the real steps and without Temporal."""
+        """Runs the real steps in the workflow's order, without Temporal."""
         admitted = await run(self.orders.admit, ref)
         assert admitted.state is State.PRESENT, admitted
         assert not admitted.trouble, admitted.trouble
@@ -293,7 +293,7 @@ class World:
         return admitted
 
     async def report(self, ref: OrderRef, seen: Admitted, outcome: Outcome, note: str = "") -> bool | None:
-        """Writes the status as the workflow would; None when it says so already."""
+        """Writes the status as the workflow would. Returns None if it is unchanged."""
         order = seen.order
         patch = conditions.changes(
             order.status, order.generation, reasons.CONDITIONS, outcome.verdicts, outcome.fields, note,
@@ -305,7 +305,7 @@ class World:
         return await run(self.orders.report, report)
 
     async def ready(self, name: str = "reporting", project: str | None = None, *, cluster: str = "") -> OrderRef:
-        """An order that was provisioned by the product, K-ORC playing along."""
+        """Provisions an order with the fake K-ORC running."""
         ref = await self.order(name, project, cluster=cluster)
         async with self.korc.playing():
             await self.reconcile_until(ref, reasons.PROVISIONED)
@@ -313,7 +313,7 @@ class World:
         return ref
 
     async def probe_gone(self, ref: OrderRef) -> None:
-        """K-ORC lets go of a deleted probe in its own time, an order may be Ready before."""
+        """Waits until K-ORC has released the deleted probe, which may be after the order is Ready."""
 
         async def gone() -> bool:
             return self.probe_of(ref) not in await self.names()
@@ -321,21 +321,21 @@ class World:
         await until(gone)
 
     async def reconcile_until(self, ref: OrderRef, reason: str, seconds: float = 60) -> None:
-        """Passes until the order reads so; the first is enough unless K-ORC, or this machine, is slow."""
+        """Reconciles until the order has this reason. Once is enough unless K-ORC or the machine is slow."""
         async with asyncio.timeout(seconds):
             await self.reconcile(ref)
             while await self.reason(ref) != reason:
                 await self.reconcile(ref)
 
     async def removed(self, ref: OrderRef, seconds: float = 60) -> None:
-        """Deletes the order and tears it down, K-ORC playing along, until it is gone."""
+        """Deletes the order and runs its teardown to the end, with the fake controllers running."""
         await self.delete(ref)
         async with self.korc.playing(), asyncio.timeout(seconds):
             while await self.find(ref) is not None:
                 await self.torn_down(ref)
 
     async def torn_down(self, ref: OrderRef) -> Removal:
-        """A teardown's pass: what is left, after the release if nothing is."""
+        """Runs the teardown once and returns the remains. Releases the order if there are none."""
         inputs = await self.removal(ref)
         removal = await retried(self.projects.remove_project, inputs)
         if not removal.left and not removal.held:
@@ -351,9 +351,9 @@ class World:
 
 @asynccontextmanager
 async def made(stack: Stack, through: Callable[[Cluster], Cluster] = lambda cluster: cluster) -> AsyncIterator[World]:
-    """A world for one test; it is swept when the test ends, whatever its finalizers say.
+    """A world for one test. Its objects are deleted afterwards, regardless of finalizers.
 
-    through  what the product's connection to the management cluster is led through
+    through  a wrapper for the product's connection to the management cluster
     """
     mark = uuid.uuid4().hex[:8]
     admin = await connect_management(kube.kubeconfig(stack, "management"))
@@ -376,8 +376,11 @@ async def made(stack: Stack, through: Callable[[Cluster], Cluster] = lambda clus
 
 
 async def _swept(world: World) -> None:
-    """What is left goes, whatever its finalizers say. The namespaces stay: to end one, Kubernetes asks for every kind
-    that is served, hundreds of requests each, and for ever if an order in it has kept its finalizer."""
+    """Deletes the remaining objects, regardless of finalizers.
+
+    Namespaces stay, because deleting one costs hundreds of requests and never ends if an order in it keeps its
+    finalizer.
+    """
     beside = (*REGISTRY.resources.values(), KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL)
     home = (*KINDS.values(), *beside, CONTROL_PLANE)
     places = (
@@ -389,7 +392,7 @@ async def _swept(world: World) -> None:
 
 
 async def _emptied(cluster: Cluster, kind: Kind, namespace: str) -> None:
-    """On shared cores a real API server may answer nobody for a while."""
+    """On shared cores a real API server may be unresponsive for a while."""
     for _ in range(10):
         try:
             await _empty(cluster, kind, namespace)
@@ -413,7 +416,7 @@ async def _empty(cluster: Cluster, kind: Kind, namespace: str) -> None:
             try:
                 await cluster.patch(kind, namespace, meta["name"], body)
             except ClusterError as error:
-                if error.status not in (404, 409):  # whoever held it has let it go meanwhile
+                if error.status not in (404, 409):  # its finalizer was removed meanwhile
                     raise
 
 

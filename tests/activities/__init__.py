@@ -1,1 +1,1 @@
-"""Tests of what touches the world, each against the real thing where one can be had."""
+"""Tests of the activities, against real services where possible."""

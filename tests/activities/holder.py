@@ -1,6 +1,6 @@
-"""A process that has key material in hand and stands still at a given moment, to be killed there.
+"""A process that holds key material and halts at a given point, so that a test can kill it there.
 
-Every file that it opens for writing is told on its standard output, by the interpreter's own hook.
+An audit hook prints every file that the process opens for writing.
 """
 
 from __future__ import annotations

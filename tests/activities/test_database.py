@@ -169,7 +169,7 @@ async def test_a_whole_reconciliation_writes_each_thing_once_and_in_order(orderi
     data = await ordering.delivered(ref)
     assert data["host"] == f"mariadb.{world.plane_ns}.svc"
     assert data["username"].startswith("v-user")
-    # And a pass over what is there reads what the contract lists, and no more.
+    # Reconciling a Ready order reads only READS.
     audit, calls = Audit(world.stack), len(ordering.vault.calls)
     await ordering.reconcile(ref)
     asked = await audit.asked(world.plane_ns, world.order_ns)

@@ -1,4 +1,4 @@
-"""The two metrics of the contracts (9.3), as Prometheus reads them: names, labels, buckets, and what is an error."""
+"""The duration and error metrics as Prometheus reads them: names, labels, buckets and which outcomes are errors."""
 
 from __future__ import annotations
 

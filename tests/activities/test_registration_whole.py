@@ -535,7 +535,7 @@ def eight_hex(text: str) -> str:
 
 
 class Reference:
-    """What the reference operator leaves of a registration, from contracts 3.1, 3.2, 4.6 and 4.7 alone."""
+    """A registration as the reference operator leaves it, built without the product's code."""
 
     def __init__(self, registered: Registered, uid: str) -> None:
         self.r, self.ns, self.plane = registered, registered.world.order_ns, registered.world.plane_ns

@@ -1,7 +1,7 @@
-"""`python -m tests.bench`: order to Ready, and what it costs, measured on the real stack beside the same by hand.
+"""`python -m tests.bench`: time and cost from order to Ready, compared with applying the same children by hand.
 
-Both ways take turns within one run, so that whatever else the machine does falls on both; ratios are what counts. The
-first rounds of each way only warm the stack up and are left out. Needs a machine that does nothing else meanwhile.
+Both methods alternate on the real stack within one run, so background load affects both. Compare the ratios. The first
+rounds warm the stack up and are discarded. Run it on an otherwise idle machine.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ WARM_UP = 2
 
 @dataclass(frozen=True)
 class Limits:
-    """What each kind is held to: ratios to the same by hand, requests and events per order."""
+    """A kind's limits: ratios to the manual method, and requests and events per order."""
 
     one: float
     batch: float
@@ -53,7 +53,7 @@ LIMITS = {"project": Limits(1.3, 1.2, 15, 90), "service": Limits(1.15, 1.15, 60,
 
 @dataclass(frozen=True)
 class Took:
-    """A batch: seconds until the last was Ready, the median of each one's, processor seconds of each part."""
+    """A batch's seconds until all were Ready, median seconds per order, and processor seconds per part."""
 
     whole: float
     each: float
@@ -69,13 +69,13 @@ class Bench:
         self._used = 0
 
     def names(self, count: int) -> tuple[str, list[str]]:
-        """A batch nobody had before, and that many names in it."""
+        """A unique batch name and the names of its orders."""
         self._used += 1
         batch = f"{self.run}-{self._used}"
         return batch, [f"{batch}-{number}" for number in range(count)]
 
     async def round(self, count: int, *, order: bool) -> Took:
-        """One batch one way, taken back afterwards."""
+        """Runs one batch with one method, then deletes it."""
         batch, names = self.names(count)
         way = self.desk.ordered if order else self.desk.by_hand
         try:
@@ -86,7 +86,7 @@ class Bench:
         return Took(max(each), statistics.median(each), usage.told())
 
     async def compare(self, count: int, rounds: int, warm_up: int) -> dict[str, Any]:
-        """So many rounds of both ways in turn; who begins changes from round to round."""
+        """Runs rounds of both methods, alternating which goes first."""
         found: dict[bool, list[Took]] = {True: [], False: []}
         for number in range(-warm_up, rounds):
             for order in (True, False) if number % 2 else (False, True):
@@ -110,7 +110,7 @@ class Bench:
         }
 
     async def cost(self, orders: int) -> dict[str, Any]:
-        """One order after the other, alone: requests and events until it is quiet, then a pass that changes nothing."""
+        """Counts requests and events of one order at a time: until it is idle, then for a no-op reconciliation."""
         found: dict[str, list[int]] = {"requests": [], "requests_all": [], "events": [], "resync": [], "by_hand": []}
         verbs: list[str] = []
         for _ in range(orders):
@@ -176,7 +176,7 @@ def _mean(rounds: list[Took]) -> dict[str, float]:
 
 
 def processor(found: dict[str, Any]) -> str:
-    """Where the time goes, a line per way and batch."""
+    """Processor time, one line per method and batch."""
     lines = []
     for compared in [*([found["one"]] if "one" in found else []), *found["batches"]]:
         for way, parts in compared["processor"].items():

@@ -1,7 +1,7 @@
-"""The desk at which orders are placed, and made by hand with the very children an order would have.
+"""Places orders, or applies the same children by hand.
 
-Both ways write as the same user over the same client, and learn how it went from one watch that was open before the
-first write. Neither ever polls for what is timed.
+Both methods use the same user and client, and get their results from a watch opened before the first write. Timed
+operations never poll.
 """
 
 from __future__ import annotations
@@ -32,17 +32,17 @@ LABEL = "bench.c5c3.io/batch"
 PATIENCE = 1500.0
 """Seconds that a batch may take."""
 _HANDS = 10
-"""Writes on their way at once, both ways."""
+"""Concurrent writes, for both methods."""
 
 _SECONDS = 3600
 
 
 class Unexpected(Exception):
-    """An object went another way than the measurement needs."""
+    """An object reached a state that invalidates the measurement."""
 
 
 class Snapshot:
-    """Every state of the labelled objects of one kind, as a watch tells them."""
+    """The states of one kind's labelled objects, fed by a watch."""
 
     def __init__(self, cluster: Cluster, kind: Kind, namespace: str, labels: Mapping[str, str]) -> None:
         self._cluster, self._kind, self._namespace, self._labels = cluster, kind, namespace, labels
@@ -59,7 +59,7 @@ class Snapshot:
             await asyncio.gather(task, return_exceptions=True)
 
     async def until(self, name: str, holds: Callable[[Object], bool]) -> Object:
-        """The first state of the object, from now on, in which it holds."""
+        """Waits for the first state of the object that satisfies the predicate."""
         queue = self._queues.setdefault(name, asyncio.Queue())
         async with asyncio.timeout(PATIENCE):
             while True:
@@ -70,7 +70,7 @@ class Snapshot:
                     return seen
 
     async def _follow(self, version: str) -> None:
-        """Goes on where it was when the server goes away for a while."""
+        """Watches, and resumes after a server outage."""
         while True:
             try:
                 events = self._cluster.watch(
@@ -89,7 +89,7 @@ class Snapshot:
                     version = await self._all_anew()
 
     async def _all_anew(self) -> str:
-        """The version from which on the server can tell again, after everything there is now was told."""
+        """Lists and reports all objects again. Returns the version to watch from."""
         listed = await self._cluster.list(self._kind, self._namespace, labels=self._labels)
         for seen in listed["items"]:
             self._queues.setdefault(seen["metadata"]["name"], asyncio.Queue()).put_nowait(seen)
@@ -104,7 +104,7 @@ class Desk:
     made: tuple[Kind, ...] = (KORC_PROJECT,)
     """The kinds of the children that are made by hand beside the plane."""
     beside: tuple[Kind, ...] = ()
-    """The same beside the order."""
+    """The kinds of the children beside the order."""
 
     def __init__(self, stack: Stack) -> None:
         self._stack = stack
@@ -121,7 +121,7 @@ class Desk:
     async def __aexit__(self, *_: type[BaseException] | BaseException | TracebackType | None) -> None:
         await self.cluster.close()
 
-    # -- the two ways -------------------------------------------------------------------------------------------
+    # -- the two methods ----------------------------------------------------------------------------------------
 
     async def ordered(self, names: Sequence[str], batch: str) -> list[float]:
         """Orders them all; seconds from each one's first write to Ready."""
@@ -129,7 +129,7 @@ class Desk:
             return list(await asyncio.gather(*(self._ordered(snapshot, name, batch) for name in names)))
 
     async def by_hand(self, names: Sequence[str], batch: str) -> list[float]:
-        """Makes for each the children that an order would have, as K-ORC's documentation has it, by one script."""
+        """Applies each order's children by script, following K-ORC's documentation."""
         labels = {LABEL: batch}
         async with AsyncExitStack() as stack:
             sights = {
@@ -153,7 +153,7 @@ class Desk:
             await self.cluster.create(self.kind, body)
 
     def spec(self, name: str) -> Object:
-        """What is ordered, beside the plane."""
+        """The order's spec without the plane reference."""
         return {}
 
     async def _ordered(self, snapshot: Snapshot, name: str, batch: str) -> float:
@@ -168,7 +168,7 @@ class Desk:
         return time.perf_counter() - began
 
     async def make(self, name: str, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
-        """Probe, look, delete the probe, create the Project, look."""
+        """Creates the probe, waits, deletes the probe, creates the Project, waits."""
         ref = self.reference(name)
         await self.gated(
             manifests.probe(ref, self.plane, name), manifests.project(ref, self.plane, name), labels, sights
@@ -177,7 +177,7 @@ class Desk:
     async def gated(
         self, probe: Object, child: Object, labels: Mapping[str, str], sights: Mapping[str, Snapshot]
     ) -> Object:
-        """A managed child past its probe, and as it is once it is Available."""
+        """Probes, creates the managed child and returns it once it is Available."""
         seen = await self.wrote(probe, labels, sights, _answered)
         if korc.read_probe(KorcObject.model_validate(seen)) is not korc.Probe.ABSENT:
             raise Unexpected(f"what {probe['metadata']['name']} asks for exists already")
@@ -189,16 +189,16 @@ class Desk:
     async def wrote(
         self, body: Object, labels: Mapping[str, str], sights: Mapping[str, Snapshot], holds: Callable[[Object], bool]
     ) -> Object:
-        """Creates a child, with our label in place of the ownership marks: no order is rung for one made by hand."""
+        """Creates a child with the batch label instead of ownership marks, so that no order is signalled."""
         meta = {key: value for key, value in body["metadata"].items() if key != "ownerReferences"}
         async with self._writing:
             await self.cluster.create(KINDS[body["kind"]], {**body, "metadata": {**meta, "labels": dict(labels)}})
         return await sights[body["kind"]].until(body["metadata"]["name"], holds)
 
-    # -- what is left -------------------------------------------------------------------------------------------
+    # -- cleanup ------------------------------------------------------------------------------------------------
 
     async def clear(self, batch: str) -> float:
-        """Deletes what carries the batch's label, waits until it is gone; seconds that took."""
+        """Deletes the batch's objects. Returns the seconds until they are gone."""
         began = time.perf_counter()
         for kind, namespace in ((self.kind, NAMESPACE), *self.places()):
             await self.delete_all(kind, namespace, {LABEL: batch})
@@ -221,7 +221,7 @@ class Desk:
         await asyncio.gather(*(delete(item["metadata"]) for item in found["items"]))
 
     async def left_of(self, names: Sequence[str]) -> list[str]:
-        """Children and claims of orders, in words; none is what a deletion should leave."""
+        """Describes the orders' remaining children and claims. Empty after a complete deletion."""
         wanted = set(names)
         found = []
         for kind in (*self.made, LEASE):
@@ -248,7 +248,7 @@ class Desk:
 
 
 async def eventually(holds: Callable[[], Awaitable[bool]], seconds: float = 60, every: float = 0.2) -> None:
-    """Looks until it holds; a TimeoutError past the limit. For what is not timed."""
+    """Polls until the predicate holds, or raises TimeoutError. Not for timed operations."""
     async with asyncio.timeout(seconds):
         while True:
             if await holds():
@@ -261,7 +261,7 @@ def reference(name: str, namespace: str = NAMESPACE, kind: str = KEYSTONE_PROJEC
 
 
 def ready(order: Object) -> bool:
-    """Ready, for the generation that it has now."""
+    """True if Ready at the current generation."""
     generation = order["metadata"]["generation"]
     conditions = (order.get("status") or {}).get("conditions") or []
     return any(

@@ -1,4 +1,4 @@
-"""What Temporal wrote down of an order's run, counted over every run that it continued as."""
+"""Counts an order's history events, across continue-as-new."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ async def kinds(client: Client, workflow_id: str) -> Counter[str]:
 
 
 async def quiet(client: Client, workflow_id: str, seconds: float = 2.0, limit: float = 60.0) -> int:
-    """Waits until the run has written nothing for so long; answers the number of its events."""
+    """Waits until the history has stopped growing. Returns the number of events."""
     until = time.monotonic() + limit
     seen, since = -1, time.monotonic()
     while time.monotonic() - since < seconds:
@@ -54,5 +54,5 @@ async def quiet(client: Client, workflow_id: str, seconds: float = 2.0, limit: f
 
 
 async def closed(client: Client, workflow_ids: Collection[str]) -> bool:
-    """Whether none of these workflows is open, as visibility has them (it lags a moment behind)."""
+    """True if visibility, which lags slightly, lists none of these workflows as open."""
     return not {run.id async for run in client.list_workflows('ExecutionStatus = "Running"')}.intersection(workflow_ids)

@@ -28,7 +28,7 @@ from workflows.keystoneservice.manifests import Registration
 
 
 class ServiceDesk(Desk):
-    """The same for services: by hand as fast as dependencies let a script be, catalog and account side by side."""
+    """The manual method is as concurrent as dependencies allow: catalog and account run in parallel."""
 
     kind = KEYSTONE_SERVICE
     segment = "keystoneservice"
@@ -92,7 +92,7 @@ class ServiceDesk(Desk):
         return took
 
     def named(self, names: Sequence[str], namespace: str = NAMESPACE) -> set[str]:
-        """The names of the orders and of their claims; everything else carries one of them in its own."""
+        """The names of the orders and their claims. All other names contain one of them."""
         found = set(names)
         for name in names:
             reg = Registration(order=self.reference(name, namespace), uid="", plane=self.plane)

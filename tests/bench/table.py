@@ -1,4 +1,4 @@
-"""The table that a run prints: by hand, ordered, how many times as much, and what it may be."""
+"""The result table: by hand, ordered, ratio and limit."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Row:
-    """One line. A row without a limit is only told."""
+    """One line. A row without a limit is informational."""
 
     what: str
     by_hand: str

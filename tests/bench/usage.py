@@ -1,4 +1,4 @@
-"""Processor time and memory of the stack's parts, sampled; a part that is killed and comes back goes on counting."""
+"""Samples processor time and memory of the stack's parts. Totals continue across restarts."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _EVERY = 0.25
 
 
 class Usage:
-    """Use it with `async with`. What a killed process used after its last sample is not known: 0.25 s at most."""
+    """An async context manager. Up to 0.25 s of a killed process's usage is lost after its last sample."""
 
     def __init__(self, stack: Stack, parts: tuple[str, ...] = PARTS) -> None:
         self._stack, self._parts = stack, parts
@@ -44,7 +44,7 @@ class Usage:
         return {part: round(self.cpu(part), 2) for part in self._parts}
 
     def mebibytes(self, part: str) -> int:
-        """The most that the part's processes had resident together."""
+        """Peak resident memory of the part's processes together."""
         return self.peak[part] >> 20
 
     async def _run(self) -> None:

@@ -1,6 +1,6 @@
-"""Helm as a person runs it: the pinned program, its words, and what it renders, by kind and name.
+"""Runs the pinned Helm and indexes rendered objects by kind and name.
 
-Helm keeps files of its own nowhere but in the folder that it is given.
+Helm keeps its files only in the given folder.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ class Helm:
         self.folder = folder
 
     def run(self, *words: str | Path, kubeconfig: Path | None = None, values: Object | None = None) -> str:
-        """What it says. Raises CalledProcessError, with its words in `stderr`, when it fails."""
+        """Returns the output. Raises CalledProcessError, with the message in `stderr`, on failure."""
         if values is not None:
             file = self.folder / "values.json"
             file.write_text(json.dumps(values))
             words = (*words, "--values", file)
         homes = {name: str(self.folder) for name in ("HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME")}
-        # No cluster of the environment: what is not named is not there.
+        # Never use a cluster from the environment.
         cluster = {"KUBECONFIG": str(kubeconfig or self.folder / "no-kubeconfig")}
         done = subprocess.run(
             [self._program, *words], env={**os.environ, **homes, **cluster}, capture_output=True, text=True,
@@ -51,7 +51,7 @@ class Helm:
         return done.stdout
 
     def refusal(self, *words: str | Path, kubeconfig: Path | None = None, values: Object | None = None) -> str:
-        """Its words when it refuses, on one line each."""
+        """Helm's error messages, one per line."""
         try:
             said = self.run(*words, kubeconfig=kubeconfig, values=values)
         except subprocess.CalledProcessError as error:
@@ -70,20 +70,20 @@ async def built(folder: Path) -> Helm:
 
 
 def named(objects: list[Object]) -> dict[tuple[str, str], Object]:
-    """By kind and name. Two of the same would be one too many."""
+    """Indexes objects by kind and name, which must be unique."""
     found = {(one["kind"], one["metadata"]["name"]): one for one in objects}
     assert len(found) == len(objects)
     return found
 
 
 def variables(deployment: Object) -> dict[str, str]:
-    """What the program's environment says."""
+    """The program's environment variables."""
     (container,) = deployment["spec"]["template"]["spec"]["containers"]
     return {one["name"]: one["value"] for one in container["env"]}
 
 
 def merged(*values: Object) -> Object:
-    """Values over values, as Helm lays them."""
+    """Merges values as Helm does."""
     out: Object = {}
     for each in values:
         for key, value in each.items():

@@ -1,6 +1,6 @@
-"""The image made without a container engine: the Dockerfile's own instructions, one after the other, in plain folders.
+"""Builds the image without a container engine, by running the Dockerfile's instructions in plain folders.
 
-Only the instructions that the file uses are understood; another one is an error.
+Only the instructions that the file uses are supported. Any other is an error.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class Stage:
 
 
 def instructions() -> list[tuple[str, str]]:
-    """Word and rest of each, in order."""
+    """Keyword and arguments of each instruction, in order."""
     lines = [line for line in DOCKERFILE.read_text().splitlines() if line and not line.startswith("#")]
     joined = "\n".join(lines).replace("\\\n", " ")
     return [(word, rest) for word, _, rest in (line.partition(" ") for line in joined.splitlines())]
@@ -78,7 +78,7 @@ def copy(source: Path, target: Path) -> None:
 
 
 def say(argv: list[str], env: Mapping[str, str], seconds: float = 900) -> subprocess.CompletedProcess[str]:
-    """Runs it with this environment and the machine's ways to the network, and nothing else."""
+    """Runs a command with only this environment and the machine's network settings."""
     kept = {name: os.environ[name] for name in INHERITED if name in os.environ}
     kept |= {name: value for name, value in os.environ.items() if name.startswith("PIP_")}
     return subprocess.run(argv, env={**kept, **env}, capture_output=True, text=True, timeout=seconds, check=False)

@@ -1,8 +1,7 @@
-"""Both charts as releases on the two API servers of the stack, and the programs run as the pods say.
+"""Installs both charts on the stack's two API servers and runs the programs from their pod specs.
 
-Nothing here runs containers. So a pod is played: its command, its environment and its ServiceAccount's token, in a
-process of this machine. What differs from the pod is where a machine with no kubelet must differ: a kubeconfig in place
-of the mounted token, and a free port.
+There is no kubelet, so a local process stands in for each pod, with its command, environment and ServiceAccount token.
+It differs in two ways: a kubeconfig replaces the mounted token, and it listens on a free port.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ JOBS = "jobs.batch"
 
 @dataclass
 class Installed:
-    """The releases and the two programs of the one on the management cluster."""
+    """The releases, and the two programs of the management cluster's release."""
 
     stage: Stage
     tool: Helm
@@ -67,7 +66,7 @@ class Installed:
         raise AssertionError(f"helm accepted {words}: {said[:300]}")
 
     async def revision(self, release: str) -> str:
-        """The last one."""
+        """The latest revision."""
         found = json.loads(await self.helm("history", release, "--output", "json"))
         return str(found[-1]["revision"])
 
@@ -90,7 +89,7 @@ class Installed:
         return await asyncio.to_thread(login)
 
     async def run(self, name: str) -> Program:
-        """Runs the program as its Deployment on the API server says."""
+        """Runs the program as specified by its live Deployment."""
         deployment = await self.get("deployments", f"c5c3-orders-{name}")
         assert deployment
         pod = deployment["spec"]["template"]["spec"]
@@ -116,7 +115,7 @@ class Installed:
         self.programs.clear()
 
     async def play_guard(self) -> str:
-        """Plays the Job before an uninstall to its end, as its controller and a kubelet do, and answers its words."""
+        """Runs the pre-delete Job as its controller and a kubelet would. Returns its output."""
         job = await until(lambda: self.get(JOBS, GUARD), lambda found: bool(found) and not (found or {}).get("status"))
         assert job
         pod = job["spec"]["template"]["spec"]
@@ -132,7 +131,7 @@ class Installed:
         output, _ = await process.communicate()
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         first, last = ("FailureTarget", "Failed") if process.returncode else ("SuccessCriteriaMet", "Complete")
-        for kinds in ((first,), (first, last)):  # each is a write of its own: the second is refused without the first
+        for kinds in ((first,), (first, last)):  # two writes: the second is refused without the first
             reason = "BackoffLimitExceeded" if process.returncode else "CompletionsReached"
             told = {"status": "True", "reason": reason, "lastTransitionTime": now}
             conditions = [{"type": kind, **told} for kind in kinds]
@@ -144,7 +143,7 @@ class Installed:
         return output.decode()
 
     async def register(self, notes: str) -> None:
-        """The target cluster, by the very commands that its chart's notes say."""
+        """Registers the target cluster with the commands from its chart's notes."""
         server = Api(kube.kubeconfig(self.stack, "target")).server
         said = notes.split("NOTES:")[1].replace("https://...:6443", server)
         script = "\n".join(line for line in said.splitlines() if line.startswith("  "))
@@ -166,17 +165,17 @@ class Installed:
 
 @asynccontextmanager
 async def installed(stage: Stage, helm: Helm, folder: Path) -> AsyncIterator[Installed]:
-    """The product under the two releases in place of the stack's own; afterwards that one is back as it was.
+    """Temporarily replaces the stack's installation of the product with the two releases.
 
-    The rights that the stack applied are deleted first, so that what works does so by the charts' alone. Definitions
-    stay, for other tests' orders are of these kinds: the releases take them over.
+    The stack's RBAC objects are deleted first, so that only the charts grant rights. The releases take over the CRDs,
+    which must stay because other tests have orders of these kinds.
     """
     made = Installed(stage, helm, folder, {})
     async with stage.without("watcher", "worker"):
         try:
             for cluster in RELEASES:
                 await _forget_rights(stage, cluster)
-            # Nobody here fills a Secret with a token, so the kubeconfig is made with one that is asked for.
+            # No controller fills token Secrets here, so the kubeconfig uses a requested token.
             wanted = {
                 "management": made.values,
                 "target": {"assignedNamespaces": [ASSIGNED], "tokenSecret": {"create": False}},

@@ -1,1 +1,1 @@
-"""The people's command line: what it says of what it is given, and of a whole real stack in trouble."""
+"""Tests of the command line, on prepared input and on a real stack with faults."""

@@ -1,6 +1,6 @@
-"""`c5c3-orders` run as a person runs it, on the stack of the tests: a process with flags, and what it printed.
+"""Runs `c5c3-orders` as a process against the test stack and captures its output.
 
-C5C3_CLI_PAGES   a folder that what was printed goes to, a file a run; docs/command-line.md has been filled so
+C5C3_CLI_PAGES   a folder for the output, one file per run; the source of the examples in docs/command-line.md
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ ROOT = Path(__file__).parents[2]
 
 @dataclass(frozen=True)
 class ExplainedCondition:
-    """One run: its exit code, and what went to the two streams."""
+    """Exit code, stdout and stderr of one run."""
 
     code: int
     out: str

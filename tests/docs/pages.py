@@ -1,4 +1,4 @@
-"""The pages that people read, and what is in them: fenced blocks, tables, links, headings."""
+"""Parses documentation pages: fenced blocks, tables, links and headings."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def pages() -> list[Path]:
 
 @dataclass(frozen=True)
 class Block:
-    """A fenced block. `excused` is why it is not run or not applied; None if it is to be."""
+    """A fenced block. `excused` is the reason for not running or applying it, or None."""
 
     page: Path
     line: int
@@ -58,7 +58,7 @@ def prose(page: Path) -> str:
 
 
 def links(page: Path) -> Iterator[str]:
-    """What the page links to or shows."""
+    """The targets of the page's links and images."""
     bare = re.sub(r"`[^`]*`", "", prose(page))
     yield from re.findall(r"\]\(([^)\s]+)\)", bare)
 

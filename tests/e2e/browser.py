@@ -1,4 +1,4 @@
-"""A headless Chromium, driven over its own debugging protocol: pages as people see them, and pictures of them."""
+"""A headless Chromium, driven over its debugging protocol, to read pages and take screenshots."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ NAMES = ("chromium", "chromium-browser", "google-chrome")
 
 
 def quoted(text: str) -> str:
-    """A workflow id as it stands in an address of the UI."""
+    """A workflow id, quoted for a UI URL."""
     return quote(text, safe="")
 
 
@@ -60,7 +60,7 @@ class Window:
                 return dict(answer["result"])
 
     async def text(self) -> str:
-        """What can be read on the page now, frames included: the UI shows Markdown in frames of its own."""
+        """The page's visible text. Includes frames, because the UI renders Markdown in them."""
         found = await self.call("DOM.getDocument", depth=-1, pierce=True)
         return " ".join(_texts(found["root"]))
 
@@ -77,7 +77,7 @@ class Window:
             await asyncio.sleep(1)
 
     async def picture(self, file: Path) -> None:
-        """Keeps what the window shows."""
+        """Saves a screenshot."""
         await asyncio.sleep(1)  # fonts and transitions
         shot = await self.call("Page.captureScreenshot", format="png")
         file.parent.mkdir(parents=True, exist_ok=True)
@@ -96,7 +96,7 @@ def _texts(node: dict[str, Any]) -> list[str]:
 
 @asynccontextmanager
 async def opened() -> AsyncIterator[Window]:
-    """A browser with nothing kept of earlier ones."""
+    """A browser with a fresh profile."""
     with tempfile.TemporaryDirectory(prefix="browser-", ignore_cleanup_errors=True) as folder:
         process = await asyncio.create_subprocess_exec(
             await program(), "--headless=new", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--no-first-run",

@@ -1,6 +1,6 @@
-"""A collector of traces, as small as the tests need it: it keeps the bodies that OTLP exporters send, unread.
+"""A minimal trace collector that stores OTLP request bodies without parsing them.
 
-Strings stand in protobuf as they are, so a search by value needs no schema.
+Protobuf stores strings verbatim, so searching for a value needs no schema.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 @contextmanager
 def collector(bodies: list[bytes], port: int = 0) -> Iterator[str]:
-    """Listens on a port of the loopback, a free one if none is asked for, and answers its address."""
+    """Listens on a loopback port, by default a free one, and yields its address."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:  # the base class's name

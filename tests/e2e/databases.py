@@ -1,7 +1,7 @@
-"""Ordered databases as outsiders see them: MariaDB itself, OpenBao's audit log, the Secrets, the status.
+"""Observes ordered databases from outside: MariaDB, OpenBao's audit log, Secrets and status.
 
-Each estate is a plane of its test's own, with a database connection of its own over the one MariaDB. Names and bodies
-are computed anew from the contracts, so an error of the product cannot hide in a helper it shares.
+An estate is a test's own plane, with its own database connection to the shared MariaDB. Expected names and bodies are
+computed independently of the product, so that a shared helper cannot hide a bug.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ CLIENT = "order-db-openbao-client"
 FINALIZER = "c5c3.io/mariadbdatabase-teardown"
 US = "kubernetes-management-c5c3-system-c5c3-operator"
 ESO = "order-db-creds"
-# What somebody writes into a delivered Secret. No everyday word, since what we print is searched for every such value.
+# A manual edit of a delivered Secret. The value is distinctive because all output is searched for secret values.
 CHANGED = {"data": {"password": "Y2hhbmdlZC1ieS1oYW5k"}}  # changed-by-hand
 
 
@@ -140,7 +140,10 @@ class Database(Placed):
         return {"apiVersion": "c5c3.io/v1alpha1", "kind": "MariaDBDatabase", "metadata": meta, "spec": spec}
 
     async def settles(self, seconds: float = 60) -> Object:
-        """Ready, and not rung for as long as news folds: External Secrets may fetch twice, it sees its writes late."""
+        """Waits until the order is Ready and has had no signal for the coalescing period.
+
+        External Secrets may fetch twice, because it sees its own writes late.
+        """
         await self.is_ready(seconds)
         length, since, deadline = 0, time.monotonic(), time.monotonic() + seconds
         while time.monotonic() < since + 6:
@@ -155,7 +158,7 @@ class Database(Placed):
         return condition(found, type_)
 
     async def delivered(self) -> dict[str, str]:
-        """What the Secret beside the order says."""
+        """The data of the delivered Secret."""
         seen = await self.secret()
         data = {key: base64.b64decode(value).decode() for key, value in ((seen or {}).get("data") or {}).items()}
         self.stage.secrets |= {data["password"]} if data.get("password") else set()
@@ -171,7 +174,7 @@ class Database(Placed):
         return await self.estate.get(DATABASES, f"{self.prefix}-database")
 
     async def refresh(self) -> None:
-        """As a person forces it."""
+        """Forces a refresh as a user would."""
         mark = {"metadata": {"annotations": {"force-sync": secrets.token_hex(4)}}}
         await self.estate.patch(EXTERNALS, f"{self.prefix}-credentials", mark)
 
@@ -189,14 +192,14 @@ class Database(Placed):
         return [one for kind in kinds for one in await self.estate.items(kind, selector)]
 
     async def claims(self) -> list[Object]:
-        """Whatever Lease beside the plane it holds."""
+        """The order's Leases in the plane's namespace."""
         leases = await self.estate.items("leases.coordination.k8s.io")
         return [one for one in leases if one["spec"].get("holderIdentity") == self.workflow_id]
 
     # -- MariaDB itself -------------------------------------------------------------------------------------------
 
     async def sql(self, data: dict[str, str], *statements: str) -> list[Any]:
-        """As the delivered user; by this machine's address, for there is no Service here."""
+        """Runs SQL as the delivered user. Uses the local address because the stack has no Services."""
 
         def work() -> list[Any]:
             port = self.stage.stack.ports["mariadb"]
@@ -221,7 +224,7 @@ class Database(Placed):
         return True
 
     async def users(self) -> set[str]:
-        """The SQL users that may do something in its schema."""
+        """The SQL users with privileges on the order's schema."""
         query = "SELECT User FROM mysql.db WHERE Db IN (%s, %s)"
         names = (self.effective, self.effective.replace("_", "\\_"))
         rows = await asyncio.to_thread(mariadb.execute, self.stage.stack, (query, names))
@@ -233,7 +236,7 @@ class Database(Placed):
 
 
 class Witness:
-    """What OpenBao was asked from now on, by its own audit log."""
+    """Reads OpenBao's audit log from now on."""
 
     def __init__(self, stage: Stage) -> None:
         self._file = openbao.audit_log(stage.stack)
@@ -244,7 +247,7 @@ class Witness:
         return [what for _, what in await self.moments(who, settle)]
 
     async def moments(self, who: str = US, settle: float = 0.3) -> list[tuple[float, str]]:
-        """The same, with when each was answered, in epoch seconds."""
+        """Like `asked`, with the time of each response in epoch seconds."""
         await asyncio.sleep(settle)
         found = []
         with self._file.open("rb") as log:
@@ -269,7 +272,7 @@ LOGIN, LOGOUT = "update auth/kubernetes/management/login", "update auth/token/re
 
 @asynccontextmanager
 async def sealed(stage: Stage) -> AsyncIterator[None]:
-    """OpenBao answers, and says that it is sealed."""
+    """Keeps OpenBao running but sealed."""
     await asyncio.to_thread(openbao.connection(stage.stack).client().sys.seal)
     try:
         yield
@@ -279,9 +282,11 @@ async def sealed(stage: Stage) -> AsyncIterator[None]:
 
 @asynccontextmanager
 async def estate(stage: Stage, *, tls: Object | None = None, keystone: Object | None = None) -> AsyncIterator[Estate]:
-    """A plane that assigns team-a and team-b here and team-a on the target; with it go its namespace and connection.
+    """A temporary plane with its own namespace and connection.
 
-    keystone  where its Keystone is, if not beside it
+    It assigns team-a and team-b on the management cluster, and team-a on the target cluster.
+
+    keystone  the placement of its Keystone, if not beside the plane
     """
     made = Estate(stage, f"db-{secrets.token_hex(3)}", openbao.connection(stage.stack).client())
     here, where = stage.stack, {"namespace": made.namespace}
@@ -329,7 +334,7 @@ async def estate(stage: Stage, *, tls: Object | None = None, keystone: Object | 
 
 
 async def _drop(made: Estate) -> None:
-    """What orders of it are still there goes first."""
+    """Removes the estate, starting with its remaining orders."""
     stage = made.stage
     for cluster in ("management", "target"):
         for namespace in ("team-a", "team-b"):

@@ -1,4 +1,4 @@
-"""External planes whose credential is spoilt, in the four ways that K-ORC's words are classed by (contracts 5)."""
+"""External planes with a broken credential, one for each of the four classes of K-ORC error."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from deploy.local.parts import keystone, planes
 from tests.e2e.stage import Object, Plane, Stage, condition, unique
 
 HINTS = ("'public'", "'RegionOne'", "spec.region", "external.endpointType")
-"""What a mismatch of the catalog names, so that people know what to compare."""
+"""The values that the message about a catalog mismatch must name."""
 
 
 @dataclass
 class Failing:
-    """A plane of a test's own that fails for one reason, until it is mended."""
+    """A test's own plane that fails for one reason until it is repaired."""
 
     stage: Stage
     reason: str
@@ -36,7 +36,7 @@ class Failing:
         return keystone.auth_url(self.stage.stack)
 
     async def spoil(self) -> None:
-        """Once its imports are resolved, so that they are not what fails."""
+        """Breaks the credential after the imports have resolved, so that they do not fail."""
         external = {"mode": "External", "external": {"authURL": self.url, "endpointType": "public"}}
         await self.stage.plane(self.plane, {"services": {"keystone": external}}, "team-b")
         await self._credential(self.clouds, self.ca)
@@ -45,7 +45,7 @@ class Failing:
         await self._credential(planes.clouds_yaml(self.stage.stack), _authority(self.stage))
 
     def is_said(self, said: Object, probe: Object | None) -> None:
-        """By a condition, with the words of K-ORC on the probe."""
+        """Checks that a condition reports the failure with K-ORC's message from the probe."""
         assert said["status"] == "False"
         assert said["message"].startswith(f"{self.url}: ")
         assert self.words in said["message"]
@@ -59,7 +59,7 @@ class Failing:
 
 
 async def each_failure(stage: Stage, folder: Path, act: Callable[[Failing], Awaitable[None]]) -> None:
-    """Does it on four planes, each failing in its own way, side by side."""
+    """Runs the test concurrently on four planes, one per failure."""
     wrong = secrets.token_urlsafe(24)
     stage.secrets.add(wrong)
     good, ca = planes.clouds_yaml(stage.stack), _authority(stage)
@@ -84,14 +84,14 @@ async def each_failure(stage: Stage, folder: Path, act: Callable[[Failing], Awai
 
 
 def nowhere() -> str:
-    """An address on which nobody listens."""
+    """An address with no listener."""
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         return f"https://127.0.0.1:{free.getsockname()[1]}/v3"
 
 
 def varied(clouds: str, **fields: str) -> str:
-    """The same cloud with other fields. K-ORC keeps its clients by this text, so a changed CA alone would not do."""
+    """The same cloud with changed fields. K-ORC caches clients by this text, so a new CA alone has no effect."""
     found = yaml.safe_load(clouds)
     found["clouds"]["admin"].update(fields)
     return yaml.safe_dump(found, sort_keys=False)

@@ -1,9 +1,9 @@
-"""The whole real stack with worker and watcher on it, once for all tests that need it, and orders that clean up.
+"""Fixtures for the shared real stack with worker and watcher, and for orders that are cleaned up.
 
-`tests/conftest.py` takes the fixtures in, so that the tests of other folders share the one instance.
+`tests/conftest.py` imports them, so that all folders share one instance.
 
-C5C3_E2E_INSTANCE   the instance's name (test); it stays up for the next run of pytest, `make test` begins anew.
-                    Processes that run tests side by side have one each, with their own name behind it.
+C5C3_E2E_INSTANCE   the instance's name (test). It stays up between pytest runs; `make test` starts a fresh one.
+                    Each parallel test process has its own instance, with the process's name as a suffix.
 """
 
 from __future__ import annotations
@@ -41,19 +41,19 @@ _NAME = os.environ.get("C5C3_E2E_INSTANCE", "test")
 
 
 def instance() -> str:
-    """The name of the one that this process' tests share."""
+    """The name of this process's instance."""
     return "-".join([_NAME, *filter(None, [os.environ.get("PYTEST_XDIST_WORKER")])])
 
 
 def instances() -> list[str]:
-    """All of them that there are, of whatever process."""
+    """The instances of all test processes."""
     there = {folder.name for folder in (stack.home() / "instances").glob("*")}
     return sorted(name for name in there if name == _NAME or name.startswith(f"{_NAME}-gw"))
 
 
 @pytest_asyncio.fixture(scope="session", loop_scope="session")
 async def real_stack() -> AsyncIterator[Stage]:
-    """The stage. A part that cannot be had is an error of every test, never a skip."""
+    """The stage. An unavailable part is a test error, never a skip."""
     traces: list[bytes] = []
     with collector(traces) as address, pytest.MonkeyPatch.context() as environment:
         environment.setenv("C5C3_STACK_OTLP", address)
@@ -62,28 +62,28 @@ async def real_stack() -> AsyncIterator[Stage]:
         client = await Client.connect(temporal.address(here), data_converter=pydantic_data_converter)
         async with KeystoneAPI(here) as api:
             stage = Stage(here, client, api, traces)
-            stage.provoke(began, time.time())  # a server that has just started refuses everybody for a moment
+            stage.provoke(began, time.time())  # a server briefly refuses all requests after it starts
             stage.secrets |= await asyncio.to_thread(_secrets, here)
             yield stage
 
 
 @pytest_asyncio.fixture(autouse=True)
 async def whole_again(request: pytest.FixtureRequest) -> AsyncIterator[None]:
-    """The shared stack is whole after every test."""
+    """Restores the shared stack after every test."""
     yield
     if isinstance(stage := getattr(request.node, "funcargs", {}).get("real_stack"), Stage):
         await _mend(stage)
 
 
 async def _mend(stage: Stage) -> None:
-    """Starts what a test has left dead, for it may have failed between a kill and its end."""
+    """Restarts dead parts, because a test may have failed after killing one."""
     here = stage.stack
     wanted = [part.name for part in stack.chosen((*PARTS, *PRODUCT)) if part.process(here) is not None]
     await stage.start(*(name for name in wanted if processes.running(here, name) is None and not stage.away[name]))
 
 
 def _secrets(here: Stack) -> set[str]:
-    """What the stack's bootstrap made secret, each by its value."""
+    """The secret values that the stack's bootstrap generated."""
     found = {keystone.admin_password(here), mariadb.root_password(here), operator.token_file(here).read_text()}
     for file in (here.folder / "kube").glob("*.kubeconfig"):
         for line in file.read_text().splitlines():
@@ -97,7 +97,7 @@ def _secrets(here: Stack) -> set[str]:
 
 @pytest_asyncio.fixture
 async def place(real_stack: Stage) -> AsyncIterator[Callable[..., Order]]:
-    """Makes orders that are not placed yet; what was placed is deleted afterwards, and must leave nothing behind."""
+    """A factory of unplaced orders. Placed orders are deleted afterwards and must leave nothing behind."""
     made: list[Order] = []
 
     def one(stem: str = "order", **where: object) -> Order:
@@ -115,7 +115,7 @@ async def place(real_stack: Stage) -> AsyncIterator[Callable[..., Order]]:
 
 @pytest_asyncio.fixture
 async def register(real_stack: Stage) -> AsyncIterator[Callable[..., Service]]:
-    """Makes KeystoneServices that are not placed yet; what was placed is deleted, and must leave nothing behind."""
+    """A factory of unplaced KeystoneServices. Placed orders are deleted afterwards and must leave nothing behind."""
     made: list[Service] = []
 
     def one(
@@ -127,7 +127,7 @@ async def register(real_stack: Stage) -> AsyncIterator[Callable[..., Service]]:
         catalog: Object | None = None,
         account: Object | Callable[[str], Object] | None = None,
     ) -> Service:
-        """`account` may be made of the order's name, for what has to be unique."""
+        """`account` may be a function of the order's name, for values that must be unique."""
         name = name or unique(stem)
         block = account(name) if callable(account) else account
         made.append(Service(real_stack, name, namespace, plane, catalog, block))

@@ -1,8 +1,7 @@
-"""What a test on the whole stack has of KeystoneServices: orders by the admin's hand, and what outsiders show of them.
+"""Places KeystoneServices as the administrator and observes them on the whole stack.
 
-Like `stage`, it asks the product nothing: names are computed anew from the contracts, and Keystone, OpenBao, Temporal
-and the API server tell how things are. What secret value it sees goes onto the stage's list of what must show up
-nowhere.
+As in `stage`, names are computed independently of the product. State comes from Keystone, OpenBao, Temporal and the API
+server. Every secret value that is read is added to the stage's list for the leak checks.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ RESOURCES = {kind: f"{kind.lower()}s.{KORC}" for kind in BESIDE_THE_PLANE} | {
 
 
 def slug(role: str) -> str:
-    """Contracts 4.6."""
+    """The form that a role's name takes in the names of children."""
     base = re.sub("[^a-z0-9]+", "-", role.lower()).strip("-")[:16]
     return f"{base}-{hashlib.sha256(role.encode()).hexdigest()[:8]}"
 
@@ -66,7 +65,7 @@ class Service(Placed):
     account: Object | None
     meta: Object = field(default_factory=dict)
 
-    # -- what it is called ----------------------------------------------------------------------------------------
+    # -- names ----------------------------------------------------------------------------------------------------
 
     @property
     def workflow_id(self) -> str:
@@ -106,31 +105,31 @@ class Service(Placed):
         meta = {**self.meta, "name": self.name, "namespace": self.namespace}
         return {"apiVersion": "c5c3.io/v1alpha1", "kind": "KeystoneService", "metadata": meta, "spec": spec}
 
-    # -- by the admin's hand --------------------------------------------------------------------------------------
+    # -- edits by the administrator -------------------------------------------------------------------------------
 
     async def edit(self, **spec: object) -> Object:
         """Merges into its spec: `edit(catalog=None)` removes the block."""
         return await kube.patch(self.stage.stack, "management", ORDERS, self.namespace, self.name, {"spec": spec})
 
     async def nudge(self) -> None:
-        """Asks for the next password as an operator does by hand: the managed User's annotation is emptied."""
+        """Requests a rotation manually, by emptying the managed User's annotation."""
         change = {"metadata": {"annotations": {GENERATION: ""}}}
         resource = RESOURCES["User"]
         await kube.patch(self.stage.stack, "management", resource, self.plane.namespace, f"{self.prefix}user", change)
 
-    # -- as the API server has it ---------------------------------------------------------------------------------
+    # -- state in the API server ----------------------------------------------------------------------------------
 
     async def conditions(self) -> dict[str, Object]:
         return {each["type"]: each for each in ((await self.live()) or {}).get("status", {}).get("conditions", [])}
 
     async def reads(self, block: str, *reasons: str, seconds: float = PATIENCE) -> Object:
-        """Waits until the block ("catalog", "account") reads one of these reasons, and answers its condition."""
+        """Waits until the block ("catalog", "account") has one of these reasons. Returns its condition."""
         type_ = f"{block.capitalize()}Ready"
         found = await until(self.live, lambda live: condition(live, type_).get("reason") in reasons, seconds)
         return condition(found, type_)
 
     async def is_ready(self, seconds: float = PATIENCE) -> Object:
-        """Waits until it is Ready for the generation that it has, and answers the order."""
+        """Waits until the order is Ready at its current generation, and returns it."""
 
         def holds(live: Object | None) -> bool:
             ready = condition(live, "Ready")
@@ -143,7 +142,7 @@ class Service(Placed):
         return found
 
     async def child(self, kind: str, suffix: str) -> Object | None:
-        """One child by the end of its name; those beside the order, too."""
+        """A child in either namespace, by name suffix."""
         beside_order = kind in ("PushSecret", "ExternalSecret") or suffix == "source"
         namespace = self.namespace if beside_order else self.plane.namespace
         return await kube.get(self.stage.stack, "management", RESOURCES[kind], namespace, f"{self.prefix}{suffix}")
@@ -164,7 +163,7 @@ class Service(Placed):
         """Everything that carries its labels, by `Kind/end of the name`; the claims by `Lease/name`."""
         found: dict[str, Object] = {}
         if len(self.name) > 63:
-            return found  # no object can carry such a label, nor can the server be asked for one
+            return found  # not a valid label value, on an object or in a selector
         selector = ",".join(f"{key}={value}" for key, value in self.labels.items())
         namespaces = dict.fromkeys((self.plane.namespace, self.namespace))
         where = [(kind, namespace) for kind in RESOURCES for namespace in namespaces]
@@ -176,7 +175,7 @@ class Service(Placed):
         return found
 
     async def children(self) -> set[str]:
-        """The same by name alone, without the claims and what External Secrets made (it copies our labels onto it)."""
+        """The children's names, without claims and without objects onto which External Secrets copied our labels."""
         return self.of_ours(await self.objects())
 
     def of_ours(self, objects: Object) -> set[str]:
@@ -185,7 +184,7 @@ class Service(Placed):
     # -- the secret values ----------------------------------------------------------------------------------------
 
     async def credentials(self) -> dict[str, str]:
-        """What was delivered."""
+        """The delivered credentials."""
         return decoded(await self.consumer())
 
     async def passwords(self) -> dict[int, str]:
@@ -202,7 +201,7 @@ class Service(Placed):
         return passwords
 
     async def stored(self, part: str = "data") -> Object | None:
-        """What OpenBao has at its key: the "data", or the "metadata" with every version."""
+        """The order's entry in OpenBao: "data", or "metadata" with every version."""
         bao = openbao.connection(self.stage.stack).client()
         found = await asyncio.to_thread(bao.read, f"kv-v2/{part}/{self.remote_key}")
         if not found:
@@ -216,16 +215,16 @@ class Service(Placed):
         await asyncio.gather(self.credentials(), self.passwords())
 
     async def logs_in(self) -> Object | None:
-        """The token's body that the delivered clouds.yaml gets of Keystone, or None when it is refused."""
+        """Logs in with the delivered clouds.yaml. Returns the token's body, or None if Keystone refuses."""
         clouds = (await self.credentials())["clouds.yaml"]
-        # Every plane here is over one Keystone, and only the stack's own has a name that is known on this machine.
+        # All planes share one Keystone, and only the host name of the stack's own plane resolves on this machine.
         theirs = f"{self.plane.name}-keystone.{self.plane.namespace}.svc"
         return await self.stage.keystone.login_with(clouds.replace(theirs, "cp-keystone.openstack.svc"))
 
     def _remember(self, data: dict[str, str]) -> None:
         self.stage.secrets |= {data[key] for key in ("password", "clouds.yaml") if data.get(key)}
 
-    # -- as Keystone has it ---------------------------------------------------------------------------------------
+    # -- state in Keystone ----------------------------------------------------------------------------------------
 
     async def service_rows(self) -> list[Object]:
         return await self.stage.keystone.services(name=self.service_name, type=(self.catalog or {})["serviceType"])
@@ -254,7 +253,7 @@ class Service(Placed):
             assert project_stays or await self.project_rows() == []
         await until(self.open_runs, lambda runs: not runs, 30)
 
-    # -- as Temporal has it ---------------------------------------------------------------------------------------
+    # -- state in Temporal ----------------------------------------------------------------------------------------
 
     async def events(self) -> int:
         """Events of all its runs so far."""
@@ -265,14 +264,14 @@ class Service(Placed):
         return total
 
     async def quiet(self, seconds: float = 2) -> None:
-        """Waits until the run rests: no new event for so long. The last news of a child may be folded for some."""
+        """Waits until the history has stopped growing. Coalescing may delay a child's last event by seconds."""
         length, still = -1, 0
         while still < 2 * seconds:
             await asyncio.sleep(0.5)
             now = (await self.handle.describe()).history_length
             length, still = (length, still + 1) if now == length else (now, 0)
 
-    # -- as the audit log has it ----------------------------------------------------------------------------------
+    # -- audit log ------------------------------------------------------------------------------------------------
 
     def asked(self, audit: Audit, mark: int) -> list[Request]:
         """Every request of worker and watcher since the mark that names this order or one of its children."""

@@ -21,7 +21,7 @@ Register = Callable[..., Service]
 
 REQUESTS_TO_READY, REQUESTS_TO_DELETE, EVENTS = 60, 30, 150
 RANKS = ("roleassignments", "roles", "endpoints", "services", "users", "projects")
-"""K-ORC's kinds in the order in which they are to be deleted (row S15)."""
+"""K-ORC's kinds in deletion order."""
 
 
 def whole(register: Register, namespace: str) -> Service:
@@ -87,7 +87,7 @@ async def _is_in_keystone(stage: Stage, service: Service, live: Object) -> None:
 
 
 async def _has_its_children(service: Service, live: Object) -> None:
-    """Exactly those of contracts 3.1, the probes gone; owner references beside the order and nowhere else."""
+    """Exactly the expected children exist, without probes. Only those beside the order have owner references."""
     objects = await until(service.objects, lambda found: not any("probe" in name for name in found), 10)
     roles = [f"{kind}-{slug(role)}" for role in ("member", "reader") for kind in ("Role/role", "RoleAssignment/assign")]
     assert service.of_ours(objects) == {
@@ -116,7 +116,7 @@ async def _has_its_children(service: Service, live: Object) -> None:
 
 
 async def _is_delivered(stage: Stage, service: Service) -> None:
-    """Contracts 3.1 and 3.2, byte for byte."""
+    """Checks the delivery byte for byte."""
     password = (await service.passwords())[1]
     assert len(password) == 43
     url, region = "http://cp-keystone.openstack.svc:5000/v3", keystone.REGION
@@ -265,7 +265,7 @@ async def test_each_block_serves_alone(register: Register) -> None:
 
 
 async def test_a_built_in_registration_of_a_plane_is_an_ordinary_order(real_stack: Stage, register: Register) -> None:
-    """As a plane writes it for Glance (contracts 2.4): in the service's namespace, labelled and owned by the plane."""
+    """As a plane writes it for Glance: in the service's namespace, labelled and owned by the plane."""
     await real_stack.keystone.ensure_role("service")
     service = register(
         name="cp-glance",

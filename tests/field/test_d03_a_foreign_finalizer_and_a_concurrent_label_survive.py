@@ -1,4 +1,4 @@
-"""D3: releasing an order strips our finalizer and nothing else, whoever writes the order at the same time."""
+"""Releasing an order removes only our finalizer, even with concurrent writers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""D4: an order can always be deleted: its plane not ready, gone in the same second, or its namespace going too."""
+"""An order can be deleted even if its plane is not ready or just deleted, or its namespace is terminating."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""D5: late news of an order that was released neither puts a finalizer back, nor a child, nor leaves a run open."""
+"""A late event of a released order restores no finalizer or child, and leaves no run open."""
 
 from __future__ import annotations
 

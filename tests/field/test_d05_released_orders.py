@@ -1,4 +1,4 @@
-"""D5, the watcher's part: news of an order that was released already starts no run and leaves none open."""
+"""The watcher starts no run, and leaves none open, for events of a released order."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""D6: killed between creating and recording, or an answer that never comes: one of everything, and no error left."""
+"""A crash between creating and recording, or a lost response, leaves no duplicates and no error."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""D7: a version that is too old, in the stream and on the request, loses nothing, and no request goes without one."""
+"""An expired resource version, in the stream or on the request, loses no event. Every request has a version."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""D8: a watch that is open and says nothing, between us and a real API server, is left behind within a known time."""
+"""An open but silent watch on a real API server is replaced within a bounded time."""
 
 from __future__ import annotations
 

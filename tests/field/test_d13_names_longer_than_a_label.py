@@ -1,4 +1,4 @@
-"""D13: a name that fits no label gets a stated reason, no hot loop and no child, and can still be deleted."""
+"""An order whose name fits no label reports a reason, has no hot loop or child, and can be deleted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""D14: Keystone compares names without case and accents, so a reserved name is reserved in every such spelling."""
+"""Keystone ignores case and accents in names, so a reserved name is reserved in every such spelling."""
 
 from __future__ import annotations
 

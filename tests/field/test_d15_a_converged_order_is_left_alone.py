@@ -1,4 +1,4 @@
-"""D15: nothing is written, asked or recorded while nothing changes; a storm of news folds into very few passes."""
+"""An unchanged order causes no requests or history. An event storm coalesces into few reconciliations."""
 
 from __future__ import annotations
 

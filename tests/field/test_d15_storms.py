@@ -1,4 +1,4 @@
-"""D15, the watcher's part: our own status write wakes nobody, and a storm over two hundred children folds."""
+"""The watcher ignores our own status writes and coalesces an event storm over two hundred children."""
 
 from __future__ import annotations
 

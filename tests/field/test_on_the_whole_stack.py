@@ -1,7 +1,4 @@
-"""Failures from the field that need K-ORC and Keystone themselves: D2, D6, D13, D14 and D15, for projects.
-
-Each test is named after what must hold; the numbers are those of the field reports.
-"""
+"""Failures from the field that need real K-ORC and Keystone, for projects."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Failures from the field that need K-ORC, External Secrets and Keystone: D1, D2, D6, D9, D13 and D14, for services.
-
-Each test is named after what must hold.
-"""
+"""Failures from the field that need real K-ORC, External Secrets and Keystone, for services."""
 
 from __future__ import annotations
 

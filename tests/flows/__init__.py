@@ -1,1 +1,1 @@
-"""The workflows as the worker runs them, on a Temporal server whose clock a test turns; only the world is made up."""
+"""Tests of the workflows on a real worker and a time-skipping Temporal server, with a fake world."""

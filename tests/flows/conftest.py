@@ -1,6 +1,6 @@
-"""A Temporal dev server whose clock can be turned per workflow, and a worker built as the product builds it.
+"""A Temporal dev server that can skip time per workflow, and a worker built as in the product.
 
-The server skips time only when it is told to (`Flow.pass_time`); between that its clock is the wall's.
+Time is skipped only by `Flow.pass_time`. Otherwise the server follows the wall clock.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ async def clock_server() -> AsyncIterator[WorkflowEnvironment]:
 
 @pytest_asyncio.fixture(scope="session", loop_scope="session")
 async def clock_env() -> AsyncIterator[WorkflowEnvironment]:
-    """A dev server that can skip time. It is told to by the workflow, so tests may share it."""
+    """A dev server that skips time per workflow, so tests can share it."""
     async with clock_server() as env:
         yield env
 
@@ -76,11 +76,11 @@ async def serving(
     workflows: Sequence[type] = REGISTRY.workflows,
     after: Flow | None = None,
 ) -> AsyncIterator[Flow]:
-    """A worker for that world's order.
+    """A worker for the world's order.
 
-    gate       holds its runs at their end
-    workflows  what the worker serves, where it is not what the product does
-    after      serves on where that flow's worker, stopped meanwhile, left off
+    gate       blocks runs as they end
+    workflows  workflows to serve instead of the product's
+    after      a flow whose stopped worker this one replaces
     """
     client = env.client
     if gate is not None:

@@ -1,6 +1,6 @@
-"""The made-up world of a MariaDBDatabase: what its steps find is a test's to dictate.
+"""The fake world of a MariaDBDatabase. The test sets the results of its steps.
 
-The shared steps are the product's own, as in `tests.flows.world`, and so are the gates.
+Shared steps and gates are the product's, as in `tests.flows.world`.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def waits(reason: str, type_: str = reasons.DATABASE_READY, requeue_after: float
 
 
 class DatabaseWorld(World):
-    """One order. `database` and `parcel` are what its steps find next."""
+    """One order. `database` and `parcel` are the next results of its steps."""
 
     order_kind = MARIADB_DATABASE
     finalizer = manifests.FINALIZER
@@ -57,7 +57,7 @@ class DatabaseWorld(World):
 
 
 class FakeDatabase(Dictated):
-    """MariaDBDatabases that find what the world says."""
+    """Steps that return the results set in the world."""
 
     _world: DatabaseWorld
 

@@ -1,4 +1,4 @@
-"""One order's workflow as a test drives it: ring, turn the clock, and read what the server recorded."""
+"""Drives one order's workflow: signals it, skips time and reads its history."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _RETRY = RetryPolicy(initial_interval=timedelta(milliseconds=100), maximum_inter
 
 
 class Flow:
-    """Rings as the watcher does: a start with a signal, so that a missing run is started and a running one is rung."""
+    """Uses signal-with-start, like the watcher."""
 
     def __init__(self, env: WorkflowEnvironment, world: World, queue: str) -> None:
         self.env = env
@@ -44,7 +44,7 @@ class Flow:
         return self.env.client.get_workflow_handle(self.world.ref.workflow_id)
 
     async def send_signal(self, *, retried: bool = True, run_state: RunState | None = None) -> None:
-        """carry  what a run that is started hears of the one before it, as if that one had handed over"""
+        """Signals the workflow. A newly started run receives `run_state`, as if it had continued as new."""
         await self.env.client.start_workflow(
             self.world.ref.kind,
             args=[run_state] if run_state else [],
@@ -72,11 +72,11 @@ class Flow:
         return str(metadata.current_details)
 
     async def pass_time(self, **units: float) -> None:
-        """Turns this workflow's clock, or as far as its last run goes."""
+        """Advances this workflow's clock, at most until its last run ends."""
         await self.env.fast_forward(self.handle, timedelta(**units))
 
     async def settled(self) -> PendingActivityInfo:
-        """The look that the order waits with, between two of its attempts."""
+        """Returns the polling activity once it is between two attempts."""
         found: list[PendingActivityInfo] = []
 
         async def waits() -> bool:
@@ -92,7 +92,7 @@ class Flow:
         return found[0]
 
     async def idle(self, passes: int) -> None:
-        """Until so many passes have begun, and the run waits for a ring alone."""
+        """Waits until this many reconciliations have begun and the run only waits for a signal."""
 
         async def rests() -> bool:
             raw = (await self.handle.describe()).raw_description
@@ -109,7 +109,7 @@ class Flow:
         await until(over)
 
     async def events(self, run_id: str | None = None) -> list[HistoryEvent]:
-        """The history without what turning the clock adds to it."""
+        """The history without the events that time skipping adds."""
         handle = self.env.client.get_workflow_handle(self.world.ref.workflow_id, run_id=run_id)
         return [event async for event in handle.fetch_history_events() if event.event_type not in _CLOCK]
 
@@ -124,7 +124,7 @@ class Flow:
         return histories
 
     async def waits(self) -> list[Wait]:
-        """What every look of the current run waited for, in order."""
+        """The wait of each poll of the current run, in order."""
         events = await self.events()
         scheduled = [
             event.activity_task_scheduled_event_attributes
@@ -146,7 +146,7 @@ class Flow:
 
 
 async def until(condition: Callable[[], Any], patience: float = PATIENCE) -> None:
-    """Until the condition, a function or a coroutine function, holds."""
+    """Waits until the predicate, sync or async, holds."""
     end = asyncio.get_running_loop().time() + patience
     while True:
         holds = condition()

@@ -1,6 +1,6 @@
-"""Holds a workflow at the moment it ends a run, so that a test can ring it exactly then.
+"""Blocks a workflow as it ends a run, so that a test can signal it at that moment.
 
-The run's last word is made and Temporal does not have it yet: what arrives meanwhile is what must not be missed.
+The final command exists but has not reached Temporal. A signal that arrives then must not be lost.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ IsLastWord = Callable[[Payload], bool]
 
 
 class Gate(PayloadCodec):
-    """Every payload passes as it is; a shut gate holds the one that is a run's last word until it is opened."""
+    """Leaves payloads unchanged. While shut, it blocks a run's final payload."""
 
     def __init__(self, is_last_word: IsLastWord) -> None:
         self._is_last_word = is_last_word

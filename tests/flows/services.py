@@ -1,6 +1,6 @@
-"""The made-up world of a KeystoneService: its steps' findings are a test's to dictate, its password generation is kept.
+"""The fake world of a KeystoneService. It tracks the password generation; the test sets the steps' results.
 
-The shared steps are the product's own, as in `tests.flows.world`, and so are the gates.
+Shared steps and gates are the product's, as in `tests.flows.world`.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def waits(type_: str, reason: str, message: str = "for K-ORC", requeue_after: fl
 
 
 class ServiceWorld(World):
-    """One registration. `catalog`, `account` and `published` are what its steps find next."""
+    """One registration. `catalog`, `account` and `published` are the next results of its steps."""
 
     order_kind = KEYSTONE_SERVICE
     finalizer = manifests.FINALIZER
@@ -48,7 +48,7 @@ class ServiceWorld(World):
         self.published: Finding = provisioned()
         self.nudge: Exception | None = None
         self.generation = 1
-        """Of the password that the User refers to; 0 while there is no User."""
+        """The password generation that the User refers to, or 0 without a User."""
         self.nudged = False
         self.tasks: list[tuple[str, StepInput]] = []
         super().__init__(name)
@@ -78,7 +78,7 @@ class ServiceWorld(World):
 
 
 class FakeService(Dictated):
-    """KeystoneServices that find what the world says."""
+    """Steps that return the results set in the world."""
 
     _world: ServiceWorld
 

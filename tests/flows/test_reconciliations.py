@@ -191,7 +191,7 @@ async def test_a_paused_order_is_only_reported(serve: Serve) -> None:
 
 
 async def test_a_paused_plane_stays_hidden_from_the_unassigned(serve: Serve) -> None:
-    """Else an order on a target cluster could ask which planes there are (contracts 4.11)."""
+    """Otherwise an order on a target cluster could discover which planes exist."""
     worlds = World("hidden", cluster="edge-1"), World("hidden", cluster="edge-2")
     worlds[0].plane(assigned=False, annotations={PAUSED: "true"})
     worlds[1].management.objects = {k: v for k, v in worlds[1].management.objects.items() if k[0] != "controlplanes"}
@@ -259,7 +259,7 @@ async def test_a_gate_reads_on_the_condition_and_creates_nothing(serve: Serve) -
 
 
 async def test_what_a_step_does_not_say_is_kept(serve: Serve) -> None:
-    """Frozen after it was served: the fields stay, the condition changes (P13)."""
+    """An order frozen after provisioning keeps its status fields. Only the condition changes."""
     world = World("kept")
     async with serve(world) as flow:
         await flow.send_signal()

@@ -1,4 +1,4 @@
-"""Waiting: it costs no history, says what it waits for, looks when the contracts say, and pauses longer in trouble."""
+"""Waiting adds no history, reports its cause, polls at set intervals and backs off after errors."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""A made-up world under the real shared steps: clusters as dictionaries, and a kind whose findings a test dictates.
+"""A fake world for the real shared steps: clusters are dictionaries, and the test sets the kind's results.
 
-`Orders` (admit, examine, report, release, settle) is the product's own. Of `KeystoneProject` only its two steps that
-talk to K-ORC are replaced: what they find is `World.find` and `World.left`.
+`Orders` (admit, examine, report, release, settle) is the product's. Only the two steps of `KeystoneProject` that use
+K-ORC are replaced. Their results are `World.find` and `World.left`.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class FakeCluster:
         self.reads: dict[str, int] = {}
         self.writes: list[str] = []
         self.refuse: dict[str, ClusterError] = {}
-        """What a request answers instead, by `get controlplanes`, `patch keystoneprojects` and so on."""
+        """Errors to raise, by request: `get controlplanes`, `patch keystoneprojects` and so on."""
 
     def put(self, kind: Kind, body: Object) -> Object:
         self._version += 1
@@ -92,38 +92,38 @@ _PRECONDITIONS = ("uid", "resourceVersion")
 
 
 class World:
-    """One order and everything around it. A test changes the attributes; the workflow sees what they say next."""
+    """One order and its surroundings. The workflow sees changed attributes in its next step."""
 
     order_kind: ClassVar[Kind] = KEYSTONE_PROJECT
     finalizer: ClassVar[str] = manifests.FINALIZER
     steps: ClassVar[tuple[str, ...]] = ("provision_project", "remove_project")
-    """The kind's own, by name."""
+    """The names of the kind's own steps."""
 
     def __init__(self, name: str, *, cluster: str = "") -> None:
         self.ref = OrderRef(kind=self.order_kind.kind, cluster=cluster, namespace="team-a", name=name)
         self.management = FakeCluster()
         self.home = FakeCluster() if cluster else self.management
         self.names: tuple[str, ...] = (cluster,)
-        """Under which the order's cluster is registered, the oldest first."""
+        """The registered names of the order's cluster, oldest first."""
         self.find: Decision | Exception = provisioned(name)
         self.remove: Removal | Exception = Removal()
         self.hold: Mapping[str, Hook] = {}
-        """What happens inside a step when its work is done, before it answers, by the step's name."""
+        """Hooks that run after a step's work and before it returns, by step name."""
         self.provision: Callable[[StepInput], Awaitable[Outcome]] | None = None
         self.take_down: Callable[[StepInput], Awaitable[Removal]] | None = None
-        """What the kind's two steps do instead of answering `find` and `remove`."""
+        """Replacements for the kind's two steps, which otherwise return `find` and `remove`."""
         self.calls: list[str] = []
         self.running: set[str] = set()
         self.overlaps: list[tuple[str, ...]] = []
-        """Steps that ran at the same time; a look, which only reads, may."""
+        """Steps that ran concurrently. Polls may overlap because they only read."""
         self.looks = 0
         self.at_rest = False
-        """Whether a look of `admit` is enough for an order that was Ready; without it every pass runs the steps."""
+        """Whether the check in `admit` suffices for a Ready order. Otherwise every reconciliation runs the steps."""
         self.reports: list[dict[str, Any]] = []
         self.plane()
         self.order()
 
-    # -- what a test changes ----------------------------------------------------------------------------------
+    # -- changes ----------------------------------------------------------------------------------------------
 
     gated_by: ClassVar[str] = "AdminCredentialReady"
     """The plane's condition that lets the kind's orders through."""
@@ -136,7 +136,7 @@ class World:
         self.management.put(CONTROL_PLANE, body)
 
     def plane_spec(self, assigned: bool) -> dict[str, Any]:
-        """What the plane says of the order's namespace."""
+        """The part of the plane's spec that concerns the order's namespace."""
         cluster = {"targetClusterRef": {"name": self.ref.cluster}} if self.ref.cluster else {}
         return {"namespaceAssignments": [{"namespace": self.ref.namespace, **cluster}] if assigned else []}
 
@@ -157,7 +157,7 @@ class World:
         )
 
     def declared(self) -> dict[str, Any]:
-        """What the order's spec says beside its plane."""
+        """The order's spec without the plane reference."""
         return {}
 
     def touch(self, **metadata: Any) -> None:
@@ -167,7 +167,7 @@ class World:
         self.home.put(self.order_kind, {**live, "metadata": {**live["metadata"], **metadata}})
 
     def delete(self) -> None:
-        """What `kubectl delete` does to it."""
+        """Acts like `kubectl delete`."""
         live = self.live
         assert live is not None
         if live["metadata"]["finalizers"]:
@@ -185,7 +185,7 @@ class World:
     def left(*words: str) -> Removal:
         return Removal(left=words)
 
-    # -- what a test looks at ---------------------------------------------------------------------------------
+    # -- observations -----------------------------------------------------------------------------------------
 
     @property
     def live(self) -> Object | None:
@@ -199,7 +199,7 @@ class World:
     def count(self, step: str) -> int:
         return self.calls.count(step)
 
-    # -- what the worker runs ---------------------------------------------------------------------------------
+    # -- activities -------------------------------------------------------------------------------------------
 
     def kind(self) -> StepRunner:
         """The product's kind, with the steps that leave this process replaced."""
@@ -212,7 +212,7 @@ class World:
         return [self._watched(step) for step in (*shared, *(getattr(kind, name) for name in self.steps))]
 
     def _watched(self, step: Callable[..., Awaitable[Any]]) -> Callable[..., Any]:
-        """The step, noted when it begins, with the test's hook before its answer."""
+        """Wraps a step to record its start and to run the test's hook before it returns."""
         name = getattr(activity._Definition.from_callable(step), "name", step.__name__)
 
         async def watched(argument: Any) -> Any:
@@ -255,13 +255,13 @@ class FakeClusters:
 
 
 class Dictated(StepRunner):
-    """What the made-up steps of every kind do. Gates, conditions and finalizers are the product's kind's own."""
+    """Base of every kind's fake steps. Gates, conditions and finalizers are the product's."""
 
     registry = REGISTRY
     _world: World
 
     def looked(self, outcome: Outcome, *, due: bool = False) -> CheckResult:
-        """`admit` looks at an order that was Ready; that it is at rest is the test's to say."""
+        """The check that `admit` runs on a Ready order. The test decides whether the order is up to date."""
         if activity.info().activity_type == "admit":
             return CheckResult(outcome, due=not self._world.at_rest)
         self._world.looks += 1
@@ -273,7 +273,7 @@ class Dictated(StepRunner):
 
 
 class FakeProject(Dictated):
-    """KeystoneProjects that find what the world says."""
+    """Steps that return the results set in the world."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -292,14 +292,14 @@ class FakeProject(Dictated):
 
 
 def raised(finding: Finding | Exception) -> Finding:
-    """What a test dictates: an answer, or what it fails with."""
+    """Returns a scripted result, or raises it if it is an error."""
     if isinstance(finding, Exception):
         raise finding
     return finding
 
 
 def found(finding: Finding | Exception) -> Finding:
-    """The same, from within a step."""
+    """Like `raised`, for use inside a step."""
     with at_boundary():
         return raised(finding)
 
@@ -318,7 +318,7 @@ def waiting(message: str, *, reason: str = reasons.WAITING, requeue_after: float
 
 
 class Stop:
-    """A place inside a step where the workflow stands until the test lets it go on."""
+    """A point at which a step blocks until the test releases it."""
 
     def __init__(self) -> None:
         self._reached = asyncio.Event()

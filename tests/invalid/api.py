@@ -1,6 +1,6 @@
-"""A bare client for one API server: status code and body of each request, nothing interpreted.
+"""A minimal API server client that returns raw status codes and bodies.
 
-The corpus asks for what ordinary clients hide: the Status of a refusal, and the Table that `kubectl get` prints.
+The corpus needs two things that ordinary clients hide: a refusal's Status and the Table that `kubectl get` prints.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ import yaml
 Object = dict[str, Any]
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 APPLY = "application/apply-patch+yaml"
-# The stack installs the same files under this name; another name would leave fields that nobody removes.
+# The stack applies the same files under this name. Another manager would leave stale fields.
 FIELD_MANAGER = "c5c3-stack"
 
 
@@ -99,7 +99,7 @@ class Api:
                 response = connection.getresponse()
                 return Answer(response.status, json.loads(response.read() or b"{}"))
             except (OSError, http.client.HTTPException):
-                # The server closed an idle connection; once is no failure.
+                # The server closed an idle connection. Retry once.
                 self.close()
                 if attempt == 2:
                     raise
@@ -119,7 +119,7 @@ class Api:
         name = definition["metadata"]["name"]
         path = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}"
         before = self.request("GET", path)
-        # Asked first without a write: an unchanged definition is left alone, with what its installer put on it.
+        # Dry run first, so that an unchanged definition keeps its installer's additions.
         applied = self.apply(path, definition, dryRun="All")
         assert applied.ok, f"{name} is not a valid definition: {applied.message}"
         changed = not before.ok or before.body["metadata"]["generation"] != applied.body["metadata"]["generation"]
@@ -133,7 +133,7 @@ class Api:
             assert time.monotonic() < deadline, f"{name} is not served after 20 s"
             time.sleep(0.1)
         if before.ok and changed:
-            # A changed schema takes effect a moment after it is stored, and nothing tells when.
+            # A changed schema takes effect shortly after it is stored, with no observable signal.
             time.sleep(2)
 
     def guard(self, policies: Sequence[Object]) -> None:
@@ -149,7 +149,7 @@ class Api:
             after = applied.body["metadata"]["generation"]
             changed |= not before.ok or before.body["metadata"]["generation"] != after
         if changed:
-            # As with a schema, nothing tells when.
+            # As with a schema, there is no signal to wait for.
             time.sleep(2)
 
 

@@ -1,4 +1,4 @@
-"""The API server that the corpus speaks to, with our definitions installed, and a namespace for it."""
+"""The API server for the corpus, with our definitions installed, and a namespace."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def policies() -> list[Object]:
 
 @pytest_asyncio.fixture(scope="session", loop_scope="session")
 async def unserved(api_stack: Stack) -> Stack:
-    """No program of ours is running: one would put its finalizer on what the corpus places and deletes at once."""
+    """Stops our programs, which would add finalizers to the corpus's short-lived objects."""
     await alone(api_stack)
     return api_stack
 
@@ -54,7 +54,7 @@ def api(unserved: Stack, tmp_path_factory: pytest.TempPathFactory) -> Iterator[A
 
 @pytest.fixture(scope="session")
 def target_api(api_stack: Stack, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Api]:
-    """The target cluster, with what is installed there: the order kinds that are served there alone."""
+    """The target cluster, with only the order kinds that are served there."""
     api = Api(kube.kubeconfig(api_stack, "target"), tmp_path_factory.mktemp("corpus-target"))
     for one in load(*manifests("target")):
         if one["kind"] == "CustomResourceDefinition":

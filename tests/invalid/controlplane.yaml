@@ -1,4 +1,4 @@
-# The subset of deploy/crds/upstream. In the reference some of these rules are a webhook's; here they are CEL like the rest.
+# The subset in deploy/crds/upstream. The reference operator checks some of these rules in a webhook; here all are CEL.
 plural: controlplanes
 base:
   apiVersion: c5c3.io/v1alpha1

@@ -1,10 +1,12 @@
-"""The corpus: for each kind a base that is admitted, and mutations of one aspect each with what must become of them.
+"""The admission corpus: per kind a valid base, and mutations of one aspect each with their expected outcome.
 
-A file reads top to bottom: `base`, then the waves. `create` mutates the base and creates it; `update` stores the base
-(with the case's `stored` changes) and mutates that; `status` does the same through the status subresource. A case says
-`set` and `unset` (dotted paths; numbers index lists) and either `refused`, a part of the message, with the `field` that
-is named, or `admitted`, with `reads` for what is then on the object (null: nothing there). `!times [3, x]` is xxx,
-`!times [3, x, y-]` is y-xxx, `!numbered [2, n-{}]` is [n-0, n-1].
+A file has `base` and then groups of cases. `create` mutates the base and creates it. `update` stores the base (with the
+case's `stored` changes) and mutates that. `status` does the same through the status subresource.
+
+A case has `set` and `unset` (dotted paths; numbers index lists). Its outcome is either `refused`, a part of the
+message, with the named `field`, or `admitted`, with the resulting values in `reads` (null: absent).
+
+`!times [3, x]` is xxx, `!times [3, x, y-]` is y-xxx, `!numbered [2, n-{}]` is [n-0, n-1].
 """
 
 from __future__ import annotations
@@ -88,7 +90,7 @@ def mutated(start: Object, changes: Object, gone: tuple[str, ...]) -> Object:
 
 
 def look(start: Object, path: str) -> Any:
-    """What is at a dotted path, or None."""
+    """The value at a dotted path, or None."""
     here: Any = start
     for part in path.split("."):
         if isinstance(here, list):

@@ -43,7 +43,7 @@ update:
   - {case: another reference name, set: {spec.controlPlaneRef.name: other}, refused: "controlPlaneRef.name is immutable; delete and re-create the KeystoneProject to move it to another ControlPlane", field: spec.controlPlaneRef}
   - {case: another reference namespace, set: {spec.controlPlaneRef.namespace: other}, refused: "controlPlaneRef.namespace is immutable; delete and re-create the KeystoneProject to move it to another ControlPlane", field: spec.controlPlaneRef}
   - {case: a reference namespace removed, unset: [spec.controlPlaneRef.namespace], refused: controlPlaneRef.namespace is immutable, field: spec.controlPlaneRef}
-  # The order's own namespace, spelled out, means the same and is still another declared value.
+  # Spelling out the order's own namespace keeps the meaning but changes the declared value.
   - {case: a reference namespace added, stored: {spec.controlPlaneRef: {name: cp}}, set: {spec.controlPlaneRef.namespace: corpus}, refused: controlPlaneRef.namespace is immutable, field: spec.controlPlaneRef}
   - {case: the effective project name materialised, set: {spec.projectName: reporting}, admitted: true}
   - {case: the effective project name left to the default again, stored: {spec.projectName: reporting}, unset: [spec.projectName], admitted: true}

@@ -1,5 +1,5 @@
-# The numbers in the names are those of the reference's own corpus (contracts 10.4). What was a webhook's there is CEL here, so the fields
-# and the words are the schema's throughout. The freeze of controlPlaneRef.namespace is a policy's: its refusal names no field.
+# Numbered cases come from the reference operator's corpus. Its webhook rules are CEL here, so fields and messages are
+# the schema's. A policy freezes controlPlaneRef.namespace, and its refusal names no field.
 plural: keystoneservices
 base: &base
   apiVersion: c5c3.io/v1alpha1
@@ -99,7 +99,7 @@ update:
   - {case: nothing changed, admitted: true}
   - {case: 14 a label, set: {metadata.labels: {a: b}}, admitted: true}
   - {case: a finalizer, set: {metadata.finalizers: [c5c3.io/keystoneservice-teardown]}, admitted: true}
-  # What may change
+  # Mutable fields
   - {case: consent in both blocks, set: {spec.catalog.adopt: true, spec.account.adopt: true}, admitted: true}
   - {case: another URL, set: {spec.catalog.endpoints.0.url: "http://elsewhere:9292"}, admitted: true}
   - {case: another interface, set: {spec.catalog.endpoints.0.interface: internal}, admitted: true}
@@ -117,7 +117,7 @@ update:
   # Value rules hold on an update, too
   - {case: a comma added to a role, set: {spec.account.roles.0: "a,b"}, refused: should match, field: "spec.account.roles[0]"}
   - {case: a URL that loses its host, set: {spec.catalog.endpoints.0.url: "https://:9292"}, refused: url must be an absolute http or https URL with a host, field: "spec.catalog.endpoints[0].url"}
-  # controlPlaneRef; what means the object's own namespace is another test's
+  # controlPlaneRef; test_own_namespace.py covers references to the object's own namespace
   - {case: 15 another reference name, set: {spec.controlPlaneRef.name: other}, refused: "controlPlaneRef.name is immutable; delete and re-create the KeystoneService to move it to another ControlPlane", field: spec.controlPlaneRef}
   - {case: 16 another reference namespace, set: {spec.controlPlaneRef.namespace: other}, refused: "controlPlaneRef.namespace is immutable; delete and re-create the KeystoneService to move it to another ControlPlane", field: ""}
   - {case: a reference namespace removed, unset: [spec.controlPlaneRef.namespace], refused: controlPlaneRef.namespace is immutable, field: ""}

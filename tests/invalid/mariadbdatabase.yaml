@@ -19,7 +19,7 @@ create:
   - {case: a schema name beyond ASCII, set: {spec.databaseName: ünïcode}, refused: should match, field: spec.databaseName}
   - {case: a schema name that is no string, set: {spec.databaseName: 7}, refused: must be of type string, field: spec.databaseName}
   - {case: a schema name with capitals and an underscore, set: {spec.databaseName: Tenant_1}, admitted: true}
-  # Whether a schema is reserved is found out when it is served: the plane's own is not known here.
+  # Reserved schemas are detected during reconciliation, because admission cannot read the plane.
   - {case: a schema of the server's own, set: {spec.databaseName: mysql}, admitted: true}
   # metadata.name
   - {case: a name of 63 bytes, set: {metadata.name: !times [63, a]}, admitted: true}

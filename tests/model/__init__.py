@@ -1,1 +1,1 @@
-"""One rule, tried by random stories: what is not the order's stays as it is, and what is the order's goes with it."""
+"""Random stories test one invariant: an order leaves foreign resources alone and removes all of its own."""

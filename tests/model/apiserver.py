@@ -1,7 +1,7 @@
-"""An API server in memory, as far as the product depends on one: versions, finalizers, preconditions, who owns a field.
+"""An in-memory API server with the features the product needs: versions, finalizers, preconditions, field owners.
 
-It stands behind `Cluster`, so the product's own requests reach it. What is stored is never changed in place: what was
-read stays as it was.
+It sits behind `Cluster` and receives the product's real requests. Stored objects are never mutated, so a later write
+does not change the result of a read.
 """
 
 from __future__ import annotations
@@ -30,13 +30,13 @@ Leaves = dict[Path, Any]
 _IDENTITY = ("name", "namespace", "uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp",
              "managedFields")  # fmt: skip
 _KEYED = {"finalizers": lambda item: item, "ownerReferences": lambda item: item["uid"]}
-"""Lists of metadata of which each item has an owner of its own."""
+"""Metadata lists whose items are owned separately."""
 
 
 class Server(Cluster):
-    """One API server with nothing in it.
+    """An initially empty API server.
 
-    objects  what is stored, by place
+    objects  the stored objects, by place
     version  grows with every change
     """
 
@@ -135,7 +135,7 @@ class Server(Cluster):
             except TimeoutError:
                 return
 
-    # -- what is stored ------------------------------------------------------------------------------------------
+    # -- storage -------------------------------------------------------------------------------------------------
 
     def _select(self, kind: Kind, namespace: str | None, query: Mapping[str, str]) -> list[tuple[Place, Object]]:
         return [each for each in self.objects.items() if _selected(*each, kind, namespace, query)]
@@ -151,7 +151,7 @@ class Server(Cluster):
         )
 
     def _store(self, place: Place, body: Object, manager: tuple[str, str]) -> Object:
-        """Takes the object as it is to be. One that is as it was gets no new version."""
+        """Stores the object. An unchanged object keeps its version."""
         live = self.objects.get(place)
         before, after = _leaves(live or {}), _leaves(body)
         changed = {path for path, value in after.items() if before.get(path, _leaves) != value}
@@ -176,7 +176,7 @@ class Server(Cluster):
         return stored
 
     def _apply(self, kind: Kind, place: Place, body: Object, manager: str, *, force: bool) -> Object:
-        """What the manager declared before and declares no more goes, unless somebody else has set it as well."""
+        """Removes fields that the manager no longer declares, unless another manager also owns them."""
         live, me = self.objects.get(place), (manager, "Apply")
         if live is None:
             if (body.get("metadata") or {}).get("uid"):
@@ -229,8 +229,11 @@ class Server(Cluster):
         self._moved = asyncio.Event()
 
     def collect(self) -> None:
-        """The garbage collector's round: what has lost all of its owners goes, and in a foreground deletion what blocks
-        its owner goes before it (Kubernetes, pkg/controller/garbagecollector/garbagecollector.go)."""
+        """One round of garbage collection.
+
+        Objects that lost all owners are deleted. In a foreground deletion, blocking dependents go before their owner
+        (Kubernetes, pkg/controller/garbagecollector/garbagecollector.go).
+        """
         alive = {live["metadata"]["uid"]: live["metadata"] for live in self.objects.values()}
         blocking = set[str]()
         for place, live in list(self.objects.items()):
@@ -288,7 +291,7 @@ def _merged(live: Any, patch: Any) -> Any:
 
 
 def _leaves(body: Object) -> Leaves:
-    """An object's fields without what names it."""
+    """An object's fields, except those that identify it."""
     meta = {key: value for key, value in (body.get("metadata") or {}).items() if key not in _IDENTITY}
     for key in _KEYED.keys() & meta.keys():
         meta[key] = {_KEYED[key](item): [item] for item in meta[key] or []}

@@ -1,6 +1,6 @@
-"""Time that costs nothing: a loop that does not wait but moves the clock, which the product reads as its own.
+"""Virtual time: the event loop advances the product's clock instead of waiting.
 
-A story of hours runs in milliseconds, and the same story always takes the same times.
+A story of hours runs in milliseconds, with deterministic timing.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _READERS = ("activities.", "workflows.", "tests.")
 
 
 class _Clock(selectors.DefaultSelector):
-    """What the loop sleeps in. Where nothing is to be read, the time that it would wait has passed at once."""
+    """The loop's selector. With nothing to read, it advances the clock by the timeout."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -41,7 +41,7 @@ class _Clock(selectors.DefaultSelector):
 
 
 def run(story: Coroutine[Any, Any, Answer]) -> Answer:
-    """Runs it to its end on a loop and a clock of its own."""
+    """Runs a coroutine to completion on its own loop and clock."""
     clock = _Clock()
     with _read_from(clock), asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(clock)) as runner:
         return runner.run(story)
@@ -49,7 +49,7 @@ def run(story: Coroutine[Any, Any, Answer]) -> Answer:
 
 @contextlib.contextmanager
 def _read_from(clock: _Clock) -> Iterator[None]:
-    """`time.monotonic` and `datetime.now` of the product and of its tests tell the clock's time."""
+    """Points `time.monotonic` and `datetime.now` at the clock, in the product and its tests."""
 
     class Datetime(datetime.datetime):
         @classmethod

@@ -16,7 +16,7 @@ SCHEMA = "invoices"
 
 
 class Databases(Story):
-    """Orders for the schema invoices. The first one's goes with it, the second one's stays."""
+    """Orders for the schema `invoices`. The first deletes its schema, the second retains it."""
 
     kind = MARIADB_DATABASE
 
@@ -78,7 +78,7 @@ class Databases(Story):
 
     @event("somebody deletes the Database of {!r}", *Story.orders)
     async def child_is_deleted(self, name: str) -> None:
-        """What is in the schema then is theirs to lose: mariadb-operator drops it."""
+        """Losing the data is expected here, because mariadb-operator drops the schema."""
         child, there = f"{manifests.prefix(self.ref(name))}database", self.mariadb.schemas.get(SCHEMA)
         live = await self.admin.get(DATABASE, self.plane, child)
         if live is not None and there is not None and there.maker == order_of(child) and self.mariadb.up:

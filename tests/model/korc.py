@@ -1,4 +1,4 @@
-"""Keystone, and K-ORC over it: what it takes over, what it deletes, and when it gives up, by its version's rules."""
+"""A model of Keystone and of each K-ORC version's rules for adoption, deletion and terminal errors."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class Taken(Exception):
 
 @dataclass
 class Resource:
-    """What exists in Keystone.
+    """A Keystone resource.
 
     maker  the K-ORC object that it was made for, or the person who made it
     """
@@ -53,9 +53,9 @@ class Resource:
 
 @dataclass
 class Keystone:
-    """What exists, by id.
+    """Resources by id.
 
-    trespasses  what was changed or deleted for another than it was made for
+    trespasses  changes and deletions that did not come from the resource's maker
     """
 
     rows: dict[str, Resource] = field(default_factory=dict)
@@ -86,7 +86,7 @@ class Keystone:
         row.fields = fields
 
     def delete(self, id_: str, by: str) -> None:
-        """What is part of it goes with it: a user's roles, a service's endpoints."""
+        """Cascades to a user's roles and a service's endpoints."""
         self._answer()
         self._note("deletes", id_, by)
         del self.rows[id_]
@@ -105,7 +105,7 @@ class Keystone:
 
 @dataclass
 class Korc:
-    """One namespace's K-ORC of one version. `act` is one look at everything."""
+    """One namespace's K-ORC of one version. `act` reconciles every object once."""
 
     cluster: Cluster
     namespace: str
@@ -117,13 +117,13 @@ class Korc:
         return self.version in FOLLOWED_BY[rule]
 
     def restart(self) -> None:
-        """It has no token any more."""
+        """Drops the cached token."""
         self._logged_in = False
 
     async def act(self) -> None:
         for kind in _ORDERED:
             for live in (await self.cluster.list(kind, self.namespace))["items"]:
-                with suppress(ClusterError):  # somebody else was faster; there is another turn
+                with suppress(ClusterError):  # lost a race; the next turn retries
                     await self._reconcile(kind, live)
 
     async def _reconcile(self, kind: Kind, live: Object) -> None:
@@ -184,7 +184,7 @@ class Korc:
         await self._say(kind, live, "False", "Success", "OpenStack resource is up to date", id_=id_)
 
     async def _found(self, kind: Kind, live: Object) -> str:
-        """What an import finds."""
+        """The result of an import."""
         asked = live["spec"]["import"]
         if "id" in asked:
             if asked["id"] in self._there(asked["id"]):
@@ -265,7 +265,7 @@ class Korc:
             return []
 
     async def _fields(self, kind: Kind, live: Object, *, quiet: bool = False) -> dict[str, Any] | None:
-        """The resource as it is declared, or None while it waits for what it refers to."""
+        """The declared resource, or None while a dependency is pending."""
         said = dict(live["spec"].get("resource") or {})
         if kind.kind in _NAMED:
             said = {"name": _name(live), "description": "", "enabled": True, **said}
@@ -336,7 +336,7 @@ class Korc:
 
 
 def _adoptable(kind: Kind, fields: Mapping[str, Any]) -> dict[str, Any]:
-    """By what the kind's actuator lists before it creates."""
+    """The filter with which the kind's actuator lists before it creates."""
     by: Mapping[str, tuple[str, ...]] = {
         "Project": ("name", "domainID", "tags"), "User": ("name", "domainID"), "Service": ("name", "type"),
         "Endpoint": ("serviceID", "interface", "url"),
@@ -345,7 +345,7 @@ def _adoptable(kind: Kind, fields: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _matches(fields: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
-    """Names as MariaDB compares them; of tags the resource may have more."""
+    """Compares names as MariaDB does. The resource may have additional tags."""
     fold: Callable[[Any], Any] = lambda value: value.lower() if isinstance(value, str) else value  # noqa: E731
     for key, value in wanted.items():
         if key == "tags":

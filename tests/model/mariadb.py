@@ -1,6 +1,6 @@
-"""A MariaDB, and who acts on it: mariadb-operator, OpenBao's database engine, and External Secrets.
+"""A model of MariaDB, mariadb-operator, OpenBao's database engine and External Secrets.
 
-OpenBao answers where the product's own connection would send its requests.
+The OpenBao model receives the requests of the product's real connection class.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ class SqlError(Exception):
 
 @dataclass
 class Schema:
-    """A schema, and the order or the person it was made for.
+    """A schema, and the order or person it was made for.
 
-    others  who had one of the name before: MariaDB grants by name, so what they may do there outlives a schema
+    others  earlier owners of the name; MariaDB grants by name, so their privileges outlive a schema
     """
 
     maker: str
@@ -48,9 +48,9 @@ class Schema:
 
 @dataclass
 class MariaDB:
-    """Schemas and users by name. A user is known by the schema that it may use and by the order that it is for.
+    """Schemas and users by name. Each user has a schema and an order.
 
-    trespasses  what was dropped, or opened, for another than it was made for
+    trespasses  schemas dropped by, or opened to, a party other than their owner
     """
 
     schemas: dict[str, Schema] = field(default_factory=dict)
@@ -59,7 +59,7 @@ class MariaDB:
     trespasses: list[str] = field(default_factory=list)
 
     def execute(self, statement: str, by: str) -> None:
-        """One statement, as far as anybody sends it here."""
+        """Runs a statement. Only the statements that occur in stories are supported."""
         if not self.up:
             raise Away("dial tcp: connect: connection refused")
         for pattern, act in _STATEMENTS.items():
@@ -112,13 +112,13 @@ _STATEMENTS: Mapping[str, Callable[..., None]] = {
 
 
 def order_of(name: str) -> str:
-    """Which order a role or a child is of, by the order's name and its hash."""
+    """The order of a role or child, as its name and hash."""
     found = re.search(r"([a-z0-9-]+-[0-9a-f]{8})-database", name)
     return found[1] if found else name
 
 
 class Inline(Executor):
-    """Does at once, and in this thread, what a pool would do in another."""
+    """An executor that runs calls immediately in this thread."""
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         done = Future[Any]()
@@ -130,7 +130,7 @@ class Inline(Executor):
 
 
 class Engine(OpenBao):
-    """OpenBao with its database engine. `roles` and `leases` are what it holds: of each user the role."""
+    """OpenBao with its database engine. `leases` maps each user to its role."""
 
     def __init__(self, mariadb: MariaDB) -> None:
         super().__init__()

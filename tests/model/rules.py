@@ -1,6 +1,6 @@
-"""What other systems do that orders depend on: the rules of the model, by the file that each is taken from.
+"""The behaviour of other systems that orders depend on, by the source file of each rule.
 
-Most are simply how the model acts. Those that not every version of K-ORC follows have a name, which the model asks for.
+Most rules are built into the model. Rules that differ between K-ORC versions have a name that the model checks.
 """
 
 from __future__ import annotations

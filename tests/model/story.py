@@ -1,7 +1,7 @@
-"""What may happen around orders: an event is a method with a sentence, and a story is some of them in any order.
+"""Stories: arbitrary sequences of events around orders. An event is a method with a describing sentence.
 
-A class of stories has a world of its own, with people, outages and the product in it. It says what has to hold at any
-time, and what in the end, when all that was broken works again.
+Each story class has its own world with people, outages and the product. It defines the invariants that always hold and
+those that hold at the end, after all outages are over.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 SOMEBODY = "somebody"
-"""Who makes things by hand."""
+"""The maker of manually created resources."""
 
 _PAUSES = {"": (0, 0), "; 10 s pass": (1, 10), "; a minute passes": (8, 8), "; 10 minutes pass": (4, 150)}
-"""How long it is until the next event, in turns and the seconds after each."""
+"""Pauses between events: the number of turns and the seconds after each."""
 
 _RESTORED = ("name", "namespace", "labels", "annotations", "finalizers")
 _KINDS = (*REGISTRY.resources.values(), *KINDS.values())
@@ -40,9 +40,9 @@ Doing = TypeVar("Doing", bound=Callable[..., Awaitable[None]])
 
 
 def event(sentence: str, *each: str, weight: int = 1) -> Callable[[Doing], Doing]:
-    """Something that may happen: once for each of the words, which stands for the braces of the sentence.
+    """Declares one event per word. The word replaces the braces in the sentence.
 
-    weight  how much likelier it is than others
+    weight  the event's relative probability
     """
 
     def said(method: Doing) -> Doing:
@@ -84,7 +84,7 @@ class Story:
 
     @classmethod
     def any(cls) -> st.SearchStrategy[list[str]]:
-        """Any events in any order, one a line. A story that fails is told with as few of them as it takes."""
+        """A strategy for stories, one event per line. A failing story shrinks to the fewest events."""
         likely = [sentence for method in cls._events() for sentence in method.said for _ in range(method.weight)]
         happens = st.builds(lambda what, pause: what and what + pause, st.sampled_from(["", *likely]), st.sampled_from(list(_PAUSES)))  # noqa: E501  # fmt: skip
         return st.lists(happens, min_size=10, max_size=10)
@@ -94,7 +94,7 @@ class Story:
         return [method for name in dir(cls) if hasattr(method := getattr(cls, name), "said")]
 
     async def play(self, lines: Sequence[str]) -> None:
-        """Lets it all happen. What does not hold is an `AssertionError` that tells the story so far."""
+        """Runs the events. A violated invariant raises `AssertionError` with the story so far."""
         does = {sentence: (each, words) for each in self._events() for sentence, words in each.said.items()}
         told = []
         try:
@@ -120,7 +120,7 @@ class Story:
         finally:
             await self.admin.close()
 
-    # -- what may happen to orders of any kind --------------------------------------------------------------------
+    # -- events of orders of any kind -----------------------------------------------------------------------------
 
     async def place(self, name: str) -> None:
         raise NotImplementedError
@@ -155,7 +155,7 @@ class Story:
     def ref(self, name: str) -> OrderRef:
         return OrderRef(kind=self.kind.kind, cluster="", namespace=self.tenant, name=name)
 
-    # -- what may happen around them ------------------------------------------------------------------------------
+    # -- events in their surroundings -----------------------------------------------------------------------------
 
     @event("Keystone stops answering")
     async def keystone_stops(self) -> None:
@@ -203,7 +203,7 @@ class Story:
             await self.admin.create(SECRET, {"metadata": {"name": name, "namespace": self.plane}})
 
     async def turns(self, count: int, seconds: float = 10) -> None:
-        """Everybody has a look at what there is, one after the other, again and again."""
+        """Runs several rounds in which each controller acts once."""
         for _ in range(count):
             await self.others_act()
             for name in self.orders:
@@ -212,7 +212,7 @@ class Story:
                     continue  # an order that is Ready waits for an event
                 deleting = "deletionTimestamp" in live["metadata"]
                 if deleting and PAUSED in (live["metadata"].get("annotations") or {}):
-                    continue  # its workflow takes nothing down before it goes on
+                    continue  # its workflow removes nothing until it resumes
                 with suppress(ApplicationError):
                     await self.serve(self.ref(name), deleting=deleting)
                 self._seen[name] = self.admin.version
@@ -225,7 +225,7 @@ class Story:
         await self.korc.act()
 
     async def rests(self) -> None:
-        """Until nothing moves any more, and would not in a while."""
+        """Runs until the state has been stable for a while."""
         quiet = 0
         for _ in range(40):
             before = self.admin.version
@@ -235,10 +235,10 @@ class Story:
                 return
 
     async def serve(self, ref: OrderRef, *, deleting: bool) -> None:
-        """A pass of the product over the order."""
+        """Reconciles the order once."""
         await (self.world.torn_down(ref) if deleting else self.world.reconcile(ref))
 
-    # -- what has to hold -----------------------------------------------------------------------------------------
+    # -- invariants -----------------------------------------------------------------------------------------------
 
     async def heals(self) -> None:
         self.keystone.up = True
@@ -246,17 +246,17 @@ class Story:
             await self.go_on(name)
 
     async def holds(self) -> None:
-        """At any time: what somebody else made is as they left it."""
+        """Checks that foreign resources are unchanged. This must hold at all times."""
         assert not self.keystone.trespasses, self.keystone.trespasses[0]
 
     async def holds_in_the_end(self) -> None:
-        """What was deleted is gone."""
+        """Checks that deletions have completed."""
         for name in self.orders:
             live = await self.find(name)
             assert live is None or "deletionTimestamp" not in live["metadata"], f"{name!r} stays: {_says(live)}"
 
     async def nothing_is_left(self) -> None:
-        """Of no order, in no system."""
+        """Checks that no order left anything in any system."""
         for name in self.orders:
             live = await self.find(name)
             assert live is None, f"the order {name!r} stays: {_says(live)}"

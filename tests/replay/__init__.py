@@ -1,1 +1,1 @@
-"""Histories that running orders may have: every change of the workflows must still be able to follow them."""
+"""Histories that running orders may have. Every version of the workflows must replay them."""

@@ -1,7 +1,7 @@
-"""`python -m tests.replay.record [NAME...]`: makes stored histories anew, one file for each way an order can go.
+"""`python -m tests.replay.record [NAME...]`: records the stored histories, one scenario per path of an order.
 
-Run it when the step order has changed under `workflow.patched`, and keep the older files: orders that run have such
-histories. What is stored names no machine and carries no stack trace.
+Run it after changing the step order under `workflow.patched`. Keep the older files, because running orders have such
+histories. Stored histories contain no machine names or stack traces.
 """
 
 from __future__ import annotations
@@ -44,13 +44,13 @@ from workflows.reconcile.verdict import Verdict
 FOLDER = Path(__file__).parent / "histories"
 
 _FAILED = "EVENT_TYPE_WORKFLOW_EXECUTION_FAILED"
-"""How a run of another release ends that this one cannot follow."""
+"""The last event of a run that this release cannot replay."""
 
 _DROPPED = frozenset({"identity", "stackTrace", "workerVersion"})
 
 
 async def becomes_ready(flow: Flow) -> None:
-    """Waits, becomes Ready by a look, is rung in vain, answers an update, and rests."""
+    """Waits, becomes Ready after a poll, gets a needless signal, handles an update and goes idle."""
     world = flow.world
     world.order(finalized=False)
     world.find = waiting("it", requeue_after=0.5)
@@ -68,7 +68,7 @@ async def becomes_ready(flow: Flow) -> None:
 
 
 async def is_frozen_and_troubled(flow: Flow) -> None:
-    """Is not assigned, is refused by the API server, moves under a pass, cannot be read; a resync heals it."""
+    """Is unassigned, refused by the API server, changed while reconciling, then unreadable. A resync heals it."""
     world = flow.world
     world.plane(assigned=False)
     await flow.send_signal()
@@ -97,7 +97,7 @@ async def is_frozen_and_troubled(flow: Flow) -> None:
 
 
 async def is_rung_without_end(flow: Flow) -> None:
-    """So often that it continues as new."""
+    """Is signalled until it continues as new."""
     flow.world.hold = {"provision_project": (stop := Stop())}
     await flow.send_signal()
     await stop.reached()
@@ -172,7 +172,7 @@ async def is_replaced_in_teardown(flow: Flow) -> None:
 
 
 async def comes_back_in_teardown(flow: Flow) -> None:
-    """Its teardown was begun by a release that this one cannot follow: it fails, and as its next attempt it waits."""
+    """Has a teardown that this release cannot replay. The run fails, and its retry waits."""
     world = flow.world
     world.remove = World.left("Project openstack/x to be gone")
     world.delete()
@@ -195,7 +195,7 @@ def _service(flow: Flow) -> ServiceWorld:
 
 
 async def registers_and_rotates(flow: Flow) -> None:
-    """Waits, becomes Ready, rests, rotates twice, is turned away, loses a block and gets it back."""
+    """Waits, becomes Ready, idles, rotates twice, is rejected, loses a block and gets it back."""
     world = _service(flow)
     world.order(finalized=False)
     world.account = waits(service_reasons.ACCOUNT_READY, service_reasons.WAITING_FOR_ACCOUNT)
@@ -222,7 +222,7 @@ async def registers_and_rotates(flow: Flow) -> None:
 
 
 async def looks_at_every_block(flow: Flow) -> None:
-    """Loses a block, and is looked at whole in each pass after."""
+    """Loses a block. Every later reconciliation still checks both blocks."""
     world = _service(flow)
     world.order(finalized=False)
     await flow.send_signal()
@@ -233,7 +233,7 @@ async def looks_at_every_block(flow: Flow) -> None:
 
 
 async def registers_with_trouble(flow: Flow) -> None:
-    """Is not allowed, paused, moves under one block, errs in each, and begins anew with a rotation under way."""
+    """Is not allowed, is paused, changes during a block, fails in each, and continues as new during a rotation."""
     world = _service(flow)
     world.plane(assigned=False)
     await flow.send_signal()
@@ -298,7 +298,7 @@ def _database(flow: Flow) -> DatabaseWorld:
 
 
 async def orders_a_database(flow: Flow) -> None:
-    """Is provided at once, waits for a credential, is refused by OpenBao, cannot deliver, errs otherwise, and rests."""
+    """Is provisioned, waits for a credential, is refused by OpenBao, cannot deliver, fails otherwise, and idles."""
     world = _database(flow)
     world.order(finalized=False)
     world.database = database_waits(database_reasons.WAITING_FOR_CREDENTIALS)

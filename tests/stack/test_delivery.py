@@ -32,7 +32,7 @@ NAMESPACE = "team-ext"
 
 @dataclass
 class DeliveryState:
-    """One source Secret with the PushSecret and the ExternalSecret that carry it, shaped as contracts 3.2 has them."""
+    """A source Secret with its PushSecret and ExternalSecret, shaped like the product's."""
 
     stage: Stage
     name: str

@@ -1,1 +1,1 @@
-"""Tests of the stand-ins: that they look like what they stand in for."""
+"""Tests that the stand-ins behave like the real controllers."""

@@ -1,1 +1,1 @@
-"""What people watch the product by: metrics, alerts, runbook, dashboard, traces at a real collector, log lines."""
+"""Tests of metrics, alerts, runbook, dashboard, traces at a real collector, and log lines."""

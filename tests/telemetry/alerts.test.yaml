@@ -1,4 +1,4 @@
-# Each alert once in a world that is ill and once in one that is well: `promtool test rules`. A test counts them.
+# For `promtool test rules`: each alert has a firing and a healthy case. A test counts the cases.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:

@@ -1,4 +1,4 @@
-"""The files that alerts, dashboard, metrics and runbook are told by, as tests read them."""
+"""Parses the files that define alerts, dashboard, metrics and runbook."""
 
 from __future__ import annotations
 

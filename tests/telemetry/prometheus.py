@@ -1,4 +1,4 @@
-"""Debian's Prometheus and promtool, and one that scrapes the running programs and evaluates our rules every second."""
+"""Debian's Prometheus and promtool. The server scrapes the programs and evaluates our rules every second."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ SHORTER = {
     "for: 1m": "for: 1s", "for: 2m": "for: 1s", "for: 3m": "for: 3s", "for: 5m": "for: 1s", "for: 15m": "for: 1s",
     "> 1800": "> 5", "[10m]": "[15s]", "[15m]": "[15s]",
 }  # fmt: skip
-"""What a test cannot wait for, and what it waits for instead. The rules are otherwise as they are."""
+"""Shorter replacements for durations that a test cannot wait for. The rules are otherwise unchanged."""
 
 
 async def program(name: str) -> Path:
@@ -33,7 +33,7 @@ async def program(name: str) -> Path:
 
 
 async def promtool(*words: str | Path) -> str:
-    """What promtool says. Raises with its words when it is not content."""
+    """Returns promtool's output, or raises with it on failure."""
     return await run(await program("promtool"), *words, remedy="mend what it names")
 
 
@@ -46,7 +46,7 @@ def shortened() -> str:
 
 
 class Prometheus:
-    """One that runs. Answers are as of now."""
+    """A running Prometheus. Queries use the current time."""
 
     def __init__(self, port: int) -> None:
         self._api = f"http://127.0.0.1:{port}/api/v1"

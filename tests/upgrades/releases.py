@@ -1,4 +1,4 @@
-"""KeystoneProjects as a later release may have them: a step more in each pass, with and without `workflow.patched`."""
+"""KeystoneProject in a hypothetical later release: one more step, with and without `workflow.patched`."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ PATCH = "examine-first"
 
 @workflow.defn(name="KeystoneProject", failure_exception_types=[workflow.NondeterminismError])
 class Guarded(KeystoneProject):
-    """Examines before it admits, in runs that have not passed without it."""
+    """Examines before it admits, unless the run has already reconciled without that step."""
 
     @workflow.init
     def __init__(self, run_state: RunState | None = None) -> None:
@@ -52,7 +52,7 @@ class GuardedTeardown(KeystoneProjectTeardown):
 
 @workflow.defn(name="KeystoneProject", failure_exception_types=[workflow.NondeterminismError])
 class Unguarded(KeystoneProject):
-    """Examines before it admits, whatever the run has done so far."""
+    """Examines before it admits, regardless of the run's history."""
 
     @workflow.init
     def __init__(self, run_state: RunState | None = None) -> None:
@@ -69,7 +69,7 @@ class Unguarded(KeystoneProject):
 
 @workflow.defn(name="KeystoneProjectTeardown", failure_exception_types=[workflow.NondeterminismError])
 class UnguardedTeardown(KeystoneProjectTeardown):
-    """Admits before it examines, whatever the run has done so far."""
+    """Admits before it examines, regardless of the run's history."""
 
     @workflow.init
     def __init__(self, run_state: RunState | None = None) -> None:

@@ -1,7 +1,6 @@
-"""A watcher and any number of workers as programs, on a task queue and a worker deployment of one test's own.
+"""Runs a watcher and any number of workers on a test's own task queue and worker deployment.
 
-The product's own programs share theirs with every other test: one that made a version current there would take the
-orders from all of them.
+Making a version current in the shared deployment would take over the orders of all other tests.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ class Rollout(Product):
 
     @property
     def deployment(self) -> str:
-        """As the worker controller names one: by namespace and name."""
+        """The deployment's name in the worker controller's format: namespace and name."""
         return f"c5c3-system/{self.queue}"
 
     async def launch(self, module: str, **more: str) -> Program:
@@ -59,13 +58,13 @@ class Rollout(Product):
         return program
 
     async def worker(self, build: str = "", release: str = "", **more: str) -> Program:
-        """A worker that is ready. `build` versions it; `release` is what it has for KeystoneProjects."""
+        """Starts a worker and waits until it is ready. `build` is its version; `release` selects its workflows."""
         if build:
             more |= {"TEMPORAL_DEPLOYMENT_NAME": self.deployment, "TEMPORAL_WORKER_BUILD_ID": build}
         return await self.launch("tests.upgrades.release" if release else "worker", RELEASE=release, **more)
 
     async def make_current(self, worker: Program) -> None:
-        """Does what the worker's log says."""
+        """Makes the version current, as the worker's log instructs."""
         await worker.logs("set-current-version")
         told = next(each for each in worker.messages() if "set-current-version" in each)
         await self.temporal(*shlex.split(told.split("`")[1])[1:], "--yes")
@@ -81,11 +80,11 @@ class Rollout(Product):
         assert await process.wait() == 0, arguments
 
     async def leave(self, worker: Program) -> None:
-        """What Kubernetes does to a pod: it is told to end, and does."""
+        """Terminates the program gracefully, as Kubernetes does with a pod."""
         worker.signal(signal.SIGTERM)
         assert await worker.ended() == 0, worker.log()
 
-    # -- what became of it ----------------------------------------------------------------------------------------
+    # -- observations ---------------------------------------------------------------------------------------------
 
     async def becomes_ready(self, *refs: OrderRef, seconds: float = 90) -> list[Object]:
         return list(await asyncio.gather(*(self.reads(ref, reasons.PROVISIONED, seconds) for ref in refs)))
@@ -96,7 +95,7 @@ class Rollout(Product):
         return [event async for event in handle.fetch_history_events()]
 
     async def served_by(self, ref: OrderRef) -> list[str]:
-        """Which build made each decision of the current run, in order."""
+        """The build that completed each workflow task of the current run, in order."""
         return [
             event.workflow_task_completed_event_attributes.deployment_version.build_id
             for event in await self.recorded(ref)
@@ -104,11 +103,11 @@ class Rollout(Product):
         ]
 
     async def patched(self, ref: OrderRef) -> bool:
-        """Whether the current run has taken the later release's way."""
+        """True if the current run took the patched path."""
         return any(event.event_type == EventType.EVENT_TYPE_MARKER_RECORDED for event in await self.recorded(ref))
 
     async def failures(self) -> list[str]:
-        """What every failed run of this test's orders failed with."""
+        """The failures of all failed runs of this test's orders."""
         query = f'OrderNamespace = "{self.world.order_ns}" AND ExecutionStatus = "Failed"'
         failed = []
         async for run in self.client.list_workflows(query):
@@ -120,7 +119,7 @@ class Rollout(Product):
 
 @asynccontextmanager
 async def rolling(world: World, client: Client, folder: Path, **settings: str) -> AsyncIterator[Rollout]:
-    """With its watcher up."""
+    """A rollout with its watcher running."""
     rollout = Rollout(world, client, folder, settings=settings)
     try:
         await rollout.launch("watcher", C5C3_LEADER_ELECTION="false")

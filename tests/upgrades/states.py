@@ -1,4 +1,4 @@
-"""Orders in every state that a release may meet them in, and how they come out of it."""
+"""Orders in every state that an upgrade can meet, and their expected outcomes."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from workflows.reconcile.order import RESYNC, OrderRef
 
 @dataclass
 class Orders:
-    """Some that are to become Ready, and one that is to go."""
+    """Orders that must become Ready, and one that must disappear."""
 
     living: list[OrderRef]
     dying: OrderRef
 
 
 async def in_every_state(rollout: Rollout) -> Orders:
-    """One that is Ready, one that waits, one whose teardown waits; K-ORC is silent from now on."""
+    """Creates a Ready order, a waiting order and a waiting teardown. K-ORC then stops responding."""
     world = rollout.world
     async with world.korc.playing():
         ready, dying = await world.order("ready"), await world.order("dying")
@@ -38,7 +38,7 @@ async def in_every_state(rollout: Rollout) -> Orders:
 
 
 async def one_is_in_a_step(rollout: Rollout, orders: Orders) -> None:
-    """And one whose step stays for K-ORC's answer, which will be some seconds yet."""
+    """Adds an order whose step waits several seconds for K-ORC."""
     world = rollout.world
     stepping = await world.order("stepping")
     await world.korc.there(world.probe_of(stepping))
@@ -54,7 +54,7 @@ async def all_come_out(rollout: Rollout, orders: Orders) -> None:
 
 
 async def touched(rollout: Rollout, *refs: OrderRef) -> None:
-    """A whole pass of each order, made now."""
+    """Triggers a full reconciliation of each order."""
     await asyncio.gather(
         *(rollout.client.get_workflow_handle(ref.workflow_id).execute_update("resync_now") for ref in refs)
     )

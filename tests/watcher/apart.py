@@ -1,4 +1,4 @@
-"""Real API servers as the watcher and its neighbours see them: by the operator's own rights, and by the admin's."""
+"""Real API servers for watcher tests, with the operator's rights and with the administrator's."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def api_port(stack: Stack) -> int:
 
 
 async def patiently(ask: Callable[[], Awaitable[T]]) -> T:
-    """Asks again what a loaded API server did not answer in time: the test's own requests prove nothing."""
+    """Retries a setup request that timed out on a loaded API server."""
     for _ in range(12):
         try:
             return await ask()
@@ -71,7 +71,7 @@ async def created(cluster: Cluster, kind: Kind, body: Object) -> Object:
     meta = body["metadata"]
     try:
         return await patiently(lambda: cluster.create(kind, body))
-    except Conflict:  # an earlier try was heard after all
+    except Conflict:  # an earlier attempt succeeded
         found = await patiently(lambda: cluster.get(kind, meta.get("namespace"), meta["name"]))
         assert found
         return found
@@ -153,7 +153,7 @@ async def place_on(stack: Stack) -> AsyncIterator[Place]:
 
 
 class Mine(Recorder):
-    """A doorbell that hears of some namespaces' orders only: others test on the same API server."""
+    """A signaller limited to some namespaces, because other tests share the API server."""
 
     def __init__(self, *namespaces: str) -> None:
         super().__init__()
@@ -163,7 +163,7 @@ class Mine(Recorder):
         return await super().send_signal(ref, plane) if ref.namespace in self.namespaces else "rung"
 
     def take(self) -> list[OrderRef]:
-        """The rings since the last time."""
+        """The signals since the last call."""
         signalled, self.signals = self.signalled, []
         return signalled
 
@@ -172,7 +172,7 @@ class Mine(Recorder):
 async def watching(
     cluster: Cluster, signaller: Signaller, pace: Pace | None = None, rates: Rates = RATES
 ) -> AsyncIterator[Engine]:
-    """The active replica, once everything it counts was heard."""
+    """The active replica, after its initial lists."""
     try:
         async with running(Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=rates, pace=pace)) as engine:
             await until(lambda: not engine.stale(90))
@@ -182,7 +182,7 @@ async def watching(
 
 
 async def quiet(signaller: Mine, seconds: float = 1.0) -> Sequence[OrderRef]:
-    """What was rung, once nothing was for so long."""
+    """Waits until signals stop, and returns those received."""
     signalled: list[OrderRef] = []
     while True:
         await asyncio.sleep(seconds)
@@ -192,6 +192,6 @@ async def quiet(signaller: Mine, seconds: float = 1.0) -> Sequence[OrderRef]:
 
 
 async def woken(signaller: Mine, *orders: OrderRef) -> None:
-    """These orders were rung, and then nobody else."""
+    """Checks that exactly these orders were signalled."""
     await until(lambda: set(orders) <= set(signaller.signalled))
     assert set(await quiet(signaller)) == set(orders)

@@ -1,4 +1,4 @@
-"""What lies between us and an API server: forwards bytes until it is told to swallow them, without closing anything."""
+"""A TCP proxy in front of an API server that can drop traffic without closing connections."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class Forwarder:
         self.connections = 0
 
     def swallow(self) -> None:
-        """Every connection there is goes dead for good; those that are made after `heal` are well."""
+        """Silences all open connections permanently. Connections made after `heal` work."""
         self._may_pass = asyncio.Event()
         for task in self._tasks:
             task.cancel()
@@ -29,7 +29,7 @@ class Forwarder:
         self._may_pass.set()
 
     def cut(self) -> None:
-        """Closes every connection there is."""
+        """Closes all connections."""
         for writer in self._kept:
             writer.close()
         self._kept.clear()

@@ -1,4 +1,4 @@
-"""Objects as API servers send them, and a doorbell that writes down who rang."""
+"""Objects as API servers send them, and a recording signaller."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def ref(name: str = "reporting", namespace: str = "team-a", cluster: str = "") -
 
 
 def service(name: str = "images", namespace: str = "team-a") -> OrderRef:
-    """A KeystoneService, which lives at home."""
+    """A KeystoneService on the management cluster."""
     return OrderRef(kind="KeystoneService", cluster="", namespace=namespace, name=name)
 
 
@@ -52,7 +52,7 @@ def child(name: str = "p-1-project-project", *, of: OrderRef | None = None, stat
 
 
 def part(name: str, *, of: OrderRef | None = None, namespace: str = "openstack", **meta: Any) -> Object:
-    """What a KeystoneService made and labelled; with `of=None` it names nobody."""
+    """A labelled child of a KeystoneService. With `of=None` it names no order."""
     labels = {"c5c3.io/keystoneservice-name": of.name, "c5c3.io/keystoneservice-namespace": of.namespace} if of else {}
     return {
         "metadata": {
@@ -67,7 +67,7 @@ def part(name: str, *, of: OrderRef | None = None, namespace: str = "openstack",
 
 
 def says(found: Object, type_: str, status: str, **more: Any) -> Object:
-    """The object with that one condition, at the generation that it has."""
+    """The object with this condition at its current generation."""
     generation = found["metadata"].get("generation")
     condition = {"type": type_, "status": status, "reason": "R", "message": "m", "observedGeneration": generation}
     return {**found, "status": {"conditions": [condition], **more}}
@@ -83,7 +83,7 @@ def secret(
 
 
 def owned(name: str, order: str = "images", **owner: Any) -> Object:
-    """A delivery object beside its order, of which only the owner reference tells."""
+    """A delivery object linked to its order only by an owner reference."""
     reference = {"apiVersion": "c5c3.io/v1alpha1", "kind": "KeystoneService", "name": order, "uid": "u",
                  "controller": True, **owner}  # fmt: skip
     return part(name, namespace="team-a", ownerReferences=[reference])
@@ -106,7 +106,7 @@ def naming(project: str, namespace: str = "team-a", **meta: Any) -> Object:
 
 
 class Recorder:
-    """A doorbell. `refusing` makes it take nothing, `poison` not that one; `slow` is how long each ring takes."""
+    """Records signals. `refusing` rejects all, `poison` rejects one order's, and `slow` delays each."""
 
     def __init__(self) -> None:
         self.signals: list[tuple[float, OrderRef, bool]] = []

@@ -1,4 +1,4 @@
-"""The active replica, running inside a `with`. It must still be running at the end: nothing it hears may end it."""
+"""Runs the active replica inside a `with` block, and checks that no event has ended it."""
 
 from __future__ import annotations
 

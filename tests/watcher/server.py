@@ -1,6 +1,6 @@
-"""An API server that misbehaves on demand: what each list and each watch request gets is written down beforehand.
+"""A fake API server with scripted responses to list and watch requests.
 
-Real HTTP over a real socket; only the answers are made up. Requests are kept, so that tests can count them.
+It serves real HTTP on a real socket and records requests for tests to count.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ Behaviour = Callable[["Watching"], Awaitable[None]]
 
 @dataclass(eq=False)
 class Watching:
-    """One watch that is open: events go out until the behaviour returns, which ends it cleanly."""
+    """An open watch. It ends cleanly when its behaviour function returns."""
 
     server: Server
     response: web.StreamResponse
@@ -49,8 +49,9 @@ class Watching:
 
 
 class Server:
-    """One kind, KeystoneProject unless it is `of` another. `objects` is what a list answers; `lists` and `watches` hold
-    what the next requests get instead of the usual.
+    """Serves one kind, KeystoneProject by default.
+
+    Lists return `objects`. `lists` and `watches` hold overrides for the next requests.
     """
 
     def __init__(self) -> None:
@@ -72,7 +73,7 @@ class Server:
 
     @property
     def versions(self) -> list[str | None]:
-        """The version that each watch was asked for from."""
+        """The start version of each watch request."""
         return [query.get("resourceVersion") for what, query, _ in self.requests if what == "watch"]
 
     def of(self, plural: str) -> Server:
@@ -116,7 +117,7 @@ class Server:
         return response
 
     async def say(self, type_: str, found: Object) -> None:
-        """Something happens to an object: every watch that is open, or begins at an earlier version, hears of it."""
+        """Sends an event to all open watches, and to later watches that start at an earlier version."""
         self.version = str(int(self.version) + 1)
         found["metadata"]["resourceVersion"] = self.version
         self.objects = [item for item in self.objects if item["metadata"]["name"] != found["metadata"]["name"]]
@@ -124,7 +125,7 @@ class Server:
             self.objects.append(found)
         self.said.append((int(self.version), type_, found))
         for watching in tuple(self._open):
-            with suppress(ConnectionResetError):  # its client has just left, and will ask from this version on
+            with suppress(ConnectionResetError):  # the client disconnected and will resume from this version
                 await watching.send(type_, found)
 
     def cut(self) -> None:
@@ -134,7 +135,7 @@ class Server:
 
 
 async def idle(watching: Watching) -> None:
-    """What a healthy server does: what was said since the version, then bookmarks."""
+    """Healthy behaviour: sends the events since the version, then bookmarks."""
     for said, type_, found in watching.server.said:
         if said > int(watching.version):
             await watching.send(type_, found)
@@ -144,12 +145,12 @@ async def idle(watching: Watching) -> None:
 
 
 async def silent(_: Watching) -> None:
-    """Open, and nothing comes."""
+    """Stays open and sends nothing."""
     await asyncio.sleep(3600)
 
 
 async def ended(_: Watching) -> None:
-    """Over at once."""
+    """Ends immediately."""
 
 
 def saying(*events: tuple[str, Object], then: Behaviour = idle) -> Behaviour:

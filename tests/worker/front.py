@@ -1,6 +1,6 @@
-"""What stands before Temporal in production: TLS, client certificates, an API key in each call; behind it a real one.
+"""A proxy that adds TLS, client certificates and API keys to a real Temporal server.
 
-It forwards calls as they are and notes what they were let in by, as Temporal Cloud's front would read it.
+It forwards calls unchanged and records their credentials as Temporal Cloud's frontend would read them.
 """
 
 from __future__ import annotations
@@ -22,10 +22,11 @@ from tests.worker.program import free_port
 
 @dataclass
 class Front(grpc.GenericRpcHandler):
-    """
-    serving   the certificate that it shows
-    accepts   the authority of the client certificates that it asks for; None asks for none
-    api_key   the key that each call must carry; None lets every call in
+    """The proxy.
+
+    serving   the server certificate
+    accepts   the CA of required client certificates, or None
+    api_key   the key that each call must carry, or None
     """
 
     target: str
@@ -81,7 +82,7 @@ class Front(grpc.GenericRpcHandler):
 
 @contextmanager
 def picky(serving: Pair, accepts: Pair) -> Iterator[str]:
-    """A server that says why it refuses a client certificate, as Temporal's own does and gRPC's for Python does not."""
+    """A server that reports why it refuses a client certificate. Temporal does this, Python's gRPC does not."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(serving.certificate, serving.key)
     context.load_verify_locations(accepts.certificate)
@@ -95,7 +96,7 @@ def picky(serving: Pair, accepts: Pair) -> Iterator[str]:
             try:
                 tls.do_handshake()
             finally:
-                # The alert is on its way: what is closed with words of the client unread is reset, alert and all.
+                # Closing with unread client data would reset the connection and lose the alert.
                 rest = tls.detach()
                 with socket.socket(fileno=rest) as raw:
                     raw.shutdown(socket.SHUT_WR)

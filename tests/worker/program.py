@@ -69,7 +69,7 @@ class Program:
             return 0, ""
 
     async def says(self, status: int, text: str = "", seconds: float = 90) -> None:
-        """Waits for that answer of /readyz; an empty text takes any."""
+        """Waits for this response from /readyz. An empty text matches any body."""
         end = time.monotonic() + seconds
         while (said := await self.readyz()) != (status, text or said[1]):
             assert time.monotonic() < end, f"last answer {said}\n{self.log()}"

@@ -20,7 +20,7 @@ from workflows.registry import REGISTRY
 
 @activity.defn
 async def touch() -> None:
-    """Says that it began, takes its time, says that it ended; a cancellation is not heard while it is stubborn."""
+    """Reports its start, sleeps and reports its end. While stubborn, it ignores cancellation."""
     begun, ended = Path(os.environ["TOY_FOLDER"], "begun"), Path(os.environ["TOY_FOLDER"], "ended")
     begun.write_text("")
     if os.environ.get("TOY_STUBBORN"):

@@ -1,4 +1,4 @@
-"""A workflow as small as ours can be, to try the worker's machinery without a kind."""
+"""Minimal workflows for testing the worker without a kind."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from temporalio import workflow
 
 @workflow.defn(name="Toy")
 class Toy:
-    """Runs the step `touch` once for each ring, until as many as it is told have come; anew after every second."""
+    """Runs `touch` once per signal, up to a given count. Continues as new after every second signal."""
 
     @workflow.init
     def __init__(self, passes: int, signals: int = 0) -> None:
@@ -31,7 +31,7 @@ class Toy:
 
 @workflow.defn(name="Sleepy")
 class Sleepy:
-    """One step for the ring that started it; two more, one after the other, seconds later."""
+    """Runs one step for the starting signal, and two more in sequence some seconds later."""
 
     @workflow.run
     async def run(self) -> None:
@@ -41,4 +41,4 @@ class Sleepy:
 
     @workflow.signal
     async def changed(self) -> None:
-        """Heard, and needed for nothing."""
+        """Accepts and ignores the signal."""

@@ -1,4 +1,4 @@
-"""A registration's children as the API server would hold them, for the pure tests of its judges."""
+"""A registration's children as the API server would hold them, for pure tests of its decisions."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ DONE = (condition("Available", "True", "Success", "OpenStack resource is availab
 
 
 class Live:
-    """What is there. `put` adds a child as it was applied, with what its controller says of it."""
+    """The existing children. `put` adds an applied child with its controller's status."""
 
     def __init__(self, over: ControlPlane | None = None) -> None:
         self.reg: Registration = registration(over=over)
@@ -41,7 +41,7 @@ class Live:
         annotations: dict[str, str | None] | None = None,
         **more: Any,
     ) -> KorcObject:
-        """`annotations` are laid over those of the body; None takes one away."""
+        """`annotations` are merged into the body's. A value of None removes one."""
         said = {**(body["metadata"].get("annotations") or {}), **(annotations or {})}
         whole = {"spec": {}, **body}
         made = korc(*conditions, body=whole, annotations={k: v for k, v in said.items() if v is not None}, **more)

@@ -1,4 +1,4 @@
-"""Every branch of the judge of a registration's account block: contracts 4.5 to 4.8, 12.3, 12.17, 14.1-14.5."""
+"""Every branch of the decision for a registration's account block."""
 
 from __future__ import annotations
 
@@ -534,7 +534,7 @@ def first_password(live: Live, over: Account) -> None:
 
 
 def test_an_adopted_user_gets_a_second_password_once() -> None:
-    """K-ORC only records the first one of a user that it has taken over (doubt 12.3)."""
+    """K-ORC records an adopted user's first password without sending it."""
     live, adopting = Live(), account(create=True, adopt=True)
     whole(live, adopting, applied=None)
     first_password(live, adopting)

@@ -1,4 +1,4 @@
-"""Every branch of the judge of a registration's catalog block: contracts 4.2, 4.4, 4.8, 14.1-14.3."""
+"""Every branch of the decision for a registration's catalog block."""
 
 from __future__ import annotations
 

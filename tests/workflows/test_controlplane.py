@@ -1,4 +1,4 @@
-"""A ControlPlane as upstream writes it, and one that says almost nothing: contracts 2.1."""
+"""Parsing a full upstream ControlPlane and a minimal one."""
 
 from __future__ import annotations
 

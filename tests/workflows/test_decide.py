@@ -1,4 +1,4 @@
-"""Every branch of the judge of a KeystoneProject: contracts 4.2, 4.13, 4.14, 14.1-14.3, 14.13."""
+"""Every branch of the decision for a KeystoneProject."""
 
 from __future__ import annotations
 
@@ -233,7 +233,7 @@ def test_a_terminal_error_is_told_in_korcs_words_and_not_classified(reason: str)
 
 
 def test_a_resource_that_was_deleted_elsewhere_reads_as_a_failure() -> None:
-    """14.13: Available Unknown, UnrecoverableError, with the id still there."""
+    """K-ORC reports Available Unknown with UnrecoverableError, and keeps the id."""
     words = "resource has been deleted from OpenStack"
     gone = managed(
         condition("Progressing", "False", "UnrecoverableError", words),

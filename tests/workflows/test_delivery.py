@@ -1,4 +1,4 @@
-"""The way of a password to its service, against contracts 3.2 and 4.7: exact keys, paths, annotations and bytes."""
+"""Password delivery: exact keys, paths, annotations and bytes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The gates of contracts 4.11, in their order, and what a tenant can tell from them."""
+"""The gates, their order, and the information that they reveal to a tenant."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What K-ORC's conditions mean: contracts 4.1, 4.14 and 5, row by row."""
+"""The interpretation of K-ORC's conditions, case by case."""
 
 from __future__ import annotations
 

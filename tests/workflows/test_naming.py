@@ -1,4 +1,4 @@
-"""Names against the contract's text (3.4, 3.5, 4.5): expected values are computed here, not by the code."""
+"""Naming rules. Expected values are computed independently of the product."""
 
 from __future__ import annotations
 
@@ -126,7 +126,7 @@ def test_keystone_tells_them_apart(name: str, other: str) -> None:
 
 
 def test_a_claim_is_one_per_identity() -> None:
-    """Two orders that would create one row want one Lease; anything else another (contracts 14.3)."""
+    """Two orders claim the same Lease exactly if they would create the same row."""
     claim = claim_name("openstack/cp", "Project", "Default", "Billing")
     assert claim == claim_name("openstack/cp", "Project", "default", "bílling")
     others = {

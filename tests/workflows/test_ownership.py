@@ -1,4 +1,4 @@
-"""Whose object it is, and whether an apply would change it: contracts 3.4, 4.8."""
+"""Ownership of an object, and whether an apply would change it."""
 
 from __future__ import annotations
 

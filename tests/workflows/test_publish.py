@@ -1,4 +1,4 @@
-"""Every branch of the judge of the way to the service's Secret: contracts 3.2, 4.7, 13."""
+"""Every branch of the decision that delivers the service's Secret."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A registration's names and children against the contract's text (1.4, 3.1, 4.6, 4.8), computed here once more."""
+"""A registration's names and children. Expected values are computed independently of the product."""
 
 from __future__ import annotations
 

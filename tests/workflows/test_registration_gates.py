@@ -1,4 +1,4 @@
-"""Who may register at all, what a gate's answer reads on two blocks, and what it says of sweeping: contracts 4.3."""
+"""Registration gates: who may register, the conditions of both blocks, and the effect on sweeping."""
 
 from __future__ import annotations
 

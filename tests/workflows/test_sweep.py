@@ -1,4 +1,4 @@
-"""What of a registration goes, in which order, and what must be asked about first: contracts 4.8, 4.9, 14.2."""
+"""Removal of a registration's children: selection, order and the probes that come first."""
 
 from __future__ import annotations
 

@@ -91,7 +91,7 @@ ABSENT = (
 
 
 def conflict(words: str) -> str:
-    """An answer of Keystone's that K-ORC does not ask for again."""
+    """A Keystone response that K-ORC does not retry."""
     return f"{words}: Expected HTTP 201 but got 409"
 
 
