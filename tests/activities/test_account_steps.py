@@ -1,4 +1,4 @@
-"""A registration's account on a real API server, K-ORC and External Secrets answered by hand: each reason's cause."""
+"""The cause of each reason of an account, on a real API server with fake K-ORC and External Secrets."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ async def ordered(registered: Registered, **account: Any) -> OrderRef:
 
 
 async def nudge(registered: Registered, ref: OrderRef, value: str = "") -> Object:
-    """What a person does who wants a new password."""
+    """Requests a new password as a user would."""
     hand, name = registered.hand(ref, "user")
     mark = {"metadata": {"annotations": {manifests.GENERATION: value}}}
     return await registered.admin.patch(hand.kind, registered.world.plane_ns, name, mark)
@@ -64,7 +64,7 @@ async def events(registered: Registered, ref: OrderRef) -> list[Object]:
 
 
 async def project_made(registered: Registered, ref: OrderRef) -> None:
-    """Probes answered absent; Project and password made, and not answered by K-ORC yet."""
+    """The probes found nothing. Project and password exist, and K-ORC has not processed them."""
     await registered.account(ref)
     for suffix in ("user-probe", "project-probe"):
         hand, name = registered.hand(ref, suffix)
@@ -77,7 +77,7 @@ async def project_made(registered: Registered, ref: OrderRef) -> None:
 
 
 async def user_made(registered: Registered, ref: OrderRef) -> None:
-    """The Project is Available; User and role imports are made, and not answered by K-ORC yet."""
+    """The Project is Available. User and role imports exist, and K-ORC has not processed them."""
     await project_made(registered, ref)
     hand, name = registered.hand(ref, "project")
     await hand.available(name)
@@ -442,7 +442,7 @@ async def test_a_password_is_made_once_and_a_nudge_makes_one_new(registered: Reg
     assert await password(registered, ref) == first
     await nudge(registered, ref)
     assert await registered.moved(ref)
-    # Nobody answers yet: one new Secret, one new reference, and the old password stays.
+    # Before K-ORC acts: one new Secret, one new reference, and the old password stays.
     for _ in range(2):
         await registered.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
@@ -455,7 +455,7 @@ async def test_a_password_is_made_once_and_a_nudge_makes_one_new(registered: Reg
     status = (await registered.status(ref))["account"]
     assert status["passwordGeneration"] == 2
     rotated = status["lastPasswordRotation"]
-    # Applied, and not delivered yet: never Ready with the password of before.
+    # Applied but not delivered: the order must not be Ready with the old password.
     async with registered.korc.playing():
         while delivery.password_name(ref, 1) in await _secret_names(registered):
             await registered.reconcile(ref)
@@ -481,7 +481,7 @@ async def test_a_nudge_between_look_and_write_survives_for_the_next_attempt(regi
     async with registered.playing():
         await registered.reconcile_until_ready(ref)
     hand, user = registered.hand(ref, "user")
-    # Something else is to be written to the User; the nudge comes right before that.
+    # The rotation request arrives just before another write to the User.
     edit = {"spec": {"cloudCredentialsRef": {"secretName": "edited", "cloudName": "admin"}}}
     await registered.admin.patch(hand.kind, registered.world.plane_ns, user, edit)
     meddled, nudged = Meddled(registered.world.clusters.management), list[Object]()
@@ -536,7 +536,7 @@ async def test_the_nudge_of_a_person_at_the_workflow_is_one_generation_however_o
         await retried(registered.steps.nudge_account, ask)
         await registered.reconcile(ref)
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 2
-    # K-ORC writes the User between its look and its write: tried again, and not written over.
+    # K-ORC writes the User between our read and write. The step retries instead of overwriting.
     meddled, met = Meddled(registered.world.clusters.management), list[Object]()
 
     async def meddle(call: Call) -> None:
@@ -586,7 +586,7 @@ async def test_a_password_that_is_lost_before_it_is_applied_is_made_anew(registe
     await registered.admin.delete(SECRET, registered.world.plane_ns, name, live["metadata"]["uid"])
     async with registered.playing():
         await registered.reconcile_until_ready(ref)
-    # The user may have come out of a backup, and K-ORC only have recorded what was made anew.
+    # The user may be restored from a backup, and K-ORC may only have recorded the re-created password.
     assert await delivered(registered, ref) == await password(registered, ref, 2)
 
 
@@ -635,7 +635,7 @@ async def test_a_user_that_is_made_anew_finds_no_password_of_before(registered: 
 
 
 async def test_an_assignment_in_a_project_that_is_no_more_is_made_anew(registered: Registered) -> None:
-    """As a newer K-ORC leaves it when a project vanishes: the Project has another id, and nothing else moves."""
+    """After a project vanishes, a newer K-ORC gives the Project a new id and changes nothing else."""
     ref = await ordered(registered)
     async with registered.playing():
         await registered.reconcile_until_ready(ref)
@@ -883,7 +883,7 @@ async def test_a_korc_without_assignments_is_named_where_roles_are_declared_and_
 
 @pytest.mark.row("S20", "A15")
 async def test_a_role_that_is_refused_hides_neither_user_nor_project(registered: Registered) -> None:
-    """K-ORC takes names of 64 bytes at most, which no rule of an order says: what is there is told all the same."""
+    """K-ORC limits names to 64 bytes, but the order's schema does not. Existing children are still reported."""
     ref = await ordered(registered, roles=[])
     async with registered.playing():
         await registered.reconcile_until_ready(ref)

@@ -1,4 +1,4 @@
-"""A registration's catalog on a real API server, K-ORC's answers given by hand: each reason from its cause."""
+"""The cause of each reason of a catalog block, on a real API server with a fake K-ORC."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ async def ordered(registered: Registered, **more: object) -> OrderRef:
 
 
 async def service_made(registered: Registered, ref: OrderRef) -> None:
-    """The managed Service, made by the product and not answered by K-ORC yet."""
+    """The managed Service, before K-ORC has processed it."""
     await registered.catalog(ref)
     hand, probe = registered.hand(ref, "service-probe")
     await hand.absent(probe)
@@ -59,7 +59,7 @@ async def named(registered: Registered, ref: OrderRef) -> None:
 
 
 async def managed(registered: Registered, ref: OrderRef) -> None:
-    """The Service has its name; its Endpoints are made, and not answered by K-ORC yet."""
+    """The Service has its name. Its Endpoints exist, and K-ORC has not processed them."""
     await service_made(registered, ref)
     await named(registered, ref)
     assert await registered.names("Service", "Endpoint") == [
@@ -188,7 +188,7 @@ async def test_available_for_an_older_generation_does_not_count(registered: Regi
     assert name in found.message
     await hand.available(name, "e-1")
     assert (await registered.catalog(ref)).reason == "CatalogRegistered"
-    # A changed address is the same object, and current only once K-ORC says so.
+    # A changed URL updates the same object, which is current only after K-ORC reports it.
     endpoints = [{"interface": "public", "url": "https://elsewhere"}, CATALOG["endpoints"][1]]
     await registered.edit(ref, catalog={**CATALOG, "endpoints": endpoints})
     assert (await registered.catalog(ref)).reason == "WaitingForCatalog"
@@ -234,7 +234,7 @@ async def test_a_removed_interface_is_swept_and_holds_the_block_until_it_is_gone
 
 
 async def test_an_interface_that_was_dropped_before_anything_was_reported_is_swept(registered: Registered) -> None:
-    """The pass that made it died before it said anything of the order."""
+    """The reconciliation that created it died before writing the status."""
     ref = await ordered(registered)
     await managed(registered, ref)
     await registered.edit(ref, catalog={**CATALOG, "endpoints": CATALOG["endpoints"][:1]})
@@ -297,7 +297,7 @@ async def test_a_latch_without_an_id_is_cleared_only_past_a_fresh_probe(register
     await hand.terminal(name, words.REFUSED)
     assert (await registered.catalog(ref)).reason == "WaitingForCatalog"
     await hand.transient(probe, words.NO_CONNECTION)
-    # The condition is the probe's to decide; nothing sweeps the probe meanwhile.
+    # The probe decides the condition and is not swept meanwhile.
     assert (await registered.catalog(ref)).reason == "WaitingForCatalog"
     assert await registered.names("Service") == ["Service/service", "Service/service-probe"]
     await hand.absent(probe)
@@ -324,7 +324,7 @@ async def test_a_strangers_object_is_refused_never_written_and_outlives_the_orde
     hand, name = registered.hand(ref, suffix)
     cred = {"secretName": "theirs", "cloudName": "admin"}
     spec = {"cloudCredentialsRef": cred, "managementPolicy": "unmanaged", "import": {"id": "0" * 32}}
-    # One label of two is not both.
+    # Ownership needs both labels.
     labels = {k: v for k, v in manifests.labels(ref).items() if k.endswith("-name")}
     meta = {"name": name, "namespace": registered.world.plane_ns, "labels": labels}
     theirs = await registered.admin.create(hand.kind, {"metadata": meta, "spec": spec})

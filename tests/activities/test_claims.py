@@ -1,7 +1,7 @@
-"""Two orders for one project name: exactly one gets it, whatever the timing.
+"""Of two orders for one project name exactly one gets it, regardless of timing.
 
-K-ORC takes over what carries the name, so both probes reading absent is the dangerous moment. Every interleaving of
-the two steps is forced here by holding the writes of one back at each of its writes in turn.
+K-ORC adopts by name, so the risk arises when both probes find nothing. The tests force every interleaving by blocking
+one step at each of its writes in turn.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def _short_lingering(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest_asyncio.fixture
 async def two(world: World) -> AsyncIterator[tuple[OrderRef, OrderRef]]:
-    """Two orders for one name, spelled as only Keystone finds equal, both told that it does not exist."""
+    """Two orders whose names differ in spelling but are equal in Keystone. Both probes found nothing."""
     await world.plane()
     one, other = await world.order("first", "finance"), await world.order("second", "Fínance")
     for ref in (one, other):

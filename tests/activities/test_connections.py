@@ -1,4 +1,4 @@
-"""How an API server is reached: by the proxy that the environment names, and as nobody but who the kubeconfig says."""
+"""Connections to an API server use the environment's proxy and only the kubeconfig's identity."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from workflows.api.kinds import KORC_PROJECT, Kind
 
 @dataclass
 class Asked:
-    """A server that answers everything with an empty object: where it listens, and what it was asked."""
+    """Address and received requests of a server that always returns an empty object."""
 
     port: int = 0
     requests: list[tuple[str, str]] = field(default_factory=list)
@@ -57,7 +57,7 @@ def written(host: str) -> bytes:
 
 
 async def ask(host: str) -> None:
-    """One read, as a target cluster's kubeconfig says."""
+    """One read with a target cluster's kubeconfig."""
     cluster = await connect_target("edge-9", written(host))
     try:
         await cluster.get(KORC_PROJECT, "team-a", "one")
@@ -88,7 +88,7 @@ async def test_a_login_in_the_home_is_not_ours(server: Asked, monkeypatch: pytes
 
 
 class Registrations:
-    """A management cluster that has one target's registration, written anew as often as it is wanted."""
+    """A management cluster with one target registration, which the test can rewrite."""
 
     version = 1
 

@@ -1,4 +1,4 @@
-"""A database's steps on a real API server: gates, refusals, what is written where, and what is left alone."""
+"""A database's steps on a real API server: gates, refusals, and which objects are written where."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ READS = (
     "mariadbdatabases", "controlplanes", "mariadbs", "databases", "certificates", "secretstores", "secrets",
     "vaultdynamicsecrets", "externalsecrets", "secrets", "secrets",
 )  # fmt: skip
-"""What a pass over a Ready order reads: of Secrets the client's certificate, the credential and what is delivered."""
+"""The reads for a Ready order. The Secrets are the client certificate, the credential and the delivered one."""
 
 
 async def both(ordering: Ordering, ref: OrderRef) -> tuple[str, str]:
@@ -548,7 +548,7 @@ async def test_a_refreshed_credential_is_delivered_while_a_replica_of_the_server
 @pytest.mark.row("M22")
 @pytest.mark.parametrize("away", ["schema", "openbao"])
 async def test_a_refreshed_credential_is_delivered_whatever_else_is_wrong(ordering: Ordering, away: str) -> None:
-    """The one that the order has ends within a day, and this may take longer to mend."""
+    """The current credential expires within a day, and the repair may take longer."""
     await ordering.plane()
     ref = await ordering.ready()
     user = await ordering.issue(manifests.credentials_name(ref))
@@ -564,7 +564,7 @@ async def test_a_refreshed_credential_is_delivered_whatever_else_is_wrong(orderi
 
 @pytest.mark.row("M18", "M29")
 async def test_the_time_of_a_refresh_is_that_of_the_user_that_is_delivered(ordering: Ordering) -> None:
-    """External Secrets writes the Secret first, and we hear of it before it has said when it did."""
+    """External Secrets writes the Secret first, so its event arrives before the refresh time is reported."""
     await ordering.plane()
     ref = await ordering.ready()
     name, when = manifests.credentials_name(ref), "2031-01-01T00:00:00Z"
@@ -579,7 +579,7 @@ async def test_the_time_of_a_refresh_is_that_of_the_user_that_is_delivered(order
     await ordering.reconcile(ref)
     await saying
     assert (await ordering.status(ref))["credentialsRefreshedAt"] == when
-    # One that never says it holds nothing up for long, and what it says in the end is read by the next pass.
+    # A missing refresh time delays the step only briefly. The next reconciliation picks it up.
     user = await ordering.write(name)
     await ordering.reconcile(ref)
     assert (await ordering.delivered(ref))["username"] == user
@@ -608,7 +608,7 @@ async def test_a_wait_does_not_log_in_at_each_look(ordering: Ordering) -> None:
 async def test_a_client_certificate_of_a_former_authority_is_issued_anew_once(
     ordering: Ordering, monkeypatch: pytest.MonkeyPatch, step: str
 ) -> None:
-    """cert-manager leaves it as it is when the authority is renewed, until its own end."""
+    """After a CA renewal, cert-manager keeps the certificate until it expires."""
     world = ordering.world
     await ordering.plane()
     ref = await ordering.ready()
@@ -669,7 +669,7 @@ async def test_a_role_that_openbao_stores_otherwise_is_an_error(
 async def test_a_step_that_fails_once_the_role_may_be_there_tells_its_name(
     ordering: Ordering, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """For it is by status.roleName that a person finds the role when nothing else can take it back."""
+    """Manual cleanup needs status.roleName to find the role."""
     await ordering.plane()
     ref = await ordering.order()
     named = ({"roleName": manifests.role_name(ref, ordering.world.plane_ns)},)
@@ -731,7 +731,7 @@ async def test_a_deletion_waits_for_the_server_and_names_the_way_out(ordering: O
     role = manifests.role_name(ref, ordering.world.plane_ns)
     assert f"bao lease revoke -force -prefix database/mariadb/creds/{role}" in left
     assert await ordering.children() == before
-    # Somebody has followed that advice, and deleted the MariaDB, which will never answer again.
+    # The user follows that advice and deletes the MariaDB, which will never respond again.
     ordering.vault.refuse = {"run": OpenBaoError("OpenBao answered 500: connection refused", 500)}
     await ordering.without_server()
     await ordering.taken_down(ref)
@@ -751,7 +751,7 @@ async def test_what_was_fetched_during_the_teardown_is_revoked_before_the_end(or
 
 @pytest.mark.row("M25")
 async def test_kinds_that_nobody_serves_hold_a_deletion_only_where_the_plane_needs_them(ordering: Ordering) -> None:
-    """A plane that issues no credentials need not have mariadb-operator; of another one it may be away for a moment."""
+    """A plane that issues no credentials may lack mariadb-operator. For other planes the absence may be brief."""
     far: dict[str, Any] = {"services": {"keystone": {"mode": "Managed", "targetClusterRef": {"name": TARGET}}}}
     database = {"clusterRef": {"name": "mariadb"}, "credentialsMode": "Static"}
     static: dict[str, Any] = {"infrastructure": {"database": database}}
@@ -777,7 +777,7 @@ async def test_kinds_that_nobody_serves_hold_a_deletion_only_where_the_plane_nee
 async def test_a_role_is_said_to_be_left_once_whatever_is_there_of_the_order(
     ordering: Ordering, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Here only its Database, which somebody holds for a while."""
+    """Only its Database remains, and its deletion is held for a while."""
     await ordering.plane()
     ref = await ordering.order()
     async with ordering.neighbours(database=False):
@@ -844,7 +844,7 @@ async def test_a_role_is_deleted_where_it_was_made_whoever_has_gone_first(orderi
 
 @pytest.mark.row("M26")
 async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(ordering: Ordering) -> None:
-    """A Database that stays keeps its schema's name from every later order."""
+    """A leftover Database would block its schema name for all later orders."""
     await ordering.plane()
     ref = await ordering.ready()
     await ordering.world.delete_plane()

@@ -1,4 +1,4 @@
-"""The gates before a project's own steps: who is served, what a refusal reads, and that nothing moves behind it."""
+"""A project's gates: which orders are served, how a refusal is reported, and that it stops all changes."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ async def test_a_withdrawn_assignment_freezes_the_order_with_its_project(world: 
     ref = await world.ready()
     before = (await world.live(ref))["status"]
     await world.assign()
-    # What a served order would repair: a frozen one leaves it, and reads nothing of it.
+    # A frozen order neither reads nor repairs drift.
     meta = {"metadata": {"labels": {"example.org/touched": "yes"}}, "spec": {"resource": {"description": "edited"}}}
     await world.admin.patch(KORC_PROJECT, world.plane_ns, world.project_of(ref), meta)
     project = await world.korc.get(world.project_of(ref))
@@ -63,7 +63,7 @@ async def test_a_withdrawn_assignment_freezes_the_order_with_its_project(world: 
     for field in ("projectID", "projectName", "domainName"):
         assert after[field] == before[field]
     assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
-    # Deletion does not ask for the assignment.
+    # Deletion does not require the assignment.
     await world.removed(ref)
     assert await world.names() == []
     assert world.korc.keystone == {}
@@ -102,7 +102,7 @@ async def test_at_home_a_plane_that_is_not_there_is_named_and_the_order_heals_wh
 
 @pytest.mark.row("P13")
 async def test_a_plane_is_named_by_a_name_and_never_by_a_path(world: World) -> None:
-    """Whoever orders would have us read whatever we may read, Secrets too, and hear whether it is there."""
+    """Otherwise a tenant could test for the existence of any object that we may read, including Secrets."""
     await world.plane()
     secret = f"{'../' * 7}api/v1/namespaces/{world.plane_ns}/secrets/private"
     await world.admin.create(SECRET, {"metadata": {"name": "private", "namespace": world.plane_ns}})
@@ -131,7 +131,7 @@ async def test_an_unready_admin_credential_is_waited_for_past_the_finalizer_and_
     status = (await world.live(ref))["status"]
     assert (status["projectName"], status["domainName"]) == (ref.name, "Default")
     assert status["projectID"] == world.korc.keystone[ref.name]
-    # Lost again later: what is known stays, the condition says what is missing.
+    # If it is lost later, the status fields stay and the condition names the missing part.
     await world.credential(False)
     await world.reconcile(ref)
     frozen = (await world.live(ref))["status"]
@@ -145,7 +145,7 @@ async def test_an_unready_admin_credential_is_waited_for_past_the_finalizer_and_
 async def test_the_observed_generation_follows_the_order(world: World) -> None:
     await world.plane()
     ref = await world.ready()
-    # Writing out the default is no rename, and still a new generation.
+    # Spelling out the default is not a rename, but it increments the generation.
     await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"spec": {"projectName": ref.name}})
     before = await world.conditions(ref)
     await world.reconcile(ref)
@@ -163,7 +163,7 @@ async def test_an_order_that_is_gone_or_being_deleted_passes_no_gate(world: Worl
     await world.delete(ref)
     admitted = await run(world.orders.admit, ref)
     assert admitted.state is State.DELETING
-    # Never a finalizer on what is being deleted (the server would answer 422).
+    # No finalizer is added during deletion (the server would return 422).
     assert (await world.live(ref))["metadata"]["finalizers"] == ["example.org/hold"]
     await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"metadata": {"finalizers": None}})
     assert (await run(world.orders.admit, ref)).state is State.GONE

@@ -1,4 +1,4 @@
-"""The right to write: from when it is lent, and what ends it. No server is needed to tell."""
+"""When the write guard starts and what ends it. These tests need no server."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def inputs(kind: str) -> StepInput:
 
 
 class Phase:
-    """One order, and its plane as it is by now."""
+    """One order and its current plane."""
 
     def __init__(self, plane: dict[str, Any] | None, *, deleting: bool) -> None:
         self._plane = plane
@@ -61,7 +61,7 @@ class Phase:
 
 
 class Lent(Exception):
-    """Ends the step that was lent a pen."""
+    """Ends the step once it has its write guard."""
 
 
 _CLUSTERS = cast(Clusters, SlowClusters())
@@ -84,7 +84,7 @@ _PROJECTS = Runner(_CLUSTERS)
 async def test_a_guard_is_lent_when_the_step_begins_however_long_it_reads_first(
     monkeypatch: pytest.MonkeyPatch, kind: str, step: Callable[[StepInput], Awaitable[Any]]
 ) -> None:
-    """Temporal gives the step up that long after its beginning, and by then its last write must be over."""
+    """Temporal's timeout counts from the step's start, and the last write must end before it."""
     left: list[float] = []
 
     def guard(*given: Any, **how: Any) -> WriteGuard:
@@ -106,7 +106,7 @@ _ALLOWED = plane_with(korc={"serviceRegistrations": {"allowedNamespaces": ["team
 
 
 async def lifted(made: str, plane: dict[str, Any] | None, *, deleting: bool = False) -> None:
-    """By the second attempt of a step: a removal's first one looks at no plane."""
+    """Uses a step's second attempt, because a removal's first attempt does not read the plane."""
     cluster = cast(Cluster, Phase(plane, deleting=deleting))
     clusters = SimpleNamespace(management=cluster, get=AsyncMock(return_value=cluster))
     environment = ActivityEnvironment()
@@ -128,7 +128,7 @@ async def lifted(made: str, plane: dict[str, Any] | None, *, deleting: bool = Fa
 async def test_a_guard_writes_nothing_once_the_plane_consents_no_more_but_for_a_removal(
     made: str, consents: dict[str, Any], now: dict[str, Any] | None
 ) -> None:
-    """A step's later attempts come minutes after its pass was admitted."""
+    """A retry may run minutes after the reconciliation was admitted."""
     await lifted(made, consents)
     with pytest.raises(Moved, match="not served any more"):
         await lifted(made, now)

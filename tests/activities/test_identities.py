@@ -1,4 +1,4 @@
-"""A registration's block that was taken out and put back in meanwhile, on a real API server with K-ORC's own rules."""
+"""A block is removed and re-added between reconciliations, on a real API server with K-ORC's own rules."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ def _short_lingering(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def put_back(registered: Registered, ref: OrderRef, **blocks: Object) -> None:
-    """Each block taken out and put back as another, which no pass sees: nothing is given time in between.
+    """Removes each block and re-adds it with another identity, with no reconciliation in between.
 
-    A registration must declare something, so one that has a single block declares an entry of the catalog meanwhile.
+    A registration needs at least one block, so a single block is temporarily replaced by a catalog entry.
     """
     spec = (await registered.world.live(ref))["spec"]
     for block, declared in blocks.items():
@@ -96,7 +96,7 @@ async def test_what_exists_under_the_new_name_is_a_collision_and_left_alone(regi
 async def test_two_orders_that_trade_names_do_not_wait_for_each_other(
     registered: Registered, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each gives its claim free before it has the other's. A resolved probe is not believed for long here."""
+    """Each releases its claim before it gets the other's. Resolved probes expire quickly here."""
     monkeypatch.setattr(gated, "PROBE_TRUST", timedelta(seconds=1))
     await registered.plane()
     one, two = [
@@ -150,9 +150,9 @@ async def test_a_child_that_somebody_renamed_is_put_right_in_place(registered: R
     edit = {"spec": {"resource": {"name": "theirs"}}}
     for unsettled in (True, False):
         await registered.admin.patch(KORC_USER, registered.world.plane_ns, name, edit)
-        if unsettled:  # the claim tells
+        if unsettled:  # the claim records the identity
             await registered.edit(ref, account={"roles": ["reader", "member"]})
-        else:  # and of an order that was found so at this generation nothing has to
+        else:  # not needed once the order was checked at this generation
             await registered.admin.delete_all(LEASE, registered.world.plane_ns, manifests.labels(ref))
         async with registered.playing():
             await registered.reconcile(ref)

@@ -37,7 +37,7 @@ def read(told: Told) -> Samples:
 
 
 class Change:
-    """What was observed since it was made."""
+    """The observations since this object was created."""
 
     def __init__(self, told: Told) -> None:
         self._told = told
@@ -142,7 +142,7 @@ async def test_refusals_and_waits_of_a_real_step_are_no_errors_and_a_403_is(
     try:
         change = Change(told)
         steps = Runner(clusters)
-        # A step looks at the plane again before it writes.
+        # A step reads the plane again before it writes.
         await kube.apply(api_stack, "management", [
             {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "openstack"}},
             {"apiVersion": "c5c3.io/v1alpha1", "kind": "ControlPlane",

@@ -1,6 +1,6 @@
-"""Private keys and tokens touch no disk: looked for in a process that holds them, and after it was killed there.
+"""Private keys and tokens never reach a disk, while a process holds them or after it is killed.
 
-What is looked for is told apart by its content, so no list of likely places can miss it.
+Files are searched by content, so the test does not depend on a list of likely names.
 """
 
 from __future__ import annotations
@@ -27,23 +27,23 @@ ROOT = Path(__file__).parents[2]
 MOMENTS = ("key", "login", "session", "target's key", "management's key", "person's key")
 ANYWHERE = ("/dev/shm", "/tmp", "/var/tmp", "/run")
 DEPTH = 2
-"""Folders below those: a temporary file's own, and one in it."""
+"""Search depth: a temporary folder and one level inside it."""
 
 
 class Holder:
-    """The process, the folders that it would write to, and what must not be found."""
+    """The process, the folders that it could write to, and the secrets to search for."""
 
     def __init__(self, process: asyncio.subprocess.Process, folder: Path, server: Server) -> None:
         self.process = process
         self.began = time.time() - 1
         self.folder, self.server = folder, server
         key = server.pair["tls.key"]
-        # Parts that tell this key from others: the first line begins alike in all of a kind.
+        # Unique parts of this key. The first line starts the same in all keys of a type.
         self.secrets = (key.splitlines()[2], base64.b64encode(key)[140:200], JWT.encode(), TOKEN.encode())
         self.told: list[str] = []
 
     async def halted(self, moment: str) -> None:
-        """Until it stands still at that moment."""
+        """Waits until the process halts at that point."""
         if moment == "login":
             while True:
                 await asyncio.sleep(0.02)
@@ -58,12 +58,12 @@ class Holder:
         raise AssertionError((await self.process.stderr.read()).decode())
 
     def named_files_that_hold_any(self) -> list[str]:
-        """Files with a name, anywhere where one of ours could be; but those that the test itself has given it."""
+        """Named files with a secret in any place that the process could use, except the test's input files."""
         given = self.folder / "given"
         return [str(path) for path in self._candidates() if given not in path.parents and self._holds(path)]
 
     def open_files_that_hold_any(self) -> list[tuple[str, os.stat_result]]:
-        """Of those that it has open now: where they are, and what they are."""
+        """Location and type of the process's open files that contain a secret."""
         found = []
         for number in Path(f"/proc/{self.process.pid}/fd").iterdir():
             state = number.stat()

@@ -1,6 +1,6 @@
-"""Names that do not fit a label value: a stated reason, nothing created, and a deletion that is not held up.
+"""A name that fits no label value is reported, creates nothing and does not block deletion.
 
-Our admission rules refuse them; an API server without those rules (an older definition, somebody else's) does not.
+Our admission rules refuse such names, but an older or foreign definition may accept them.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ async def test_longer_names_get_a_reason_and_go_at_once_where_no_rule_stops_them
         assert "63" in verdict.message
         assert (await world.conditions(ref))["ProjectReady"]["reason"] == reasons.ERROR
         assert not (await world.live(ref))["metadata"].get("finalizers")
-        # One that carries our finalizer all the same, from whoever put it there, is released at once.
+        # If the order has our finalizer anyway, it is released at once.
         body = {"metadata": {"finalizers": [manifests.FINALIZER]}}
         await world.target.patch(KEYSTONE_PROJECT, world.order_ns, name, body)
         await world.delete(ref)
@@ -91,7 +91,7 @@ async def test_a_cluster_name_too_long_is_said_never_looked_at_again_and_holds_n
         await world.delete(ref)
         assert (await world.torn_down(ref)).left == ()
         assert (await run(world.orders.examine, ref)).state is State.GONE
-        # The longest that fits is served, and its label says so.
+        # The longest valid name is served and appears in the label.
         served = await world.ready("edge", cluster=fits)
         (project,) = await world.children()
         assert project["metadata"]["labels"]["c5c3.io/keystoneproject-cluster"] == fits

@@ -1,6 +1,6 @@
-"""The client of OpenBao against a server that a test speaks for: what goes over the wire, what errors say, who we are.
+"""The OpenBao client against a scripted server: requests, error messages and identity.
 
-The real OpenBao is asked in tests/e2e; here is what it would never answer.
+These tests cover responses that a real OpenBao would not give. tests/e2e uses the real one.
 """
 
 from __future__ import annotations
@@ -212,7 +212,7 @@ async def test_an_error_says_status_method_path_and_what_openbao_said(
 async def test_a_standby_sends_us_to_the_active_node_and_we_go(
     server: Server, client: OpenBao, tmp_path: Path, status: int
 ) -> None:
-    """Once: with method, body and token, by the same authority and certificate, and never without TLS."""
+    """One redirect is followed, with the same method, body, token, CA and certificate, and only over TLS."""
     with serving(tmp_path) as active:  # of the same authority, which is in the folder
         server.says(f"POST {ROLE}", status, location=f"{active.bao.server}{ROLE}")
         active.says(f"POST {ROLE}", 204, b"")
@@ -357,7 +357,7 @@ async def test_nobody_there_and_a_silent_server_are_errors_in_time(server: Serve
 
 @pytest.mark.row("B03")
 async def test_an_answer_that_only_drips_is_given_up_in_time(server: Server, client: OpenBao) -> None:
-    """Each byte comes soon enough for the socket; all of them do not."""
+    """Each byte arrives within the socket timeout, but the whole response is too slow."""
     server.says(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
     server.drip = 0.3
     began = time.monotonic()
@@ -386,7 +386,7 @@ async def test_an_endless_answer_is_cut_off(server: Server, client: OpenBao) -> 
 async def test_nothing_around_us_changes_who_we_are(
     server: Server, client: OpenBao, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Environment, home, proxies, certificate stores: each would either send us elsewhere or tell who we are."""
+    """Environment, home folder, proxies and trust stores could redirect a request or change its identity."""
     home = tmp_path / "home"
     home.mkdir()
     (home / ".vault-token").write_text("s.of-the-home")
@@ -418,7 +418,7 @@ async def test_nothing_around_us_changes_who_we_are(
 def test_the_key_is_a_file_without_a_name_and_only_while_it_is_read(
     server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A process that is killed at that moment leaves nothing: there was never a name to find it by."""
+    """The file never has a name, so a killed process leaves nothing behind."""
     seen: list[tuple[str, int, int]] = []
     real = ssl.SSLContext.load_cert_chain
 

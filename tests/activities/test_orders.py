@@ -1,4 +1,4 @@
-"""The steps that every kind shares, on a real API server: what they read as absence, write, release, and wait for."""
+"""The shared steps on a real API server: absent objects, status, release and polling."""
 
 from __future__ import annotations
 
@@ -114,7 +114,7 @@ async def test_an_order_that_goes_while_it_gets_its_finalizer_is_gone(world: Wor
 
 
 async def test_a_finalizer_that_is_refused_is_a_trouble_that_the_order_can_tell(world: World) -> None:
-    """A policy that freezes orders refuses ours too, and an order with no word on it is one nobody can mend."""
+    """A policy that freezes orders also refuses our finalizer. Without a status, the user could not fix it."""
     await world.plane()
     ref = await world.order()
 
@@ -128,7 +128,7 @@ async def test_a_finalizer_that_is_refused_is_a_trouble_that_the_order_can_tell(
 
 
 async def test_a_webhook_that_stays_down_is_told_as_well(world: World) -> None:
-    """An API server answers 500 for one that it may not do without, so the step is tried again first."""
+    """The API server returns 500 for a required webhook that is down, so the step is retried first."""
     await world.plane()
     ref = await world.order()
 
@@ -186,7 +186,7 @@ async def test_time_moves_only_with_the_status_and_ready_sums_up(world: World) -
     assert (third["Ready"]["status"], third["Ready"]["reason"]) == ("True", "AllReady")
     for type_ in ("Ready", "ProjectReady"):
         assert third[type_]["lastTransitionTime"] > first[type_]["lastTransitionTime"]
-    # The same again is no write at all; a note makes Ready False and moves nothing else.
+    # An identical status is not written. A note sets Ready to False and changes nothing else.
     version = (await world.live(ref))["metadata"]["resourceVersion"]
     assert await say(said(True, "ProjectProvisioned")) is None
     assert (await world.live(ref))["metadata"]["resourceVersion"] == version
@@ -228,7 +228,7 @@ async def test_a_status_is_written_only_onto_the_version_it_was_decided_on(world
     seen = await run(world.orders.admit, ref)
     assert await world.report(ref, seen, said(False, "WaitingForProject"))
     assert (await world.conditions(ref))["example.org/Seen"] == theirs
-    # A re-created order of the same name is another one; one that is gone is no error.
+    # A re-created order is a different order. A missing order is not an error.
     old = await run(world.orders.admit, ref)
     await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"metadata": {"finalizers": None}})
     await world.delete(ref)
@@ -277,7 +277,7 @@ async def test_with_the_control_planes_kind_missing_no_finalizer_is_released(wor
         assert await world.names() == [world.project_of(ref)]
     finally:
         await _restore(world, live)
-    # The plane itself went with its kind: that is a plane that is gone, and is read as one.
+    # The plane was deleted with its CRD, so it counts as gone.
     examined = await run(world.orders.examine, ref)
     assert (examined.plane, examined.trouble) == (None, "")
 
@@ -334,7 +334,7 @@ async def test_an_order_kind_that_is_not_served_is_an_error_and_never_a_vanished
 async def looks(
     world: World, ref: OrderRef, wait: Wait, *, attempt: int = 2, age: float = 0, orders: Orders | None = None
 ) -> ApplicationError | None:
-    """One attempt of `settle`: what it says, or None when it calls for a pass."""
+    """One attempt of `settle`. Returns its message, or None if it requests a reconciliation."""
     environment = ActivityEnvironment()
     now = datetime.now(UTC)
     environment.info = dataclasses.replace(
@@ -351,7 +351,7 @@ async def looks(
 
 
 async def waiting(world: World, ref: OrderRef) -> Wait:
-    """What the workflow would wait with after a pass."""
+    """The poll input that the workflow would use after a reconciliation."""
     admitted = await run(world.orders.admit, ref)
     verdicts = admitted.refused
     if not verdicts:
@@ -387,7 +387,7 @@ async def test_what_calls_for_a_reconciliation(world: World) -> None:
     await world.korc.waits_for(world.probe_of(ref), "Domain/x")
     wait = await waiting(world, ref)
     assert await looks(world, ref, wait) is not None
-    # The words of K-ORC, a write that falls due, a pause, a gate, a new generation, an error, the end.
+    # In turn: K-ORC's message, a due write, a pause, a gate, a new generation, an error, the order's end.
     await world.korc.waits_for(world.probe_of(ref), "Domain/y")
     assert await looks(world, ref, wait) is None
     await world.korc.absent(world.probe_of(ref))

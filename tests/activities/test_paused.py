@@ -1,4 +1,4 @@
-"""The brake: `c5c3.io/paused` on an order or on its plane stops every write but status, and says so."""
+"""`c5c3.io/paused` on an order or its plane stops all writes except the status, which reports the pause."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ async def test_a_pause_that_comes_after_the_look_holds_the_first_write(world: Wo
 async def test_a_pause_of_the_plane_that_comes_after_the_look_holds_the_first_write(
     world: World, registered: Registered
 ) -> None:
-    """Of every step, not only of the next: it looks at the plane as it does at its order."""
+    """Every step checks the plane as well as the order before it writes."""
     await world.plane()
     project = await world.order()
     inputs = await world.inputs(project)
@@ -157,7 +157,7 @@ async def test_who_is_not_assigned_does_not_learn_from_a_pause_that_the_plane_ex
 
 
 async def test_a_paused_order_that_lost_the_name_rests(world: World) -> None:
-    """Its looks judge as its passes do; otherwise each look would call for a pass."""
+    """Polls must decide as reconciliations do, or every poll would request a reconciliation."""
     await world.plane()
     winner, loser = await world.order("first", "finance"), await world.order("second", "finance")
     for ref in (winner, loser):

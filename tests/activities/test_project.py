@@ -1,4 +1,4 @@
-"""A project's own steps against a real API server, K-ORC's answers given by hand: each reason from its cause."""
+"""The cause of each reason of a project, on a real API server with a fake K-ORC."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ BINDING = Kind(
 
 @pytest.fixture(autouse=True)
 def _short_lingering(monkeypatch: pytest.MonkeyPatch) -> None:
-    """These tests answer between the steps; what a step sees while it lingers is tested with K-ORC playing."""
+    """These tests act between steps. Lingering is tested with the fake K-ORC running."""
     monkeypatch.setattr(projection, "LINGER_SECONDS", 0.2)
 
 
@@ -53,7 +53,7 @@ async def verdict(world: World, ref: OrderRef) -> Verdict:
 
 
 async def managed(world: World, ref: OrderRef) -> str:
-    """The order's managed Project, made by the product and not looked at by K-ORC yet."""
+    """The order's managed Project, before K-ORC has processed it."""
     await provision(world, ref)
     await world.korc.absent(world.probe_of(ref))
     await provision(world, ref)
@@ -123,7 +123,7 @@ async def test_a_project_that_is_not_available_yet_is_waited_for(world: World) -
     found = await verdict(world, ref)
     assert (found.reason, found.requeue_after) == (reasons.WAITING, 10)
     assert "Domain/cp-domain-default" in found.message
-    # Available, but for a generation that is no more.
+    # Available, but for an old generation.
     await world.korc.available(name, generation=0)
     assert (await verdict(world, ref)).reason == reasons.WAITING
     await world.korc.available(name)
@@ -151,7 +151,7 @@ async def test_a_terminal_error_reads_failed_with_the_words_of_korc(world: World
     assert (found.reason, found.requeue_after) == (reasons.FAILED, 10)
     assert text in found.message
     assert await world.korc.get(name) == before
-    # A latch of an older generation says nothing of this one.
+    # A latch of an older generation is ignored.
     await world.korc.say(name, ("False", reason, text), ("False", reason, text), generation=0)
     assert (await verdict(world, ref)).reason == reasons.WAITING
 
@@ -254,7 +254,7 @@ async def test_on_an_external_plane_the_waits_are_classified(world: World, text:
     assert (await verdict(world, ref)).reason == reason
 
 
-# -- somebody else's objects -----------------------------------------------------------------------------------------
+# -- foreign objects -------------------------------------------------------------------------------------------------
 
 FOREIGN = {
     "spec": {
@@ -266,7 +266,7 @@ FOREIGN = {
 
 
 def almost(ref: OrderRef) -> dict[str, Any]:
-    """Labels of which one is missing: not ours."""
+    """An incomplete set of labels, which does not prove ownership."""
     return {k: v for k, v in ownership_labels(ref).items() if not k.endswith("-cluster")}
 
 
@@ -330,7 +330,7 @@ async def test_a_foreign_probe_does_not_decide_a_removal_and_is_left_alone(world
     await world.delete(ref)
     removal = await world.torn_down(ref)
     assert await world.korc.get(world.probe_of(ref)) == theirs
-    # Nobody can be asked, so what may be a stranger's project in Keystone is not deleted, and the order says why.
+    # Without a probe the Keystone project could be foreign. It is kept, and the order reports why.
     project = await world.korc.there(name)
     assert "deletionTimestamp" not in project["metadata"]
     assert world.probe_of(ref) in removal.left[0]
@@ -416,7 +416,7 @@ async def test_a_probe_of_another_plane_or_name_is_asked_anew(world: World) -> N
 
 
 async def untagged(world: World, ref: OrderRef) -> str:
-    """The same as an earlier release made it: K-ORC can find any project of the name for it."""
+    """The Project without a tag, as earlier releases made it. K-ORC matches any project of that name."""
     name = await managed(world, ref)
     await world.admin.patch(KORC_PROJECT, world.plane_ns, name, {"spec": {"resource": {"tags": None}}})
     return name
@@ -438,7 +438,7 @@ async def test_a_latch_is_cleared_only_once_a_fresh_probe_says_absent(world: Wor
     name = await untagged(world, ref)
     await asyncio.sleep(1.1)
     await world.korc.terminal(name, words.REFUSED)
-    # Keystone is still away: the probe cannot tell, and the latch stays.
+    # Keystone is still down, so the probe is inconclusive and the latch stays.
     assert (await verdict(world, ref)).reason == reasons.WAITING
     await world.korc.transient(world.probe_of(ref), words.NO_CONNECTION)
     assert (await verdict(world, ref)).reason == reasons.WAITING
@@ -451,7 +451,7 @@ async def test_a_latch_is_cleared_only_once_a_fresh_probe_says_absent(world: Wor
     stamp = datetime.fromisoformat(live["metadata"]["annotations"][UNLATCHED_AT])
     assert timedelta(0) <= datetime.now(UTC) - stamp < timedelta(seconds=5)
     await world.korc.let_go(world.probe_of(ref))
-    # Latched again at once: not before the backoff is over.
+    # A second latch is not cleared until the backoff is over.
     await world.korc.terminal(name, words.REFUSED)
     found = await verdict(world, ref)
     assert found.reason == reasons.FAILED
@@ -460,7 +460,7 @@ async def test_a_latch_is_cleared_only_once_a_fresh_probe_says_absent(world: Wor
     past = (datetime.now(UTC) - timedelta(seconds=61)).strftime("%Y-%m-%dT%H:%M:%SZ")
     note = {"metadata": {"annotations": {UNLATCHED_AT: past}}}
     await world.admin.patch(KORC_PROJECT, world.plane_ns, name, note)
-    assert (await verdict(world, ref)).reason == reasons.WAITING  # asks again first
+    assert (await verdict(world, ref)).reason == reasons.WAITING  # probes again first
     await world.korc.absent(world.probe_of(ref))
     await verdict(world, ref)
     assert _progressing(await world.korc.there(name)) is None
@@ -543,7 +543,7 @@ async def test_a_clear_that_is_refused_reads_so_and_one_that_meets_trouble_waits
 
 
 async def test_any_name_reaches_korc_letter_by_letter(world: World) -> None:
-    """An apply is read as YAML, and YAML has its own ways with letters."""
+    """The server parses an apply as YAML, which treats some characters specially."""
     await world.plane()
     name = "😀\U0010ffff漢é\x7f\x85\u2028\ufeff'\"\\ud83d\\\n\t:#{}"
     ref = await world.order(project=name)
@@ -590,7 +590,7 @@ async def _overruled(world: World) -> AsyncIterator[None]:
 
 
 async def test_a_field_that_a_policy_changes_back_is_named_and_not_written_for_ever(world: World) -> None:
-    """Seen on a cluster: twelve writes in every pass, and an order that said nothing of it."""
+    """Regression test: every reconciliation made twelve writes, and the order reported nothing."""
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)

@@ -1,4 +1,4 @@
-"""Under which name of its cluster an order is served, and whose its children are, if the cluster has several names."""
+"""A cluster with several registered names: which name serves an order and owns its children."""
 
 from __future__ import annotations
 
@@ -116,7 +116,7 @@ async def test_what_was_made_under_a_name_that_is_gone_is_the_orders() -> None:
     found = await names_of(known).with_children(ref("renamed"), SEEN, None)
     assert manifests.marks(found) == manifests.marks(ref("edge-1"))
     assert found.workflow_id == ref("renamed").workflow_id
-    # The claim is the order's under its new name, and still says what the children are called.
+    # The order holds the claim under its new name. The claim still records the children's name.
     assert known.management.objects[LEASE.plural, CLAIM]["spec"]["holderIdentity"] == ref("renamed").workflow_id
     assert await names_of(known).with_children(ref("renamed"), SEEN, None) == found
     assert len(known.management.patches) == 1

@@ -1,4 +1,4 @@
-"""The gates before a registration's own steps: who is served, what a refusal reads, that nothing moves behind it."""
+"""A registration's gates: which orders are served, how a refusal is reported, and that it stops all changes."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ async def test_a_dangling_plane_is_named_on_declared_blocks_and_heals(registered
     assert await registered.reasons(ref) == ("CatalogNotDeclared", "ControlPlaneNotFound")
     assert f"{registered.world.plane_ns}/cp" in await registered.message(ref, "AccountReady")
     live = await registered.world.live(ref)
-    # The finalizer is there before the plane is: whatever comes, a deletion finds every child.
+    # The finalizer is set before the plane exists, so a deletion always finds every child.
     assert live["metadata"]["finalizers"] == [manifests.FINALIZER]
     assert not {"catalog", "account"} & set(live["status"])
     assert live["status"]["observedGeneration"] == 1
@@ -146,7 +146,7 @@ async def test_an_unready_admin_credential_is_waited_for_and_keeps_what_is_known
 
 @pytest.mark.row("S07", "S13", "S03")
 async def test_what_was_taken_out_of_a_frozen_order_is_swept_when_it_thaws(registered: Registered) -> None:
-    """A gate reads NotDeclared on the removed block at once; that is no proof that anything was swept."""
+    """A gate reports NotDeclared for the removed block at once, which does not prove that it was swept."""
     await registered.plane()
     ref = await registered.ready()
     await registered.listed()
@@ -200,14 +200,14 @@ CRD = Kind("apiextensions.k8s.io", "v1", "customresourcedefinitions", "CustomRes
 
 
 async def stored_before_the_rules(registered: Registered, name: str) -> OrderRef:
-    """An order of this name, which its definition admits no more."""
+    """An order with a name that the definition no longer admits."""
     strict = await registered.admin.get(CRD, None, "keystoneservices.c5c3.io")
     assert strict is not None
     lax = deepcopy(strict)
     del lax["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["x-kubernetes-validations"]
     lax = await registered.admin.update(CRD, lax)
     try:
-        for _ in range(100):  # a changed definition counts a moment later
+        for _ in range(100):  # a changed definition takes effect after a moment
             with suppress(ClusterError):
                 return await registered.order(name, account={"project": {"name": "imaging"}})
             await asyncio.sleep(0.1)
@@ -236,7 +236,7 @@ async def test_a_name_that_is_no_label_value_is_said_creates_nothing_and_goes_at
     assert [verdict.requeue_after for verdict in admitted.refused] == [None, None], "nothing but a new order cures it"
     assert not (await registered.world.live(ref))["metadata"].get("finalizers")
     assert await registered.children() == []
-    # One that carries our finalizer all the same, from whoever put it there, is released at once, plane or no plane.
+    # If the order has our finalizer anyway, it is released at once, with or without a plane.
     body = {"metadata": {"finalizers": [manifests.FINALIZER]}}
     await registered.admin.patch(KEYSTONE_SERVICE, ref.namespace, ref.name, body)
     await registered.world.delete(ref)
@@ -246,7 +246,7 @@ async def test_a_name_that_is_no_label_value_is_said_creates_nothing_and_goes_at
     assert writes(asked) == []
 
 
-# -- the brake --------------------------------------------------------------------------------------------------
+# -- pausing ----------------------------------------------------------------------------------------------------
 
 
 async def pause(registered: Registered, ref: OrderRef, where: str, value: str | None = "true") -> None:

@@ -1,4 +1,4 @@
-"""A registration as a whole on a real API server: its marks, its end, what it costs, and how it crosses over."""
+"""A whole registration on a real API server: ownership marks, teardown, cost and migration."""
 
 from __future__ import annotations
 
@@ -105,7 +105,7 @@ async def test_two_same_named_registrations_get_different_children(registered: R
     await registered.admin._request("DELETE", NAMESPACE, None, other_ns)
 
 
-# -- the end ----------------------------------------------------------------------------------------------------
+# -- teardown ---------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.row("S15", "S16")
@@ -120,7 +120,7 @@ async def test_deletion_asks_dependents_first_and_waits_for_the_last(registered:
     assert any("Service" in each and "K-ORC" in each for each in removal.left)
     assert (await registered.world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
     assert len(await registered.leases()) == 3, "nobody else may create what is still going"
-    # One that cannot go keeps the order, and is named.
+    # A child that cannot be deleted holds the order and is named in the status.
     hand, user = registered.hand(ref, "user")
     async with registered.eso.playing():
         for suffix in ("assign-" + manifests.role_slug("reader"), "role-" + manifests.role_slug("reader"), "service",
@@ -152,7 +152,7 @@ async def test_with_the_plane_gone_the_deletes_are_issued_and_the_order_goes(reg
             raise ClusterError(str(call), 503, "ServiceUnavailable", "later")
 
     meddled.before = stumble
-    # What may pass is tried again before anything is left behind.
+    # Transient errors are retried before anything is left behind.
     inputs = await registered.world.removal(ref)
     with pytest.raises(ApplicationError):
         await run_attempt(1, registered.through(meddled).remove_registration, inputs)
@@ -166,7 +166,7 @@ async def test_with_the_plane_gone_the_deletes_are_issued_and_the_order_goes(reg
 
 @pytest.mark.row("S17")
 async def test_with_plane_and_store_gone_what_was_pushed_does_not_stay_behind(registered: Registered) -> None:
-    """External Secrets cannot take it back, and when the order is released nobody comes to see to it."""
+    """External Secrets cannot remove it, and nothing cleans up after the order is released."""
     await registered.plane()
     ref = await registered.ready()
     store = await registered.admin.get(SECRET_STORE, ref.namespace, "openbao-tenant-store")
@@ -174,7 +174,7 @@ async def test_with_plane_and_store_gone_what_was_pushed_does_not_stay_behind(re
     await registered.admin.delete(SECRET_STORE, ref.namespace, "openbao-tenant-store", store["metadata"]["uid"])
     await registered.world.delete(ref)
     await registered.world.delete_plane()
-    # Whoever has no store holds the object: External Secrets is played by nobody.
+    # The fake External Secrets is not running, so it holds the object as it would without a store.
     assert (await registered.torn_down(ref)).left == ()
     assert await registered.world.find(ref) is None
     push, fetch = await registered.delivery(ref)
@@ -237,7 +237,7 @@ async def test_the_claims_of_a_removed_block_are_free_for_others(registered: Reg
 
 @pytest.mark.row("A24")
 async def test_a_claim_outlives_the_name_of_the_planes_domain(registered: Registered) -> None:
-    """What is claimed in a domain that is called otherwise by now is still the order's: nobody else may adopt it."""
+    """A claim survives the renaming of its domain, so no other order may adopt the resource."""
     await registered.plane()
     ref = await registered.ready()
     before = sorted(each["metadata"]["name"] for each in await registered.leases())
@@ -252,7 +252,7 @@ async def test_a_claim_outlives_the_name_of_the_planes_domain(registered: Regist
 
 @pytest.mark.row("A24")
 async def test_adopt_does_not_take_over_what_another_order_keeps_without_a_claim(registered: Registered) -> None:
-    """As one that was taken over from the reference operator does."""
+    """An order migrated from the reference operator has no claim."""
     await registered.plane()
     first = await registered.ready()
     for lease in await registered.leases():
@@ -268,7 +268,7 @@ async def test_adopt_does_not_take_over_what_another_order_keeps_without_a_claim
     assert "which is not this order's" in await registered.message(second, "AccountReady")
 
 
-# -- what it costs ----------------------------------------------------------------------------------------------
+# -- cost -------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.row("S22", "S25")
@@ -282,7 +282,7 @@ async def test_a_converged_order_is_read_once_and_never_written(registered: Regi
     asked = await audit.asked(registered.world.plane_ns, registered.world.order_ns)
     assert writes(asked) == []
     assert len(asked) <= 18, [str(one) for one in asked]
-    # One list a kind says what is declared and what is not; each asks for what is the order's.
+    # One list per kind, filtered to the order, finds declared and undeclared children.
     listed = [one for one in asked if one.verb == "list"]
     assert len(listed) == len(sweep.KINDS["catalog"]) + len(sweep.KINDS["account"])
     assert all("labelSelector" in one.uri for one in listed)
@@ -301,7 +301,7 @@ async def test_every_wait_ends_by_its_own_look_and_no_look_calls_for_a_reconcili
 
     async def answers() -> None:
         absent = ("service-probe", "project-probe", "user-probe")
-        # Service and User are answered twice: they get their names once they exist.
+        # K-ORC processes Service and User twice, because they get their names after creation.
         for suffixes in (absent, ("service",), ("service-probe", "project"),
                          ("service", "endpoint-public", "endpoint-internal"), ("user",), ("user",),
                          (f"role-{slug}",), (f"assign-{slug}",)):  # fmt: skip
@@ -327,7 +327,7 @@ async def test_every_wait_ends_by_its_own_look_and_no_look_calls_for_a_reconcili
         await walk()
 
     async def walk() -> None:
-        """Passes until one finds what the last one did; probes that were dropped go."""
+        """Reconciles until the result repeats, and releases deleted probes."""
         for _ in range(3):
             await registered.reconcile(ref)
             for suffix in ("service-probe", "project-probe", "user-probe"):
@@ -348,7 +348,7 @@ class Killed(BaseException):
 
 
 async def killed_at(registered: Registered, ref: OrderRef, at: int, moment: str) -> bool:
-    """A pass whose worker dies at its nth write, before or after the API server has it; whether there was one."""
+    """Kills a reconciliation before or after its nth write reaches the server. True if there was such a write."""
     meddled, written = Meddled(registered.world.clusters.management), 0
 
     async def die(call: Call) -> None:
@@ -454,7 +454,7 @@ def _blocks(name: str) -> dict[str, Any]:
 async def test_of_two_orders_one_held_back_at_each_of_its_writes_exactly_one_creates(
     registered: Registered, at: int
 ) -> None:
-    """Both were told that nothing of the name exists; K-ORC would take over what the other has made."""
+    """Both probes found nothing, so K-ORC would adopt the other order's resource."""
     await registered.plane()
     slow = await registered.order("first", **_blocks("glance"))
     quick = await registered.order("second", **_blocks("Glance"))
@@ -518,7 +518,7 @@ async def test_a_project_order_and_a_registration_claim_the_same_project(registe
         first = await registered.world.order("finance", "Imaging")
         await registered.world.reconcile(first)
         await registered.world.reconcile_until(first, "ProjectProvisioned")
-        # What K-ORC would say of the name is left out: the claim decides alone.
+        # Hide the name from K-ORC, so that the claim alone decides.
         del registered.korc.keystone.rows["Project", ("cp-domain-default", "Imaging")]
         ref = await registered.order(catalog=None)
         for _ in range(3):
@@ -527,7 +527,7 @@ async def test_a_project_order_and_a_registration_claim_the_same_project(registe
     assert "c5c3-claim-" in await registered.message(ref, "AccountReady")
 
 
-# -- crossing over ----------------------------------------------------------------------------------------------
+# -- migration --------------------------------------------------------------------------------------------------
 
 
 def eight_hex(text: str) -> str:
@@ -613,7 +613,7 @@ class Reference:
         return {"metadata": {"name": name, "namespace": namespace, "labels": self.labels, **owners}, "data": encoded}
 
     async def lay_down(self) -> None:
-        """Everything there and done, as it is after the reference operator has read Ready."""
+        """Creates all objects as they are once the reference operator reports Ready."""
         admin, keystone = self.r.admin, self.r.korc.keystone
         await admin.create(SECRET, self.secret(f"{self.p}password-v1", self.plane, {"password": self.password}))
         await admin.create(SECRET, self.secret(f"{self.p}source", self.ns, self.source()))
@@ -682,7 +682,7 @@ async def a_registration_of_the_reference(registered: Registered) -> tuple[Order
 async def test_a_registration_of_the_reference_is_carried_on_with_no_write_but_to_the_owners(
     registered: Registered, known: bool
 ) -> None:
-    """A foreground deletion would take what no other owner keeps, also while the order is paused."""
+    """A foreground deletion would remove objects without another owner, even while the order is paused."""
     ref, left = await a_registration_of_the_reference(registered)
     if not known:  # one that was just restored, say
         await registered.admin.patch(KEYSTONE_SERVICE, ref.namespace, ref.name, {"status": None}, sub="status")
@@ -702,7 +702,7 @@ async def test_a_registration_of_the_reference_is_carried_on_with_no_write_but_t
     }  # fmt: skip
     if known:
         assert {c["lastTransitionTime"] for c in live["status"]["conditions"]} == {"2026-01-01T00:00:00Z"}
-    # And it rotates, and ends, as one of ours.
+    # Rotation and deletion work as for our own orders.
     async with registered.playing():
         hand, user = registered.hand(ref, "user")
         mark = {"metadata": {"annotations": {manifests.GENERATION: ""}}}
@@ -717,8 +717,10 @@ async def test_a_registration_of_the_reference_is_carried_on_with_no_write_but_t
 
 @pytest.mark.row("S30")
 async def test_and_back_what_we_leave_is_what_the_reference_would_write(registered: Registered) -> None:
-    """Name for name and field for field, but for the project's tag and the ids that User and Service remember: its
-    applies take those away, and K-ORC knows the resources by their ids. The claims are Leases it does not know.
+    """Names and fields match, except for the project's tag and the ids recorded on User and Service.
+
+    The reference operator's applies remove those, and K-ORC tracks the resources by id. The reference operator ignores
+    our Leases.
     """
     await registered.plane()
     ref = await registered.order(account={**ACCOUNT, "userName": "images"})
@@ -778,7 +780,7 @@ def _included(live: Any, wanted: Any) -> bool:
 async def test_no_value_of_a_secret_is_in_any_answer_status_event_or_log(
     registered: Registered, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """What a step answers is what Temporal keeps for ever."""
+    """Temporal stores step results permanently."""
     caplog.set_level(0)
     await registered.plane()
     answers: list[str] = []

@@ -1,6 +1,6 @@
-"""Removal: what holds it, what it deletes and in which order, and what it must never take along.
+"""Removal: holds, deletion order, and resources that must survive.
 
-K-ORC deletes a resource whose id it does not know by its name, so a child without an id is the dangerous one.
+K-ORC deletes a resource by name if it has no id, so a child without an id is the dangerous case.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ async def remove(world: World, ref: OrderRef) -> Removal:
 
 
 async def untagged(world: World, ref: OrderRef) -> None:
-    """Makes the Project as earlier releases did: K-ORC can find any project of the name for it."""
+    """The Project without a tag, as earlier releases made it. K-ORC matches any project of that name."""
     edit = {"spec": {"resource": {"tags": None}}}
     await world.admin.patch(KORC_PROJECT, world.plane_ns, world.project_of(ref), edit)
 
@@ -92,7 +92,7 @@ async def test_references_hold_the_deletion_assignments_first(world: World, clus
         await home.create(KEYSTONE_ROLE_ASSIGNMENT, body)
     body = referring(ref, world, "credential", ref.name)
     await home.create(KEYSTONE_APPLICATION_CREDENTIAL, {**body, "metadata": {**body["metadata"], "name": "key"}})
-    if cluster:  # one of the same names beside nothing of ours
+    if cluster:  # an unrelated object with the same names
         body = referring(ref, world, "assignment", ref.name)
         await world.admin.create(KEYSTONE_ROLE_ASSIGNMENT, {**body, "metadata": {**body["metadata"], "name": "other"}})
     await world.delete(ref)
@@ -109,7 +109,7 @@ async def test_references_hold_the_deletion_assignments_first(world: World, clus
     assert removal.left == ()
     assert writes(await audit.asked(world.plane_ns, world.order_ns)) == []
     assert (await world.projects.check_removal(await world.removal(ref))) == removal
-    # An assignment that is itself being deleted holds still.
+    # A terminating assignment still holds the deletion.
     await home.patch(KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, "a", {"metadata": {"finalizers": ["example.org/x"]}})
     for name in ("a", "b"):
         live = await home.get(KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, name)
@@ -130,7 +130,7 @@ async def test_references_hold_the_deletion_assignments_first(world: World, clus
     assert await world.names() == []
 
 
-# -- order of things -------------------------------------------------------------------------------------------------
+# -- deletion order --------------------------------------------------------------------------------------------------
 
 
 async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(world: World) -> None:
@@ -150,7 +150,7 @@ async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(
     assert deleted == [world.project_of(ref), world.probe_of(ref)]
     assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
     assert len(await world.leases()) == 1
-    # A guard of another controller keeps it, and the words say whose turn it is.
+    # Another controller's finalizer holds it, and the message names the blocker.
     await world.korc.say(
         world.project_of(ref),
         ("True", "Success", "OpenStack resource is available"),
@@ -181,7 +181,7 @@ async def test_with_the_plane_gone_the_deletes_are_issued_and_the_order_goes(wor
 
 
 async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(world: World) -> None:
-    """The order is released after it, and nobody would come back to a child that was left."""
+    """The order is released afterwards, so a remaining child would never be cleaned up."""
     await world.plane()
     ref = await world.ready()
     await world.delete_plane()
@@ -200,7 +200,7 @@ async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(
 
 
 async def test_with_plane_and_k_orc_gone_no_claim_is_left(world: World) -> None:
-    """It would keep the name from every later order."""
+    """A leftover claim would block the name for all later orders."""
     await world.plane()
     ref = await world.ready()
     await world.delete_plane()
@@ -361,7 +361,7 @@ async def test_one_that_failed_is_deleted_only_after_a_fresh_probe(world: World,
     assert await policy(world, ref) == (None, False)
     assert sorted(await world.names()) == sorted([name, probe])
     assert name in removal.left[0]
-    # Keystone does not answer: nothing moves, however often it is looked at.
+    # While Keystone is down, repeated attempts change nothing.
     await world.korc.transient(probe, words.NO_CONNECTION)
     for _ in range(2):
         assert words.NO_CONNECTION in (await remove(world, ref)).left[0]

@@ -1,4 +1,4 @@
-"""What serving an order costs the API server, by the API server's own audit log."""
+"""The API requests per order, counted in the API server's audit log."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ async def test_a_reconciliation_that_changes_nothing_reads_three_objects_and_wri
 
 
 class Older(Cluster):
-    """An API server that cannot begin a watch with what is there, as one without the feature WatchList refuses it."""
+    """An API server without WatchList, which refuses to start a watch with the current objects."""
 
     refusals = 0
 

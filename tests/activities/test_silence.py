@@ -23,7 +23,7 @@ from workflows.api.kinds import KEYSTONE_PROJECT
 
 
 class Mute:
-    """Takes connections and says nothing, until it is told to answer."""
+    """Accepts connections, but does not respond until the test allows it."""
 
     def __init__(self) -> None:
         self.asked = 0
@@ -51,7 +51,7 @@ async def mute() -> AsyncIterator[tuple[Mute, str]]:
 
 
 async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Two hundred orders there take no time of the steps of others, and one request finds out that it is back."""
+    """Two hundred orders on that cluster do not delay others, and one request detects its recovery."""
     monkeypatch.setattr(requests, "REQUEST_SECONDS", 0.3)
     monkeypatch.setattr(requests, "SILENT_SECONDS", 1.0)
     async with mute() as (server, url):
@@ -113,7 +113,7 @@ async def _initial(cluster: requests.Cluster) -> list[Object]:
 
 
 async def test_a_login_that_has_ended_is_read_anew(tmp_path: Path) -> None:
-    """A kubeconfig whose token was replaced works on, and what is refused is known."""
+    """A replaced token in the kubeconfig is picked up, and a refusal is recorded."""
     valid, path = "first", tmp_path / "kubeconfig"
 
     def write(url: str, token: str) -> None:

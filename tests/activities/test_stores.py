@@ -20,7 +20,7 @@ NO_CERTIFICATE = 'could not get secrets client for store x: cannot get Kubernete
 
 
 def push(namespace: str, message: str = NO_CERTIFICATE, **ref: str) -> KorcObject:
-    """A PushSecret that External Secrets has not taken back."""
+    """A PushSecret whose key External Secrets has not removed."""
     condition = {"type": "Ready", "status": "False", "reason": "Errored", "message": message}
     return KorcObject.model_validate(
         {
@@ -64,7 +64,7 @@ async def test_a_store_that_nobody_can_ask_for_is_not_given_up(registered: Regis
 
 
 async def test_in_a_namespace_that_is_deleted_missing_login_data_counts(registered: Registered) -> None:
-    """Nobody can make it anew there, and the namespace would stay for ever."""
+    """The login data cannot be re-created there, so the namespace would never finish terminating."""
     world = registered.world
     namespace, management = f"{world.order_ns}-going", world.clusters.management
     await world.admin.create(NAMESPACE, {"metadata": {"name": namespace}})
@@ -74,7 +74,7 @@ async def test_in_a_namespace_that_is_deleted_missing_login_data_counts(register
     }
     await world.admin.create(PUSH_SECRET, held)
     await registered.store(ready=False, namespace=namespace)
-    keep = {"metadata": {"finalizers": ["example.org/held"]}}  # as a store has that is still being used
+    keep = {"metadata": {"finalizers": ["example.org/held"]}}  # like a store that is still in use
     await world.admin.patch(SECRET_STORE, namespace, STORE, keep)
     assert await stores.lost(management, [push(namespace)]) == frozenset()
     await world.admin._request("DELETE", NAMESPACE, None, namespace)

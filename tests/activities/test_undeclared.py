@@ -1,4 +1,4 @@
-"""A registration's labels on what it does not declare: back out of a backup, or written by a tenant."""
+"""Undeclared objects with a registration's labels, restored from a backup or written by a tenant."""
 
 from __future__ import annotations
 
@@ -77,14 +77,14 @@ async def test_a_block_that_comes_back_undeclared_goes(registered: Registered) -
 
 @pytest.mark.row("S13", "S15")
 async def test_a_deletion_takes_what_another_order_of_the_name_has_left(registered: Registered) -> None:
-    """Whoever takes the finalizer off leaves a user; so does a backup of when less was declared."""
+    """A user is left behind if the finalizer is removed by hand, or an older spec is restored."""
     await registered.plane()
     registered.korc.keystone.add("Domain", "Other")
     ref = await registered.ready(account={**ACCOUNT, "domainName": "Other"})
     await registered.admin.patch(KEYSTONE_SERVICE, ref.namespace, ref.name, {"metadata": {"finalizers": []}})
     await registered.world.delete(ref)
     await registered.order(account=None)
-    await run(registered.world.orders.admit, ref)  # its finalizer, and no pass yet
+    await run(registered.world.orders.admit, ref)  # adds the finalizer without reconciling
     await registered.removed(ref)
     await registered.left_nothing()
     assert registered.korc.keystone.of("User") == []

@@ -1,4 +1,4 @@
-"""Shared watches: each step hears what a watch of its own would tell, and there is one for all of them."""
+"""Steps share one watch, and each receives the events that a watch of its own would deliver."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def event(version: int, type_: str = "MODIFIED") -> Event:
 
 
 class Server:
-    """Tells every watch what it is given. `opened` lists where and from which version each was."""
+    """Sends the given events to every watch. `opened` lists each watch's location and start version."""
 
     def __init__(self) -> None:
         self.opened: list[tuple[str, str, str]] = []
@@ -64,7 +64,7 @@ async def shared(server: Server) -> AsyncIterator[Watches]:
 
 
 class Listener:
-    """`heard` lists the versions that it was told."""
+    """`heard` lists the received versions."""
 
     def __init__(self) -> None:
         self.heard: list[int] = []
@@ -84,7 +84,7 @@ async def test_all_that_wait_in_a_place_share_one_watch(server: Server, shared: 
 
 
 async def test_each_hears_what_came_since_its_own_version_and_nothing_older(server: Server, shared: Watches) -> None:
-    """Its object may have moved between the answer to its write and now, and the watch may be behind that answer."""
+    """The object may have changed since the step's write, and the watch may lag behind that write."""
     early, late, ahead = Listener(), Listener(), Listener()
     shared.subscribe(*PLACE, "10", early)
     await server.tell(event(11), event(12), event(13))

@@ -1,4 +1,4 @@
-"""The image: what it installs is locked as the product is, and its steps make programs that run as a pod runs them."""
+"""The image installs the locked dependencies, and its programs run under the conditions of a pod."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def test_the_image_installs_what_the_product_needs_and_is_tested_with() -> None:
 
 
 def test_the_image_holds_no_more_of_us_than_what_is_run() -> None:
-    """A file that lies beside the packages is no part of it: each is copied by name, and the rest is not even sent."""
+    """Packages are copied by name. Other files are not even in the build context."""
     copied = [rest.split()[0] for word, rest in instructions() if word == "COPY" and not rest.startswith("--from")]
     linked = [
         str(link.resolve().relative_to(ROOT)) for link in sorted((ROOT / "worker").rglob("*")) if link.is_symlink()
@@ -99,7 +99,7 @@ def test_the_steps_make_both_programs_in_a_clean_virtual_environment(in_a_folder
     for module in ("worker", "watcher"):
         done = say([python, "-m", module], {**env, "C5C3_LOG_LEVEL": "loud"}, 60)
         assert (done.returncode, done.stderr[:32]) == (1, "C5C3_LOG_LEVEL 'loud' cannot be ")
-    # The command line for people finds there what it links to.
+    # The files that the command line links to are installed.
     rights, words = (
         "rights.needed_on_target([None], [])",
         "remedies.remedy('KeystoneProject', 'ProjectReady', 'ProjectFailed').help",
@@ -130,7 +130,8 @@ def in_debian(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stage]:
         subprocess.run(["cp", "-a", first, root], check=True)
 
     def run(stage: Stage, command: str) -> None:
-        certificates = stage.root / "opt" / "authorities.pem"  # of this machine's way to the network, not the image's
+        # For this machine's network access, not part of the image.
+        certificates = stage.root / "opt" / "authorities.pem"
         shutil.copy2(authorities, certificates)
         path = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "PIP_CERT": "/opt/authorities.pem"}
         done = say(["chroot", str(stage.root), "sh", "-c", command], {**stage.env, **path})
@@ -142,7 +143,7 @@ def in_debian(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stage]:
 
 
 def pod(stage: Stage, program: str, env: Mapping[str, str], account: Path | None = None) -> list[str]:
-    """The image as a kubelet has it run: read-only root, /dev/shm in memory, nobody's user, account and variables."""
+    """Runs the image like a kubelet: read-only root, /dev/shm in memory, unprivileged user, account, variables."""
     root = stage.root
     steps = [f"mount --bind {root} {root}"]
     if account:
@@ -166,7 +167,7 @@ def in_a_pod(stage: Stage, program: str, **env: str) -> subprocess.CompletedProc
 @pytest.mark.prove
 @pytest.mark.timeout(1800)
 def test_the_steps_make_both_programs_in_a_debian_root(in_debian: Stage) -> None:
-    """Without this machine's Python. They say what is wrong with their settings, and with the pod, in a sentence."""
+    """They run without this machine's Python, and report a bad setting or pod in one sentence."""
     for program in ("worker", "watcher"):
         done = in_a_pod(in_debian, program, C5C3_LOG_LEVEL="loud")
         assert (done.returncode, done.stderr[:32]) == (1, "C5C3_LOG_LEVEL 'loud' cannot be "), done.stderr
@@ -189,7 +190,7 @@ def test_the_steps_make_both_programs_in_a_debian_root(in_debian: Stage) -> None
 async def test_the_image_serves_an_order_as_a_pod_would(
     in_debian: Stage, real_stack: Real, place: Callable[..., Order], helm: Helm, tmp_path: Path
 ) -> None:
-    """With the chart's variables and the account that the kubelet lays down; what differs from a pod is the network."""
+    """Uses the chart's variables and a mounted ServiceAccount. Only the network differs from a pod."""
     here = real_stack.stack
     values = merged(NEEDED, {"temporal": {"address": temporal.address(here)}})
     deployment = named(helm.render(PRODUCT, values))["Deployment", "c5c3-orders-worker"]

@@ -40,7 +40,7 @@ async def product(real_stack: Stage, helm: Helm, tmp_path_factory: pytest.TempPa
 async def test_orders_of_every_kind_become_ready_under_the_charts_alone(
     product: Installed, place: Place, register: Register
 ) -> None:
-    """At home and on the target cluster; whatever the programs ask for meanwhile is granted to them."""
+    """On both clusters. No request of the programs is refused."""
     logs = {cluster: Audit(product.stack, cluster) for cluster in RELEASES}
     marks = {cluster: log.mark() for cluster, log in logs.items()}
     here, there = place("chart"), place("chart", cluster="target", namespace=ASSIGNED)
@@ -62,7 +62,7 @@ async def test_orders_of_every_kind_become_ready_under_the_charts_alone(
 async def test_a_refused_uninstall_is_taken_back_to_the_revision_that_was_refused(
     product: Installed, place: Place
 ) -> None:
-    """Also of the first revision, which has none before it. Image and values are what they were."""
+    """This includes the first revision, which has no predecessor. Image and values are unchanged."""
 
     async def state() -> tuple[str, list[object]]:
         deployments = [await product.get("deployments", f"c5c3-orders-{name}") for name in ("worker", "watcher")]
@@ -80,7 +80,7 @@ async def test_a_refused_uninstall_is_taken_back_to_the_revision_that_was_refuse
 
 
 async def test_an_upgrade_brings_definitions_up_to_date(product: Installed, place: Place) -> None:
-    """From a chart of before, whose definition lacks a column, to this one. Orders of the kind stay as they are."""
+    """Upgrades from a chart whose definition lacks a column. Existing orders are unchanged."""
     order = await place("chart").place()
     ready = await order.is_ready()
 
@@ -133,7 +133,7 @@ async def test_a_cluster_that_does_not_answer_counts_as_one_with_orders(product:
 
 
 async def test_an_uninstall_is_refused_while_there_are_orders(product: Installed, place: Place) -> None:
-    """At home or on a target cluster. Nothing is deleted, and after a rollback the release is as it was."""
+    """Orders on either cluster count. Nothing is deleted, and a rollback restores the release."""
     order = await place("chart").place()
     afar = await place("chart", cluster="target", namespace=ASSIGNED).place()
     await asyncio.gather(order.is_ready(), afar.is_ready())

@@ -1,4 +1,4 @@
-"""What the charts make of values: pods that the programs can start with, and a sentence for what they cannot."""
+"""Valid values render pods in which the programs can start. Invalid values give a one-sentence error."""
 
 from __future__ import annotations
 
@@ -126,7 +126,7 @@ def test_the_programs_take_every_variable(
 
 
 def secrets_of(deployment: Object) -> dict[str, str]:
-    """Where Secrets are laid down in the pod, and which; a token by its audience."""
+    """The pod's Secrets by mount path. A token is identified by its audience."""
     spec = deployment["spec"]["template"]["spec"]
     by_volume = {each["name"]: each["secret"]["secretName"] for each in spec["volumes"] if "secret" in each}
     tokens = [each for each in spec["volumes"] if "projected" in each]
@@ -140,7 +140,7 @@ def secrets_of(deployment: Object) -> dict[str, str]:
 
 
 def settled(loaded: ConnectionSettings) -> dict[str, Any]:
-    """What the program was told, files by whether they were."""
+    """The program's parsed settings. For files, only whether they are set."""
     return {
         name: value if not isinstance(value, Path) else True
         for name, value in loaded.model_dump().items()
@@ -149,7 +149,7 @@ def settled(loaded: ConnectionSettings) -> dict[str, Any]:
 
 
 def wanted(values: Object, program: str) -> dict[str, Any]:
-    """The same, read off the values by hand; what they do not say is the program's default."""
+    """The expected settings, derived from the values and the program's defaults."""
     settings = WorkerSettings if program == "worker" else WatcherSettings
     temporal, own = values["temporal"], values[program]["settings"]
     client = bool(temporal["tls"]["clientSecretName"]) or None
@@ -220,7 +220,7 @@ def test_the_guard_runs_where_the_watcher_does_and_reaches_what_it_reaches(helm:
 
 
 def test_the_notes_say_how_to_go_on(helm: Helm, tmp_path: Path) -> None:
-    """After a refused uninstall, to the very revision: without one Helm goes to the one before."""
+    """The rollback command names the revision, because Helm otherwise goes to the previous one."""
     said = notes(helm, EVERYTHING, tmp_path / "versioned")
     assert "helm rollback c5c3-orders 1 --namespace c5c3-system" in said
     assert "set-current-version --namespace orders.acct --deployment-name c5c3-orders --build-id b1" in said
@@ -228,7 +228,7 @@ def test_the_notes_say_how_to_go_on(helm: Helm, tmp_path: Path) -> None:
 
 
 def notes(helm: Helm, values: Object, folder: Path) -> str:
-    """The chart's notes, which Helm shows to none but a cluster's: rendered as an object of a copy of the chart."""
+    """Helm shows notes only with a cluster, so they are rendered as an object in a copy of the chart."""
     shutil.copytree(PRODUCT, folder)
     (folder / "templates" / "NOTES.txt").rename(folder / "notes")
     shown = '{{ tpl (.Files.Get "notes") . | quote }}'
@@ -270,11 +270,11 @@ def test_a_pod_writes_nowhere_but_to_memory_and_is_nobody(helm: Helm) -> None:
 def test_a_worker_has_longer_to_end_than_its_steps(helm: Helm) -> None:
     for values, least in ((NEEDED, 30), (EVERYTHING, 90)):
         pod = named(helm.render(PRODUCT, values))["Deployment", "c5c3-orders-worker"]["spec"]["template"]["spec"]
-        assert pod["terminationGracePeriodSeconds"] > least + 10  # what a cancelled step may take after it
+        assert pod["terminationGracePeriodSeconds"] > least + 10  # plus the time for a cancelled step
 
 
 def test_what_is_rendered_by_default_is_what_the_local_stack_applies(helm: Helm) -> None:
-    """But for labels and annotations of Helm's, and the namespace that Helm makes itself."""
+    """Except for Helm's labels and annotations, and the namespace that Helm creates."""
     rendered = named(helm.render(PRODUCT, NEEDED))
     applied = named([one for file in operator.manifests("management") for one in yaml.safe_load_all(file.read_text())])
     applied.pop(("Namespace", "c5c3-system"))
@@ -339,7 +339,7 @@ def test_egress_is_open_to_what_the_values_name(helm: Helm) -> None:
 
 @pytest.mark.parametrize(("scheme", "port"), [("http", 80), ("https", 443)])
 def test_a_collector_without_a_port_is_reached_by_its_scheme(helm: Helm, scheme: str, port: int) -> None:
-    """Also where no API server listens on 443; and no port is said twice."""
+    """Even if no API server listens on 443. No port is listed twice."""
     values = {"otlp": {"endpoint": f"{scheme}://collector/"}, "networkPolicy": {"apiServerPorts": [6443, 7233]}}
     policy = named(helm.render(PRODUCT, merged(NEEDED, values)))["NetworkPolicy", "c5c3-orders"]["spec"]
     assert sorted(each["port"] for each in policy["egress"][1]["ports"]) == sorted([6443, 7233, 8200, port])
@@ -413,7 +413,7 @@ def test_a_packaged_chart_is_whole(helm: Helm, chart: Path, values: Object, tmp_
 
 @pytest.mark.parametrize("missing", ["files/alerts.yaml", "files/dashboard.json", "files/rights.yaml", "files/crds"])
 def test_a_chart_that_lacks_a_file_says_so(helm: Helm, missing: str, tmp_path: Path) -> None:
-    """A folder that was copied without what its links point to would else render half a product."""
+    """A folder copied without its link targets would otherwise render an incomplete release."""
     helm.run("package", PRODUCT, "--destination", tmp_path)
     (package,) = tmp_path.glob("*.tgz")
     with tarfile.open(package) as archive:

@@ -1,7 +1,7 @@
-"""Rights proven minimal, by the audit logs of the API servers and of OpenBao over all that a run of the tests asked.
+"""Proves that rights are minimal, from the audit logs of the API servers and OpenBao over a whole test run.
 
-What is granted is used, what is used is granted, and nothing was refused that no test provoked. Only the whole suite
-uses everything: `make test` runs this after all the rest, when the instances are down, and leaves it out of a part.
+Every granted right is used, every used right is granted, and every refusal was provoked by a test. Only the whole suite
+uses all rights, so `make test` runs this last, with the instances down, and omits it from partial runs.
 """
 
 from __future__ import annotations
@@ -39,9 +39,9 @@ UNUSED = {
     ("mariadbdatabases/finalizers.c5c3.io", "update"),
 }
 EVERYBODY = ("selfsubjectreviews", "selfsubjectaccessreviews", "selfsubjectrulesreviews")
-"""What any ServiceAccount may ask."""
+"""Resources that every ServiceAccount may use."""
 REFUSED = (401, 403)
-"""Any other answer, also that there is no such object, is one that the right was needed for."""
+"""Any other status, including 404, shows that the right was used."""
 HINT = "granted and never used on this instance; `make test` uses every right"
 
 
@@ -55,7 +55,7 @@ class Right:
 
 
 def needed(request: Request) -> set[Right]:
-    """What it needed, each in its own namespace. An apply that made its object needed to be allowed that as well."""
+    """The rights needed, each in its namespace. An apply that created its object also needed `create`."""
     made = (request.verb, request.code) == ("patch", 201)
     return {Right(request.kind, verb, request.namespace) for verb in {request.verb, *(("create",) if made else ())}}
 
@@ -65,7 +65,7 @@ def everywhere(right: Right) -> Right:
 
 
 def granted(cluster: str) -> set[Right]:
-    """What the chart grants there, from the very file that it is made of."""
+    """The rights that the chart grants there, read from its source file."""
     objects = load(operator.manifests(cluster)[-1])
     roles = {(one["kind"], one["metadata"]["name"]): one["rules"] for one in objects if "rules" in one}
     return {
@@ -87,7 +87,7 @@ def stacks() -> list[Stack]:
 
 @pytest.fixture(scope="module")
 def asked(stacks: list[Stack]) -> dict[str, list[Request]]:
-    """Everything that the programs ever asked of each cluster, but for refusals that a test may have provoked."""
+    """All requests of the programs by cluster, except refusals that a test may have provoked."""
     return {
         cluster: [
             request
@@ -192,7 +192,7 @@ def matches(path: str, asked: str) -> bool:
 
 @pytest.fixture(scope="module")
 def answers(stacks: list[Stack]) -> list[Asked]:
-    """But for refusals that a test may have provoked."""
+    """OpenBao's responses, except refusals that a test may have provoked."""
     return [one for here in stacks for one in answered(here) if not one.refused or not was_provoked(here, one.at)]
 
 
@@ -213,7 +213,7 @@ def test_every_capability_in_openbao_is_used(answers: list[Asked], name: str) ->
 
 @pytest.mark.row("O02")
 def test_openbao_refused_nothing_that_the_operators_policy_is_about(answers: list[Asked]) -> None:
-    """Tests ask in its name for other paths, on purpose. External Secrets has a policy of its own for credentials."""
+    """Tests deliberately request other paths as the operator. External Secrets has its own credentials policy."""
     paths = policy("c5c3-operator")
     ours = [one for one in answers if not re.fullmatch(r"database/mariadb/creds/order\..*-database", one.path)]
     assert [one for one in ours if one.refused and any(matches(path, one.path) for path in paths)] == []

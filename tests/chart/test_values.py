@@ -1,4 +1,4 @@
-"""The chart's values against what they end in: the programs' settings, the rights, and the kinds."""
+"""Compares the chart's values with the programs' settings, the rights and the kinds."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ FREE = {
     "global", "imagePullSecrets", "annotations", "labels", "resources", "metricsFrom", "extraEnv", "extraVolumes",
     "extraVolumeMounts", "podAnnotations", "podLabels", "nodeSelector", "tolerations", "affinity", "priorityClassName",
 }  # fmt: skip
-"""Values that may be null, for they are only copied."""
+"""Values that may be null, because they are only copied."""
 LIMITS = {"minimum": "minimum", "maximum": "maximum", "exclusiveMinimum": "exclusiveMinimum"}
 
 

@@ -1,6 +1,6 @@
-"""`doctor` on a stack that is well, and on the same one with everything wrong at once that it looks for.
+"""`doctor` on a healthy stack, and on the same stack with every detectable fault at once.
 
-Each trouble is made for real, is found by a line of its own with a remedy, and is taken back.
+Each fault is real, must be reported on its own line with a remedy, and is undone afterwards.
 """
 
 from __future__ import annotations
@@ -136,7 +136,7 @@ async def lacking(address: str, attribute: str) -> str:
 
 @asynccontextmanager
 async def a_right_revoked(stage: Stage) -> AsyncIterator[None]:
-    """Certificates may not be listed any more: only a worker's start does that."""
+    """Revokes the right to list Certificates, which only a starting worker uses."""
     role = await kube.get(stage.stack, "management", RBAC, None, "c5c3-orders")
     assert role is not None
     rules = json.loads(json.dumps(role["rules"]))
@@ -151,7 +151,7 @@ async def a_right_revoked(stage: Stage) -> AsyncIterator[None]:
 
 @asynccontextmanager
 async def a_kind_unserved(stage: Stage, name: str = "endpoints.openstack.k-orc.cloud") -> AsyncIterator[None]:
-    """K-ORC's definition of Endpoints serves no version: its objects stay, and nobody can read them."""
+    """K-ORC's Endpoint definition serves no version. Its objects remain but are unreadable."""
     crd = await kube.get(stage.stack, "management", CRD, None, name)
     assert crd is not None
     versions = [{**each, "served": False} for each in crd["spec"]["versions"]]
@@ -166,7 +166,7 @@ async def a_kind_unserved(stage: Stage, name: str = "endpoints.openstack.k-orc.c
 
 @asynccontextmanager
 async def objects(stage: Stage, *made: Object, cluster: str = "management") -> AsyncIterator[None]:
-    """Objects that are there for the while, first what others live in."""
+    """Temporary objects, created in order: containers before their contents."""
     await kube.apply(stage.stack, cluster, made)
     try:
         yield
@@ -179,7 +179,7 @@ async def objects(stage: Stage, *made: Object, cluster: str = "management") -> A
 
 @asynccontextmanager
 async def a_reference_operator(stage: Stage) -> AsyncIterator[None]:
-    """Its Lease is renewed as by a running one."""
+    """Renews the Lease as a running reference operator would."""
     meta = {"name": "c5c3.openstack.c5c3.io", "namespace": "c5c3-system"}
     body = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta}
 
@@ -210,7 +210,7 @@ def registration(name: str, kubeconfig: bytes) -> Object:
 
 
 def marked(kind: str, name: str, namespace: str) -> Object:
-    """Metadata of a child of an order that nobody wrote."""
+    """Metadata of a child whose order does not exist."""
     stem = f"c5c3.io/{kind}"
     labels = {f"{stem}-name": name, f"{stem}-namespace": "team-a", f"{stem}-cluster": ""}
     return {"name": name, "namespace": namespace, "labels": labels}
@@ -229,7 +229,7 @@ def orphans(name: str) -> tuple[Object, Object]:
 
 
 def definitions(*files: str) -> list[Object]:
-    """What the target cluster would serve if a Keystone were placed there."""
+    """The definitions that the target cluster would serve if it hosted a Keystone."""
     return [yaml.safe_load((ROOT / "deploy" / "local" / "crds" / file).read_text()) for file in files]
 
 
@@ -395,7 +395,7 @@ async def test_a_registration_bound_in_one_namespace_is_looked_at_there_alone(re
         said = await run(here, "explain", "KeystoneProject", f"team-b/{outside.name}@{edge}")
         assert (said.code, "is registered for orders in team-a alone" in said.err) == (1, True)
 
-    # Nobody serves them meanwhile: the same cluster is registered under two names.
+    # The watcher is stopped because the same cluster is registered under two names.
     async with real_stack.without("watcher"), objects(real_stack, *bound_login(edge, "team-a"), cluster="target"):
         await inside.place()
         await outside.place()
@@ -415,7 +415,7 @@ async def test_a_registration_bound_in_one_namespace_is_looked_at_there_alone(re
 
 
 async def old_enough(order: Order) -> None:
-    """An order is missed only when it has had the time to get its run."""
+    """A missing run is reported only after the order has had time to get one."""
     live = await order.live()
     assert live is not None
     made = datetime.fromisoformat(live["metadata"]["creationTimestamp"])
@@ -423,7 +423,7 @@ async def old_enough(order: Order) -> None:
 
 
 def test_every_right_of_the_manifests_is_asked_about() -> None:
-    """Not only some of them: counted from the files by hand."""
+    """The expected rights are counted independently from the files."""
     needed = rights.needed_at_home("c5c3-system")
     assert rights.Right("openstack.k-orc.cloud", "users/status", "patch") in needed
     assert rights.Right("coordination.k8s.io", "leases", "update", "c5c3-system") in needed

@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(600)]
 
 @dataclass
 class Scene:
-    """Orders of every kind, each at rest in a way of its own.
+    """Orders of every kind, each in a different stable state.
 
     held  is being deleted, and waits for a KeystoneApplicationCredential
     """

@@ -1,4 +1,4 @@
-"""What is made of what was read: lines of a list, children's words, passes of a history, remedies. No stack."""
+"""Formatting of lists, children's messages, reconciliations and remedies. These tests need no stack."""
 
 from __future__ import annotations
 
@@ -174,7 +174,7 @@ async def passes(name: str) -> list[runs.Reconciliation]:
 
 
 async def test_passes_are_read_off_real_histories() -> None:
-    """Those that the replay tests keep, as they were recorded."""
+    """Uses the stored histories of the replay tests."""
     (first, *_) = await passes("becomes-ready-1")
     assert "the run's start" in first.causes
     assert first.steps[0].name == "admit"
@@ -291,7 +291,7 @@ def test_flags_are_the_settings_and_a_bad_one_is_a_sentence(monkeypatch: pytest.
 
 
 async def test_a_kubeconfig_is_found_as_kubectl_finds_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Several files make one, a context chooses, and a plugin of the person's own is run."""
+    """Files are merged, the context is respected, and the user's credential plugin is run."""
     server = {"server": "https://127.0.0.1:1", "insecure-skip-tls-verify": True}
     plugin = {"apiVersion": "client.authentication.k8s.io/v1", "command": "sh", "interactiveMode": "Never",
               "args": ["-c", f"touch {tmp_path}/ran; echo '{{\"apiVersion\": \"client.authentication.k8s.io/v1\","

@@ -1,4 +1,4 @@
-"""The generated tables hold everything that the definitions and the settings say: nothing is left out, nothing cut."""
+"""The generated tables contain the definitions and settings in full."""
 
 from __future__ import annotations
 
@@ -36,14 +36,14 @@ def test_every_field_of_a_definition_is_described(plural: str) -> None:
     for part in ("spec", "status"):
         said = plain(generate.fields(plural, part))
         flat = [" ".join(each.split()) for each in descriptions(parts.get(part, {}))]
-        # What is said of one entry of a list of objects is said by the list and by the entry's fields.
+        # The description of a list item is covered by those of the list and of the item's fields.
         missing = [each for each in flat if each not in said and not each.startswith("One ")]
         assert missing == []
 
 
 @pytest.mark.parametrize("plural", PLURALS)
 def test_every_rule_of_a_definition_is_shown(plural: str) -> None:
-    """Counted in the file's text, so that a rule that the walk does not reach is missed."""
+    """Rules are counted in the file's text, to detect any that the schema walk does not reach."""
     written = len(re.findall(r"^\s*- (?:rule|expression): ", "".join(
         file.read_text() for file in (ROOT / "deploy" / "crds").glob(f"{plural}*.yaml")), re.M))  # fmt: skip
     shown = list(rows(generate.rules(plural)))[2:]

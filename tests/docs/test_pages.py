@@ -1,4 +1,4 @@
-"""What is written agrees with itself: links lead somewhere, examples are marked, the build has no warning."""
+"""The pages are consistent: links resolve, examples are marked, and the build has no warnings."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.docs.pages import ROOT, anchors, blocks, links, pages
 
 @pytest.mark.parametrize("page", pages(), ids=lambda page: str(page.relative_to(ROOT)))
 def test_every_link_leads_somewhere(page: Path) -> None:
-    """Links to other sites are not followed: no test asks anybody else's server."""
+    """External links are not followed, because tests contact no outside servers."""
     lost = []
     for link in links(page):
         if link.startswith(("https://", "http://")):
@@ -36,7 +36,7 @@ def test_every_manifest_is_one_or_is_marked_as_a_fragment(page: Path) -> None:
 
 @pytest.mark.parametrize("page", pages(), ids=lambda page: str(page.relative_to(ROOT)))
 def test_commands_are_written_so_that_they_are_run(page: Path) -> None:
-    """A block of another name would be run by nobody, and an excuse without a reason is none."""
+    """A block with another language tag would never run. An exclusion needs a reason."""
     for language in ("bash", "shell", "console"):
         assert blocks(page, language) == [], f"{page.name}: write sh"
     assert all(block.excused is None or len(block.excused) > 15 for block in blocks(page, "sh"))

@@ -1,8 +1,7 @@
-"""docs/reasons.md lists exactly the reasons that the code can write, on exactly the conditions on which it writes them.
+"""docs/reasons.md lists exactly the reasons that the code can write, with their conditions.
 
-What the code can write is read off its source. A reason stands with the condition in the smallest piece of code around
-it that names one: the call, the entry of a dictionary, the function, at last the module; where none is named, with all
-of the kind.
+The reasons are extracted from the source. A reason belongs to the condition named in the smallest enclosing call,
+dictionary entry, function or module. If none names a condition, it belongs to all conditions of the kind.
 """
 
 from __future__ import annotations
@@ -24,8 +23,10 @@ KINDS = {
 NOT_A_CONDITION = {"ScheduledRotationDeferred"}
 """The one event."""
 NEVER = {("KeystoneService", "ClusterNameTooLong"), ("MariaDBDatabase", "TransportErrorRetryFailed")}
-"""What is said of all kinds, and cannot be of one that is served on the management cluster alone, which has no name; or
-that has no child of K-ORC's, of which alone a failed connection is cleared."""
+"""Shared reasons that a kind cannot report.
+
+The management cluster has no name, and only K-ORC children have connection failures to clear.
+"""
 
 ExplainedCondition = set[tuple[str, str, str]]
 """(kind, condition, reason)"""
@@ -49,7 +50,7 @@ def constants(module: ModuleType) -> dict[str, str]:
 
 
 def around(node: ast.AST, of_the_kind: dict[str, str]) -> set[str]:
-    """The conditions with which the code at `node` stands."""
+    """The conditions that the code at `node` belongs to."""
     here: ast.AST | None = node
     while here is not None:
         parent = getattr(here, "parent", None)
@@ -81,7 +82,7 @@ def written() -> ExplainedCondition:
         of_the_kind = {key: value for key, value in constants(reasons).items() if value in reasons.CONDITIONS}
         known = {key: value for key, value in constants(reasons).items() if key not in of_the_kind}
         for condition in reasons.CONDITIONS:
-            # `activities.orders` asks these two of every order.
+            # `activities.orders` checks these two gates for every order.
             said |= {(name, condition, reason) for gate in ("cluster_name", "order_name") for reason in answers[gate]}
         for tree in sources(kind):
             shared = _shared(tree)
@@ -93,7 +94,7 @@ def written() -> ExplainedCondition:
                     found = {known[node.attr]}
                 elif node.value.id == "korc" and node.attr == "classify_wait":
                     found = {reason for _, reason in korc._CLASSES}
-                elif node.attr == "trouble_verdict":  # says so itself of a connection that could not be cleared
+                elif node.attr == "trouble_verdict":  # reports a connection failure that could not be cleared
                     found = {steps.TRANSPORT_RETRY_FAILED}
                 elif node.value.id in shared:  # a gate's answer goes on every condition
                     said |= {
@@ -106,7 +107,7 @@ def written() -> ExplainedCondition:
 
 
 def _shared(tree: ast.Module) -> set[str]:
-    """What a module calls the gates that all kinds share."""
+    """The module's names for the shared gates."""
     imports = [each for each in tree.body if isinstance(each, ast.ImportFrom) and each.module == "workflows.reconcile"]
     return {alias.asname or alias.name for each in imports for alias in each.names if alias.name == "gates"}
 
@@ -148,7 +149,7 @@ def test_every_reason_that_the_code_can_write_is_documented_and_no_other() -> No
 
 
 def test_every_constant_of_a_kind_is_used() -> None:
-    """One that no code names could stand in the page for ever."""
+    """An unused constant could otherwise stay in the page unnoticed."""
     said = {(kind, reason) for kind, _, reason in written()} | {("KeystoneService", each) for each in NOT_A_CONDITION}
     for kind, name in KINDS.items():
         module = importlib.import_module(f"workflows.{kind}.reasons")

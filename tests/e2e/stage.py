@@ -40,7 +40,7 @@ PROVOKED = "provoked"
 """The instance's file of periods in which a test provoked refusals. Later audits read it."""
 PATIENCE = 60.0
 SLACK = float(os.environ.get("C5C3_E2E_SLACK", "3"))
-"""Extends every time limit for loaded machines. It does not slow down a passing test."""
+"""The factor by which time limits exceed the needs of an idle machine. It does not slow down a passing test."""
 
 
 def unique(stem: str) -> str:

@@ -1,4 +1,4 @@
-"""kill -9: of the worker at many moments of many orders, and of everything that it and the watcher stand on."""
+"""kill -9 of the worker at many points, and of every service that worker and watcher depend on."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
 Place = Callable[..., Order]
 
 REFUSES = 60
-"""Seconds in which a server that has just started may refuse anybody, until it has read who may do what."""
+"""Seconds for which a restarted server may refuse all requests, until it has loaded RBAC."""
 
 
 async def exactly_one_of_everything(orders: list[Order]) -> None:
@@ -98,7 +98,7 @@ async def test_orders_written_while_temporal_is_dead_are_served(real_stack: Stag
 
 @pytest.mark.row("T10")
 async def test_orders_written_while_the_api_servers_die_are_served(real_stack: Stage, place: Place) -> None:
-    """The management server dies: an order written on the target cluster meanwhile. Then the target's: one at home."""
+    """While either cluster's API server is down, an order is written on the other cluster."""
     kept = await place("before").place()
     await kept.is_ready()
     edge, home = place("edge", cluster="target"), place("home")
@@ -128,7 +128,7 @@ async def test_orders_written_while_the_api_servers_die_are_served(real_stack: S
 
 
 async def test_a_controller_that_is_away_is_waited_for(real_stack: Stage, place: Place) -> None:
-    """K-ORC is killed between probe and project: the order says what it waits for, and goes on when K-ORC is back."""
+    """K-ORC is killed between probe and project. The order reports the wait and resumes when K-ORC is back."""
     order = place("away")
     await real_stack.kill("korc")
     try:

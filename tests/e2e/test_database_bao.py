@@ -1,4 +1,4 @@
-"""Our client and the real OpenBao: each call, what the operator's policy lets it do, and what not."""
+"""Our client against a real OpenBao: each call, and the limits of the operator's policy."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class Teller:
 @pytest_asyncio.fixture(scope="module", loop_scope="session")
 async def teller(real_stack: Stage) -> AsyncIterator[Teller]:
     async with estate(real_stack) as ground:
-        await (await ground.database(unique("opens")).place()).settles()  # there is a certificate, and the worker rests
+        await (await ground.database(unique("opens")).place()).settles()  # ensures a certificate and an idle worker
         secret = await ground.get("secrets", CLIENT)
         assert secret is not None
         pair = {key: base64.b64decode(value) for key, value in secret["data"].items()}
@@ -83,7 +83,7 @@ async def test_roles_and_leases_are_read_written_revoked_and_deleted(teller: Tel
 
 @pytest.mark.row("B01")
 async def test_revocation_is_over_when_it_is_answered(teller: Teller) -> None:
-    """So that the role can be deleted at once, and no user of it is left for ever."""
+    """The role can then be deleted immediately without leaking a user."""
     ground, name = teller.ground, teller.name("revoked")
     order = ground.database(unique("lent"))
     async with teller.session() as session:
@@ -123,7 +123,7 @@ async def test_the_operators_policy_lets_it_do_this_and_no_more(teller: Teller) 
 
 @pytest.mark.row("B04")
 async def test_another_namespaces_identity_cannot_read_an_orders_credentials(teller: Teller, real_stack: Stage) -> None:
-    """Even one whose name begins the same: the dot before the glob is what holds."""
+    """The dot before the glob also excludes namespaces with the same prefix."""
     ground = teller.ground
     order = next(iter(await ground.items("vaultdynamicsecrets.generators.external-secrets.io")))
     path = order["spec"]["path"]
@@ -155,7 +155,7 @@ async def test_a_path_that_nobody_serves_is_no_absence(teller: Teller) -> None:
         session._connection._adapter.token = openbao.connection(teller.ground.stage.stack).token
         with pytest.raises(OpenBaoError, match="no handler for route"):
             await asyncio.to_thread(session._connection.ask, "GET", "nowhere/roles/x", None, absent=True)
-        session._connection._adapter.token = ""  # root's token is not ours to give back
+        session._connection._adapter.token = ""  # do not revoke the root token
 
 
 async def test_the_wrong_mount_is_an_error_that_says_so(teller: Teller) -> None:

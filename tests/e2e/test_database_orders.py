@@ -1,4 +1,4 @@
-"""An ordered database on the whole real stack: schema, credential and what it may; refreshed, repaired, moved."""
+"""An ordered database on the whole real stack: schema, credential, privileges, refresh, repair and moves."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ async def test_an_order_gets_its_schema_and_a_credential_for_it_alone(real_stack
         assert data["username"].startswith("v-")
         assert live["metadata"]["finalizers"] == [FINALIZER]
 
-        # What the credential may do, and what not.
+        # The credential's privileges and their limits.
         await order.sql(data, f"CREATE TABLE `{order.effective}`.`t` (a INT)")
         await order.sql(data, f"INSERT INTO `{order.effective}`.`t` VALUES (7)")
         assert await order.sql(data, f"SELECT a FROM `{order.effective}`.`t`") == [(7,)]
@@ -66,7 +66,7 @@ async def test_an_order_gets_its_schema_and_a_credential_for_it_alone(real_stack
             with pytest.raises(pymysql.err.OperationalError, match="denied"):
                 await order.sql(data, statement)
 
-        # What is shared is nobody's.
+        # Shared objects belong to no order.
         account, certificate = await ground.get("serviceaccounts", ESO), await ground.get(CERTIFICATES, CLIENT)
         for shared in (account, certificate):
             assert shared is not None
@@ -82,7 +82,7 @@ async def test_an_order_gets_its_schema_and_a_credential_for_it_alone(real_stack
             "issuerRef": {"name": "openbao-ca-issuer", "kind": "ClusterIssuer"},
         }
 
-        # What is each order's own.
+        # Per-order objects.
         role = await ground.role(order.role)
         assert role is not None
         escaped = order.effective.replace("_", "\\_")
@@ -110,7 +110,7 @@ async def test_an_order_gets_its_schema_and_a_credential_for_it_alone(real_stack
         assert home["kind"] == "Namespace"
         assert (owner["kind"], owner["uid"], owner["controller"]) == ("MariaDBDatabase", live["metadata"]["uid"], True)
 
-        # Written once, read each time, one login each, taken back.
+        # The role is written once and read every time. Each session logs in once and revokes its token.
         asked = await witness.asked()
         path = f"database/mariadb/roles/{order.role}"
         assert [one for one in asked if one.endswith(path)][:2] == [f"read {path}", f"create {path}"]
@@ -162,7 +162,7 @@ async def test_ten_passes_and_a_restart_make_no_new_user_and_write_nothing(real_
     audits = [(Audit(real_stack.stack), order.namespace), (Audit(real_stack.stack), ground.namespace)]
     await _silence(real_stack)
     witness = Witness(real_stack)
-    await asyncio.sleep(12)  # longer than any order looks that waits for something
+    await asyncio.sleep(12)  # longer than a waiting order's poll interval
     assert await witness.asked() == [], "while nothing rings nobody logs in"
     asked = [one for audit, namespace in audits for one in await audit.asked(namespace)]
     assert [str(one) for one in asked if order.name in one.name or order.name in one.uri] == []
@@ -201,12 +201,12 @@ async def test_a_forced_refresh_delivers_the_new_user_and_says_so_once(real_stac
         return [one for one in lines if one["message"] == text and one["order"] == order.workflow_id]
 
     before = said()
-    assert len(before) <= len(users) - 1  # the first delivery is none of them
+    assert len(before) <= len(users) - 1  # excludes the first delivery
     await asyncio.sleep(1.1)
     await order.refresh()
     second = await until(order.delivered, lambda data: data["username"] != first["username"], 10)
     assert await order.logs_in(second)
-    assert await order.logs_in(first)  # it works on until its own time is over
+    assert await order.logs_in(first)  # valid until it expires
     await until(order.status, lambda status: status["credentialsRefreshedAt"] > refreshed, 10)
     await order.resync()
     await order.settles()
@@ -236,7 +236,7 @@ async def test_an_order_on_a_target_cluster_is_provisioned_at_home_and_delivered
     assert home is not None, "the order of the same name at home has its own"
     assert home["metadata"]["ownerReferences"][0]["uid"] != live["metadata"]["uid"]
 
-    # An edit of the endpoint is heard at once, for planes ring orders wherever they are.
+    # An endpoint edit takes effect at once, because a plane's events signal orders on all clusters.
     await ground.patch("controlplanes.c5c3.io", ground.name, {"spec": {"infrastructure": {"publishedDatabaseEndpoint": f"[::1]:{port}"}}})  # noqa: E501  # fmt: skip
     await until(order.delivered, lambda data: data["host"] == "::1", 10)
     await ground.patch("controlplanes.c5c3.io", ground.name, {"spec": {"infrastructure": {"publishedDatabaseEndpoint": None}}})  # noqa: E501  # fmt: skip
@@ -282,7 +282,7 @@ async def test_an_edited_or_deleted_secret_comes_back_and_a_strangers_stays(real
 
 @pytest.mark.row("M10", "M11", "M22")
 async def test_whatever_is_deleted_or_edited_by_hand_comes_back(real_stack: Stage) -> None:
-    """What is watched at once; what is shared by a plane's orders, and the role, by the next pass."""
+    """Watched objects return at once. Shared objects and the role return in the next reconciliation."""
     async with estate(real_stack) as ground:
         order = await ground.database(unique("restored")).place()
         await order.settles()
@@ -307,7 +307,7 @@ async def test_whatever_is_deleted_or_edited_by_hand_comes_back(real_stack: Stag
             before = await uid(resource, name)
             await real_stack.delete("management", resource, ground.namespace, name)
             if name == ESO:
-                await order.refresh()  # the identity is looked for again when it is found lacking
+                await order.refresh()  # the missing identity is noticed and checked again
             else:
                 await order.resync()
             await until(lambda w=(resource, name): uid(*w), lambda now, old=before: now not in ("", old), 60)  # type: ignore[misc]
@@ -374,7 +374,7 @@ async def test_of_two_orders_for_one_schema_exactly_one_gets_it(ground: Estate) 
 
 
 async def _silence(stage: Stage) -> None:
-    """Until OpenBao was not asked for longer than news folds: orders of other tests come to rest in their own time."""
+    """Waits until OpenBao has had no request for the coalescing period, so that other tests' orders are idle."""
     for _ in range(10):
         witness = Witness(stage)
         await asyncio.sleep(6)

@@ -1,4 +1,4 @@
-"""An ordered database being deleted, and OpenBao in trouble: what is revoked, in which order, and what holds."""
+"""Database deletion and OpenBao failures: revocations, their order, and holds."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ async def test_leases_and_role_go_before_the_children_and_retain_keeps_the_schem
     assert not await order.logs_in(data)
     assert await order.has_schema()
 
-    # What is in the schema is for this order alone, should it come back.
+    # The schema's data is reserved for this order, in case it is re-created.
     other = await ground.database(unique("other"), schema=order.effective, policy="Delete").place()
     await other.reads("DatabaseReady", "DatabaseCollision")
     await other.delete()
@@ -121,7 +121,7 @@ async def test_delete_drops_the_schema_and_a_policy_edit_in_the_same_second_coun
         dropped.policy = wanted
         await dropped.place()
         await until(dropped.live_database, lambda found, written=written: policy(found) == written, 10)  # type: ignore[misc]
-    # And one that is followed at once by the deletion is the one that counts.
+    # An edit immediately before the deletion also takes effect.
     since = time.time()
     for order, wanted in ((late, "Delete"), (spared, "Retain")):
         order.policy = wanted
@@ -160,7 +160,7 @@ async def test_a_sealed_openbao_is_said_and_holds_deletion_and_heals(real_stack:
 
 @pytest.mark.row("M13", "M14")
 async def test_a_refused_login_names_the_scripts_and_nothing_secret(real_stack: Stage, ground: Estate) -> None:
-    """The token is read at each login, so what is wrong with it is wrong, and right again, from then on."""
+    """The token is read at each login, so breaking and repairing it take effect immediately."""
     file = operator.token_file(real_stack.stack)
     token = file.read_text()
     first = await ground.database(unique("known")).place()
@@ -190,9 +190,9 @@ async def test_a_refused_login_names_the_scripts_and_nothing_secret(real_stack: 
             assert word in said
     finally:
         await asyncio.to_thread(ground.bao.write_data, mapping, data=kept)
-    await unmapped.settles(120)  # or its last session ends among the next order's
+    await unmapped.settles(120)  # otherwise its last session overlaps the next order's
 
-    # A policy that is not there: the login works, the role may not be read, and the token is given back all the same.
+    # With the policy missing, login works and reading the role fails. The token is still revoked.
     name = "c5c3-operator"
     policy = await asyncio.to_thread(ground.bao.sys.read_policy, name)
     refused = ground.database(unique("refused"))
@@ -217,7 +217,7 @@ async def test_a_refused_login_names_the_scripts_and_nothing_secret(real_stack: 
 async def test_a_certificate_that_expires_or_changes_hands_is_said_and_read_anew(
     real_stack: Stage, ground: Estate
 ) -> None:
-    """cert-manager would replace it in time; here somebody has put one in its place that is past its time."""
+    """cert-manager would renew in time, so the test substitutes an expired certificate."""
     first = await ground.database(unique("valid")).place()
     await first.settles()
     kept = await ground.get("secrets", CLIENT)
@@ -254,7 +254,7 @@ async def test_without_the_client_certificate_the_role_is_left_to_its_ttls(real_
         assert await ground.role(order.role) is not None
         assert await order.children() == []
         assert await order.secret() is None
-        # What is left ends by itself; here by hand.
+        # The leftovers would expire. The test removes them now.
         root = ground.bao
         await asyncio.to_thread(root.write_data, f"sys/leases/revoke-prefix/database/mariadb/creds/{order.role}", data={})  # noqa: E501  # fmt: skip
         await asyncio.to_thread(root.delete, f"database/mariadb/roles/{order.role}")

@@ -36,7 +36,7 @@ def naming(order: Order, kind: str, name: str, **spec: object) -> Object:
 
 
 async def asks_to_wait(order: Order) -> Object:
-    """The order while it is being deleted and cannot go: it is there, and `Ready` says what it waits for."""
+    """Waits until the deletion is blocked and `Ready` reports the cause."""
     found = await until(
         order.live, lambda live: condition(live, "Ready").get("message", "").startswith("Deletion waits"), 60
     )
@@ -107,7 +107,7 @@ async def test_references_hold_a_deletion_and_it_goes_on_by_itself(real_stack: S
 
 
 async def test_an_order_deleted_the_moment_it_was_placed_leaves_nothing(place: Place) -> None:
-    """The deletion arrives while the provisioning pass runs, a little later for each of them."""
+    """The deletion arrives during provisioning, slightly later for each order."""
     orders = [place("brief") for _ in range(6)]
 
     async def brief(order: Order, pause: float) -> None:
@@ -142,7 +142,7 @@ async def test_the_managed_project_goes_before_a_probe(real_stack: Stage, place:
         for request in requests(real_stack.stack, "management", real_stack.begun)
         if request.verb == "delete" and request.name in (order.child, order.probe)
     ]
-    # The first delete is the probe of the order's own beginning.
+    # The first delete removed the probe during provisioning.
     assert deleted[1:] == [order.child, order.probe]
 
 
@@ -177,7 +177,7 @@ async def test_deletion_is_patient_with_a_plane_and_fails_open_without(
             assert order.child in condition(live, "Ready")["message"]
             assert FINALIZER in live["metadata"]["finalizers"]
 
-        # K-ORC's own words reach the person who wonders.
+        # The status includes K-ORC's message.
         await until(patient.live, lambda live: "connection refused" in condition(live, "Ready").get("message", ""), 45)
 
         await real_stack.delete("management", "controlplanes.c5c3.io", own_plane.namespace, own_plane.name)
@@ -195,7 +195,7 @@ async def test_deletion_is_patient_with_a_plane_and_fails_open_without(
 
 @pytest.mark.row("S28")
 async def test_a_plane_kind_that_is_not_served_releases_no_finalizer(real_stack: Stage, place: Place) -> None:
-    """The definition stops being served while an order is deleted; nothing reads that as a plane that is gone."""
+    """The definition stops being served during a deletion. That must not count as a deleted plane."""
     order = await place("unserved").place()
     await order.is_ready()
 

@@ -1,4 +1,4 @@
-"""An External plane: what K-ORC reports of somebody else's Keystone reads as its class, and heals by itself."""
+"""An External plane: K-ORC's errors are classified, and orders recover automatically."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An order from its creation to a real project and away again, at home and on the target cluster."""
+"""A project order from creation to deletion, on the management and the target cluster."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""What people have of it: ids they can type, a resync by every client there is, lists by reason, and the UI.
+"""User-facing features: typeable ids, resync from every client, lists by reason, and the UI.
 
-C5C3_E2E_PICTURES   a folder that the UI's two pictures go to; `docs/images` has been filled so
+C5C3_E2E_PICTURES   a folder for the two UI screenshots; the source of those in `docs/images`
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ async def test_one_workflow_per_order_and_the_same_id_for_a_re_created_one(real_
 
 @pytest.mark.row("T02")
 async def test_resync_by_command_line_by_wire_call_and_by_update(real_stack: Stage, place: Place) -> None:
-    """Each makes exactly one full pass, also on an order that had nothing to do."""
+    """Each causes exactly one full reconciliation, even of an up-to-date order."""
     order = await place("resynced").place()
     await order.is_ready()
     await until(order.describe, lambda found: bool(found["ready"]), 10)
@@ -64,7 +64,7 @@ async def test_resync_by_command_line_by_wire_call_and_by_update(real_stack: Sta
     await quiet(order)
     assert await order.passes() == passes + 1
 
-    # What the older tctl sends: no input at all, nothing that an SDK would add.
+    # Like the older tctl: no input and nothing that an SDK would add.
     await real_stack.temporal.workflow_service.signal_workflow_execution(
         SignalWorkflowExecutionRequest(
             namespace="default",
@@ -172,7 +172,7 @@ async def test_the_ui_shows_what_an_order_waits_for(real_stack: Stage, place: Pl
 
 
 async def quiet(order: Order) -> None:
-    """Waits until the run rests: no new event for two seconds."""
+    """Waits until the run has had no new event for two seconds."""
     length, still = -1, 0
     while still < 4:
         await asyncio.sleep(0.5)

@@ -1,6 +1,6 @@
-"""What the product does seldom, done once on the whole real stack: latches of every kind, and a Keystone elsewhere.
+"""Rare paths on the whole real stack: latches of every kind, and a Keystone on another cluster.
 
-Chance decides which child an outage latches, so here the latch is written by hand, as K-ORC writes it.
+An outage latches an unpredictable child, so these tests write the latch directly in K-ORC's format.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ async def latch(stage: Stage, kind: str, child: Object) -> None:
 
 
 async def cleared(stage: Stage, name: str, child: Object) -> bool:
-    """Whether we have cleared it, and K-ORC has looked again."""
+    """True if the latch is cleared and K-ORC has reconciled again."""
     meta = child["metadata"]
     where = (RESOURCES[name.split("/")[0]], meta["namespace"], meta["name"])
     live = await kube.get(stage.stack, "management", *where)
@@ -72,7 +72,7 @@ async def cleared(stage: Stage, name: str, child: Object) -> bool:
 
 @pytest.mark.row("M20")
 async def test_a_database_of_a_keystone_on_another_cluster(real_stack: Stage) -> None:
-    """MariaDB and Database are there, where this test plays their operator; credential and order are as ever."""
+    """MariaDB and Database are on that cluster, with the test as their operator. Credential and order stay put."""
     placed = {"targetClusterRef": {"name": operator.TARGET}}
     async with estate(real_stack, keystone=placed) as ground, keystone_there(ground):
         order = await ground.database(unique("afar"), cluster="target").place()
@@ -118,7 +118,7 @@ async def keystone_there(ground: Estate) -> AsyncIterator[None]:
 
 
 async def register_anew(stage: Stage, note: str | None) -> None:
-    """A registration whose content changed is listened to anew; else a kind that comes later is noticed in a minute."""
+    """Changes the registration to restart its watches. Otherwise a new kind is noticed only after a minute."""
     where = ("secrets", operator.CLUSTERS, operator.TARGET)
     await kube.patch(stage.stack, "management", *where, {"data": {"note": note}})
 

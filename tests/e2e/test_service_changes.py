@@ -1,4 +1,4 @@
-"""What changes under a registration: its spec, its plane's consent, its roles, its plane; what holds its deletion."""
+"""Changes to a registration's spec, allow-list, roles and plane, and holds on its deletion."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def whole(register: Register, stem: str, *, plane: Plane | None = None) -> Servi
 async def test_what_is_not_declared_any_more_goes_and_the_block_waits_until_it_is_gone(
     real_stack: Stage, register: Register
 ) -> None:
-    """The controllers are away when the spec changes: both blocks say what they wait for, and who is Ready again."""
+    """The spec changes while the controllers are down. Both blocks report their wait, then become Ready."""
     service, blocks = whole(register, "swept"), whole(register, "blocks")
     await asyncio.gather(service.place(), blocks.place())
     await asyncio.gather(service.is_ready(), blocks.is_ready())
@@ -103,7 +103,7 @@ async def paused(stage: Stage, service: Service, value: str | None) -> None:
 
 @pytest.mark.row("S13", "A12")
 async def test_a_block_that_is_put_back_under_another_name_is_made_anew(real_stack: Stage, register: Register) -> None:
-    """K-ORC refuses a changed reference for ever, and would rename the rest in place: neither comes to pass."""
+    """K-ORC would permanently refuse a changed reference and rename the rest in place. Neither may happen."""
     service, name = whole(register, "renamed"), unique("newer")
     await service.place()
     await service.is_ready()
@@ -114,7 +114,7 @@ async def test_a_block_that_is_put_back_under_another_name_is_made_anew(real_sta
     login = login_of((await service.credentials())["clouds.yaml"])
     service.account = account(f"{name}-project", "member", userName=name)
     service.catalog = catalog("public", serviceName=name)
-    await paused(real_stack, service, "true")  # so that no pass comes in between
+    await paused(real_stack, service, "true")  # prevents a reconciliation in between
     for block, declared in (("account", service.account), ("catalog", service.catalog)):
         await service.edit(**{block: None})
         await service.edit(**{block: declared})
@@ -153,7 +153,7 @@ async def test_a_child_that_a_backup_brings_back_goes_by_itself(real_stack: Stag
     mark = audit.mark()
     await kube.apply(real_stack.stack, "management", [body])
 
-    # It goes within the second in which it came, so it is looked for in the log.
+    # It exists for less than a second, so search the log.
     async def taken() -> bool:
         asked = audit.since(mark, OPERATOR)
         return any((one.verb, one.name, one.code) == ("delete", meta["name"], 200) for one in asked)
@@ -170,7 +170,7 @@ async def test_a_child_that_a_backup_brings_back_goes_by_itself(real_stack: Stag
 async def test_a_namespace_that_is_taken_off_the_list_freezes_and_goes_on_when_it_is_back(
     real_stack: Stage, own_plane: Plane, register: Register
 ) -> None:
-    """`keystone-service-foreign-namespace`: nothing is written, nothing is lost, deletion tears down all the same."""
+    """`keystone-service-foreign-namespace`: nothing is written or lost, and deletion still works."""
 
     async def listed(*namespaces: str) -> None:
         change = {"spec": {"korc": {"serviceRegistrations": {"allowedNamespaces": list(namespaces)}}}}
@@ -225,7 +225,7 @@ async def test_a_namespace_that_is_taken_off_the_list_freezes_and_goes_on_when_i
 async def test_a_role_that_does_not_exist_is_waited_for_and_said_to_be_missing(
     real_stack: Stage, register: Register
 ) -> None:
-    """Two minutes of waiting are made by setting back the time of K-ORC's condition, which K-ORC carries on."""
+    """Simulates a two-minute wait by backdating K-ORC's condition. K-ORC preserves that time."""
     missing = unique("nobody-made")
     service = register("roles", account=lambda name: account(f"{name}-project", "member", missing))
     await service.place()
@@ -263,7 +263,7 @@ async def test_a_role_that_does_not_exist_is_waited_for_and_said_to_be_missing(
 async def test_deletion_is_patient_with_a_plane_and_fails_open_without(
     real_stack: Stage, own_plane: Plane, register: Register
 ) -> None:
-    """K-ORC's credentials for managed children stop working: one order waits and says why, and goes with its plane."""
+    """K-ORC's credentials for managed children fail. The order waits, reports why, and goes with its plane."""
     here, secret = real_stack.stack, f"{own_plane.name}-admin-password-cloud"
     ca = keystone.authority_pair(here).certificate.read_text()
     patient, orphan = whole(register, "patient", plane=own_plane), whole(register, "orphan", plane=own_plane)

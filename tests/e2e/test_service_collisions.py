@@ -1,4 +1,4 @@
-"""What is in Keystone already: refused, untouched unless the order consents, and the plane's admin never given away."""
+"""Existing Keystone resources are untouched unless the order adopts them. The plane's admin is never adopted."""
 
 from __future__ import annotations
 
@@ -213,9 +213,9 @@ async def own_plane(real_stack: Stage) -> AsyncIterator[tuple[Plane, Object]]:
 async def test_what_mariadb_takes_for_the_admins_name_is_refused_too(
     real_stack: Stage, register: Register, own_plane: tuple[Plane, Object]
 ) -> None:
-    """Keystone finds its admin by letters that no accent is taken off of, and with blanks behind: so must the refusal.
+    """Keystone also matches the admin's name with trailing blanks and letters whose accent does not decompose.
 
-    With `adopt` nothing asks before K-ORC takes the user over that Keystone finds.
+    The refusal must match the same names, because with `adopt` no probe precedes the takeover.
     """
     plane, admin = own_plane
     name = admin["name"]
@@ -244,7 +244,7 @@ async def test_what_mariadb_takes_for_the_admins_name_is_refused_too(
 
 @pytest.mark.row("A10", "A09", "C01")
 async def test_a_collision_heals_when_what_was_in_the_way_goes(real_stack: Stage, register: Register) -> None:
-    """The remedy of a person who deletes the stranger: for the account by removing the block and declaring it again."""
+    """The user deletes the foreign resource. For the account, they also remove the block and declare it again."""
     service = register("heals", catalog=catalog("public"), account=lambda name: account(f"{name}-project", "member"))
     user = await real_stack.keystone.create("users", name=service.name, domain_id="default")
     try:

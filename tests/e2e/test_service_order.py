@@ -169,13 +169,13 @@ async def _is_delivered(stage: Stage, service: Service) -> None:
 
 
 async def _settled(service: Service, audit: Audit, mark: int) -> list[Request]:
-    """What was asked for the order, once the log has it all."""
+    """The requests for the order, once all are logged."""
     await asyncio.sleep(0.3)
     return service.asked(audit, mark)
 
 
 def _was_made_in_order(service: Service, asked: Iterable[Request]) -> None:
-    """The finalizer before every child; each gated child only after its probe was asked and taken away or dropped."""
+    """The finalizer precedes every child. A gated child follows the completion and removal of its probe."""
     written = [
         (each.verb, each.resource, each.name.removeprefix(service.prefix)) for each in asked if each.verb in WRITES
     ]
@@ -213,7 +213,7 @@ async def test_one_order_alone_stays_within_its_requests_and_events(real_stack: 
 
 @pytest.mark.row("S15")
 async def test_one_deletion_alone_stays_within_its_requests_and_events(real_stack: Stage, register: Register) -> None:
-    """Until the order is gone. That rings its run once more, which may look whether there is another of the name."""
+    """Counts until the order is gone. That signals the run again, which may check for a re-created order."""
     service, audit = whole(register, "team-a"), Audit(real_stack.stack)
     await service.place()
     await service.is_ready()
@@ -233,14 +233,15 @@ async def test_one_deletion_alone_stays_within_its_requests_and_events(real_stac
 
 
 async def _all_asked(audit: Audit, mark: int) -> list[Request]:
-    """All that was asked in the meantime, for the stack is otherwise at rest; the watcher's own goes on."""
+    """All requests in the period except the watcher's. The stack is otherwise idle."""
     await asyncio.sleep(0.5)
     return [each for each in audit.since(mark, OPERATOR) if not _watchers(each)]
 
 
 def _watchers(request: Request) -> bool:
-    """Its streams have no selector and are over all namespaces; its Lease is its own. A watch of one namespace that has
-    none is the steps': those of all orders share it.
+    """The watcher's requests are its Lease and its cluster-wide streams without a selector.
+
+    A namespaced watch without a selector is the steps' shared watch.
     """
     everybodys = "Selector" not in request.uri
     streams = everybodys and (request.verb == "watch" or (request.verb == "list" and not request.namespace))
@@ -297,7 +298,7 @@ async def test_a_built_in_registration_of_a_plane_is_an_ordinary_order(real_stac
 
 
 async def test_the_plane_it_names_may_be_called_alike_in_two_namespaces(register: Register) -> None:
-    """Two orders of one name in two namespaces: different children, users of their own, no meeting of any kind."""
+    """Orders with the same name in two namespaces get separate children and users."""
     name = unique("twin")
     both = [
         register(

@@ -1,4 +1,4 @@
-"""What registrations stand on breaks: Keystone, the store, an External plane's Keystone, our own programs."""
+"""Registrations during outages of Keystone, the store, an External plane's Keystone and our programs."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def whole(register: Register, stem: str, **where: object) -> Service:
 
 
 async def latched(service: Service, kind: str, suffix: str) -> Object:
-    """Waits until K-ORC has given up on the child, and answers it."""
+    """Waits until K-ORC has given up on the child, and returns it."""
 
     def holds(child: Object | None) -> bool:
         said = condition(child, "Progressing")
@@ -47,10 +47,10 @@ async def latched(service: Service, kind: str, suffix: str) -> Object:
 async def test_a_keystone_outage_heals_by_itself_in_both_blocks_and_never_onto_a_stranger(
     real_stack: Stage, register: Register, tmp_path: Path
 ) -> None:
-    """K-ORC holds a token when Keystone goes, so it takes every create that fails for a misconfiguration, for good.
+    """K-ORC has a token when Keystone stops, so it treats every failed create as a permanent misconfiguration.
 
-    Four orders: one heals; the names of two are taken by strangers before K-ORC may try again, of which one is deleted
-    at once; and one meets somebody else on Keystone's port.
+    Of four orders, one recovers. Two lose their names to foreign resources before K-ORC retries, and one of those is
+    deleted at once. The fourth meets another server on Keystone's port.
     """
     warm = await whole(register, "warm").place()
     await warm.is_ready()
@@ -115,7 +115,7 @@ async def test_a_keystone_outage_heals_by_itself_in_both_blocks_and_never_onto_a
 async def test_a_store_that_is_not_ready_stops_the_account_alone_and_heals(
     real_stack: Stage, register: Register
 ) -> None:
-    """A plane over the one Keystone whose store points to where nobody listens, until somebody mends it."""
+    """The plane's store points to an address without a listener until the test repairs it."""
     here = real_stack.stack
     plane, store = Plane(unique("cp"), unique("plane")), unique("store")
     spec: Object = {
@@ -190,7 +190,7 @@ async def test_failures_of_an_external_keystone_read_as_their_classes_and_heal(
 
 
 async def exactly_one_of_everything(service: Service, generation: int) -> None:
-    """In Keystone, in the cluster, in OpenBao and in Temporal; and no word of an error is left."""
+    """Checks Keystone, the cluster, OpenBao and Temporal, and that no error message remains."""
     live = await service.is_ready()
     (row,), (user,), (project,) = await asyncio.gather(
         service.service_rows(), service.user_rows(), service.project_rows()

@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(600)]
 Register = Callable[..., Service]
 
 SOON = 20.0
-"""Seconds in which a delivery is to be whole again; an interval of External Secrets would be an hour."""
+"""Seconds allowed for repairing a delivery. External Secrets' own interval is an hour."""
 
 
 def with_account(register: Register, stem: str) -> Service:
@@ -77,7 +77,7 @@ async def test_a_rotation_by_the_command_line_delivers_a_password_that_alone_log
 
 
 async def _never_ready_with_an_old_password(service: Service, generation: int) -> None:
-    """Until it is Ready with that generation: whenever the account reads ready, what is delivered is what it says."""
+    """Waits for Ready at that generation. Whenever the account is ready, the delivery must match its status."""
     while True:
         live = await service.live()
         said, ready = (live or {})["status"], condition(live, "AccountReady")["status"] == "True"
@@ -93,7 +93,10 @@ async def _never_ready_with_an_old_password(service: Service, generation: int) -
 async def test_a_password_is_made_once_per_generation_whoever_asks_and_whatever_dies(
     real_stack: Stage, register: Register
 ) -> None:
-    """Passes and a killed worker leave it; who asks at once gets one generation; one asked while it is dead comes."""
+    """Reconciliations and worker kills keep the password.
+
+    Concurrent requests yield one generation, and a request made while the worker is down is served later.
+    """
     service = with_account(register, "once")
     await service.place()
     await service.is_ready()
@@ -167,7 +170,7 @@ async def test_whatever_of_the_delivery_is_deleted_or_edited_comes_back_within_s
     await asyncio.gather(*(act(piece, each) for piece, each in orders.items()))
 
     async def whole(piece: str, service: Service) -> float:
-        """Seconds until everything is as it was; a password that nobody can tell any more is replaced by another."""
+        """Seconds until everything is restored. An unrecoverable password is replaced."""
 
         async def look() -> Object:
             stored, source = await service.stored(), await service.child("Secret", "source")

@@ -1,6 +1,6 @@
-"""No secret value of registrations is in anything that people read. It looks back, so it comes last of its files.
+"""No secret of a registration appears in any user-visible output. This runs after the other service tests.
 
-Searched by value: whatever the tests before have seen of passwords and documents, and all that is in the clusters now.
+It searches for every password and document that earlier tests saw or that is in the clusters now.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ Register = Callable[..., Service]
 
 NAMESPACES = ("openstack", "openstack-ext", "team-a", "team-b", "team-ext")
 TOKEN = b"gAAAAA"
-"""How every token of Keystone begins."""
+"""The prefix of every Keystone token."""
 
 
 @pytest.mark.row("T07")
 async def test_no_secret_value_of_a_registration_is_in_anything_that_people_read(
     real_stack: Stage, register: Register
 ) -> None:
-    """After a provisioning, a rotation, a collision, a wait and a deletion; the search finds what is no secret."""
+    """Runs after a provisioning, rotation, collision, wait and deletion. A non-secret value checks the search."""
     whole = register("searched", catalog=catalog("public"), account=lambda name: account(f"{name}-project", "member"))
     gone = register("gone", account=lambda name: account(f"{name}-project", "member", rotation={"mode": "Scheduled"}))
     refused = register("refused", account=lambda name: account(name, userName="admin", adopt=True))
@@ -74,7 +74,7 @@ async def in_the_cluster(stage: Stage) -> set[str]:
 
 
 def spelled(value: str) -> set[bytes]:
-    """As it is, as JSON has it, as an address has it, and as a Secret has it."""
+    """The value verbatim, JSON-escaped, URL-encoded and base64-encoded."""
     raw = value.encode()
     forms = {raw, json.dumps(value)[1:-1].encode(), urllib.parse.quote(value).encode(), base64.b64encode(raw)}
     return {each for each in forms if each}

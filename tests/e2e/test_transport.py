@@ -1,7 +1,7 @@
-"""Keystone out of reach while K-ORC creates: latches, who clears them, and whom that must not hurt.
+"""Keystone is unreachable while K-ORC creates: latches are cleared without harming foreign projects.
 
-A latch on real parts needs a K-ORC that holds a token: its list errors read as "nothing found", so the probe says that
-the name is free, and the create that follows fails without an HTTP status, which K-ORC takes for a misconfiguration.
+A real latch needs a K-ORC with a cached token. It treats list errors as "nothing found", so the probe reports the name
+as free. The create then fails without an HTTP status, which K-ORC treats as a misconfiguration.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ ROLE = "clusterroles.rbac.authorization.k8s.io"
 
 
 async def latched(order: Order) -> Object:
-    """Waits until K-ORC has given up on the order's managed Project, and answers it."""
+    """Waits until K-ORC has given up on the order's managed Project, and returns it."""
     found = await until(
         order.managed,
         lambda child: (
@@ -51,9 +51,9 @@ async def warm(stage: Stage, place: Place) -> None:
 @pytest.mark.row("P05")
 @pytest.mark.row("S29")
 async def test_an_outage_heals_by_itself_and_never_onto_a_stranger(real_stack: Stage, place: Place) -> None:
-    """One outage, three orders: one heals; the names of two are taken by strangers before K-ORC can try again.
+    """One outage, three orders. One recovers, and two lose their names to foreign projects before K-ORC retries.
 
-    Of those two one is deleted at once and one after it has seen the collision: both strangers survive.
+    One of the two is deleted at once, the other after reporting the collision. Both foreign projects survive.
     """
     await warm(real_stack, place)
     heals, collides, leaves = place("heals"), place("collides"), place("leaves")
@@ -144,7 +144,7 @@ async def test_a_refused_clearing_is_said_and_heals_with_the_right(real_stack: S
 
 @contextmanager
 def impostor(port: int, folder: Path) -> Iterator[None]:
-    """A TLS server whose certificate nobody trusts; no client gets further than the handshake."""
+    """A TLS server with an untrusted certificate. Every handshake fails."""
     pair = issue(authority(folder, "another-ca"), folder, "impostor", LOCAL_NAMES)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(pair.certificate, pair.key)

@@ -1,6 +1,6 @@
-"""Temporal's UI in a browser, for the kinds whose pages show it: a service's pass, a database that waits.
+"""Temporal's UI in a browser: a service's reconciliation and a waiting database.
 
-C5C3_E2E_PICTURES   a folder that the pictures go to; `docs/images` has been filled so
+C5C3_E2E_PICTURES   a folder for the screenshots; the source of those in `docs/images`
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ async def page(stage: Stage, workflow_id: str) -> str:
 async def test_a_reconciliation_over_a_service_shows_its_two_blocks_side_by_side(
     real_stack: Stage, register: Register, tmp_path: Path
 ) -> None:
-    """Both are edited at once, so that the pass has to do something in each."""
+    """Both blocks are edited at once, so the reconciliation has work in each."""
     order = register("registry", catalog=catalog("public"), account=lambda name: account(name, "reader"))
     await order.place()
     await order.is_ready()
@@ -51,7 +51,7 @@ async def test_a_reconciliation_over_a_service_shows_its_two_blocks_side_by_side
 
 @pytest.mark.row("T08")
 async def test_a_database_that_waits_shows_what_for(real_stack: Stage, tmp_path: Path) -> None:
-    """Somebody's Secret has the name of the one that is to be delivered. It is left alone, and then it is gone."""
+    """A foreign Secret has the delivery's name. It is left alone until the test deletes it."""
     async with estate(real_stack) as ground, browser.opened() as window:
         order = ground.database(unique("reports"), policy="Delete")
         name = f"{order.name}-credentials"
@@ -70,7 +70,7 @@ async def test_a_database_that_waits_shows_what_for(real_stack: Stage, tmp_path:
         await window.shows(f"{where}/user-metadata", "is serving", *words, "next look in 600 s")
         await window.picture(images(tmp_path) / "temporal-database-waiting.png")
         await real_stack.delete("management", "secrets", order.namespace, name)
-        await order.resync()  # a stranger's Secret rings nobody
+        await order.resync()  # a foreign Secret signals no order
         await order.is_ready()
         await order.delete()
         await order.gone()

@@ -1,4 +1,4 @@
-"""What is delivered stays usable: after a revocation, a change of labels, and through an outage."""
+"""Delivered credentials stay usable after a revocation, after a label change and during an outage."""
 
 from __future__ import annotations
 

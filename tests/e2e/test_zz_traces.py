@@ -1,6 +1,6 @@
-"""What the whole run left in every place that people read: no secret.
+"""The test run left no secret in any user-visible output.
 
-This looks back, so its file comes last.
+This file inspects the whole run, so it comes last.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ Place = Callable[..., Order]
 
 @pytest.mark.row("T07")
 async def test_no_secret_value_is_in_anything_that_people_read(real_stack: Stage, place: Place) -> None:
-    """Searched by value: histories, logs, traces, metrics, orders, events. The search finds what is no secret."""
+    """Searches histories, logs, traces, metrics, orders and events. A non-secret value checks the search."""
     marker = unique("kubeconfig-with-a-secret")
     await kube.apply(real_stack.stack, "management", [registration("unreadable", f"users: [{marker}")])
     order = await place("searched").place()

@@ -37,7 +37,7 @@ async def test_a_plane_whose_credential_is_not_ready_is_patient_until_the_childr
         return "Deletion waits" in (await world.conditions(ref))["Ready"]["message"]
 
     await until(deleting)
-    await until(said)  # as soon as the step no longer stays for K-ORC's answer
+    await until(said)  # once the step stops waiting for K-ORC
     live = await world.live(ref)
     assert live["metadata"]["finalizers"] == [manifests.FINALIZER]
     ready = (await world.conditions(ref))["Ready"]
@@ -94,7 +94,7 @@ async def test_a_namespace_that_goes_takes_its_orders_along(product: Product) ->
 
 
 async def test_in_a_terminating_namespace_nothing_is_created_and_nothing_loops(product: Product) -> None:
-    """The plane's namespace cannot go, held by somebody's finalizers, and takes no new object meanwhile."""
+    """Foreign finalizers keep the plane's namespace terminating, so it accepts no new objects."""
     world = product.world
     await world.plane()
     hold = {"metadata": {"finalizers": ["example.org/hold"]}}

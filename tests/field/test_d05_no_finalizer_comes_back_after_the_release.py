@@ -28,9 +28,9 @@ async def test_late_an_event_of_a_released_order_changes_nothing(product: Produc
         await world.delete(ref)
         await product.closed(ref)
     audit = Audit(world.stack)
-    # A MODIFIED with deletionTimestamp and without our finalizer, as the watcher hears it.
+    # The watcher receives a MODIFIED with deletionTimestamp and without our finalizer.
     await world.annotate(ref, "example.org/late", "news")
-    # And a run that is started for it all the same, as a second replica with older news would.
+    # Start a run anyway, as a second replica with stale events would.
     await product.client.start_workflow(
         "KeystoneProject", id=ref.workflow_id, task_queue="c5c3-orders", start_signal=CHANGED
     )

@@ -20,7 +20,7 @@ DELETING = "2026-11-30T00:00:00Z"
 
 
 class Passed(Recorder):
-    """Rings a real Temporal server, and remembers."""
+    """Signals a real Temporal server and records the signals."""
 
     def __init__(self, through: TemporalSignaller) -> None:
         super().__init__()
@@ -41,7 +41,7 @@ async def test_d5_late_events_after_the_release_start_no_run(temporal_env: Workf
             await until(lambda: signaller.started(name))
             run = client.get_workflow_handle(name.workflow_id)
             first = (await run.describe()).run_id
-            # The run does its work and ends; only then does the watcher hear what is left to hear.
+            # The run ends before the watcher receives the remaining events.
             await run.terminate("released, as its teardown would")
             await server.say("MODIFIED", order("released", "d5", deletionTimestamp=DELETING, generation=2))
             await until(lambda: len(signaller.signals) == 2)
@@ -54,7 +54,7 @@ async def test_d5_late_events_after_the_release_start_no_run(temporal_env: Workf
 
 
 async def test_d5_an_order_released_before_the_watcher_came_has_no_run(temporal_env: WorkflowEnvironment) -> None:
-    """Somebody else's finalizer still holds it: there it stays, in every list, and none of our business."""
+    """A foreign finalizer keeps the order in every list. The watcher must ignore it."""
     client, name = temporal_env.client, ref("held", "d5")
     signaller = Passed(TemporalSignaller(client, "nobody-polls-this"))
     async with serving() as (server, cluster):

@@ -63,7 +63,7 @@ async def test_the_answer_of_a_write_is_lost_after_the_server_did_it(api_stack: 
                 try:
                     written = await world.report(ref, admitted, outcome)
                 except Exception:
-                    written = False  # lost: the next pass finds it written
+                    written = False  # the response was lost; the next reconciliation finds the write
                 if written is None and outcome.verdicts[0].status:
                     break
             await world.probe_gone(ref)

@@ -28,7 +28,7 @@ async def test_d7_what_happened_in_the_gap_of_a_410_is_heard(temporal_env: Workf
         server.objects = [order("y", "d7")]
 
         async def in_the_gap(watching: Watching) -> None:
-            """X is created and Y deleted; the stream only says that it is too old."""
+            """X is created and Y deleted, but the stream reports only an expired version."""
             server.version, server.objects = "200", [order("x", "d7")]
             await saying(("ERROR", gone()), then=ended)(watching)
 

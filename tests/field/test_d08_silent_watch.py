@@ -19,7 +19,7 @@ pytestmark = pytest.mark.api
 
 PACE = Pace(silence=3, first_pause=0.1, longest_pause=0.5)
 FRESH = 15.0
-"""Health's limit. A silence and a list that hangs come before it; bookmarks take a minute, so lists keep it here."""
+"""The health limit, longer than a silence plus a hanging list. Bookmarks take a minute, so lists keep it fresh."""
 
 
 @pytest.mark.row("T12", "O05")
@@ -48,7 +48,7 @@ async def test_d8_an_order_written_while_the_watches_were_dead_is_served(api_sta
 
 @pytest.mark.row("T12")
 async def test_d8_dead_watches_are_replaced_before_health_minds(api_stack: Stack, tmp_path: Path) -> None:
-    """Only what was open goes dead, as when a machine of the control plane is replaced."""
+    """Only open connections die, as when a control plane machine is replaced."""
     async with place_on(api_stack) as place, forwarding("127.0.0.1", api_port(api_stack)) as between:
         signaller = Mine(place.namespace)
         async with watching(await operator(api_stack, tmp_path, between.port), signaller, PACE) as engine:

@@ -41,7 +41,7 @@ async def test_our_own_status_write_starts_no_reconciliation(product: Product) -
     await product.reads(ref, reasons.PROBING)
     await product.quiet(ref, still=3)
     before = await product.passes(ref)
-    # One piece of news makes one pass; its status write makes none.
+    # One event causes one reconciliation. Its status write causes none.
     await world.korc.waits_for(world.probe_of(ref), "Domain/cp-domain-default")
 
     async def says() -> bool:
@@ -49,7 +49,7 @@ async def test_our_own_status_write_starts_no_reconciliation(product: Product) -
 
     await until(says)
     await product.quiet(ref, still=3)
-    # K-ORC's finalizer and its conditions are two writes, so up to two pieces of news.
+    # K-ORC writes finalizer and conditions separately, so there are up to two events.
     assert await product.passes(ref) - before <= 2
 
 
@@ -76,7 +76,7 @@ async def test_a_storm_of_labels_on_the_child_folds_into_few_passes(product: Pro
     after = await product.quiet(ref, still=3)
     passes = await product.passes(ref) - before
     print(f"200 touches in {took:.1f} s: {passes} passes, {after - events} events")
-    # A foreign label on a child that is as it should be is nothing to a Ready order: no pass is right, too.
+    # A foreign label on a healthy child is irrelevant to a Ready order, so zero reconciliations is valid too.
     assert passes <= 5 * took + 2
     assert passes <= 40
     assert await product.reads(ref, reasons.PROVISIONED)

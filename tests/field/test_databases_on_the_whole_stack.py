@@ -23,7 +23,7 @@ async def test_d10_leases_are_revoked_before_their_role_goes_and_a_failure_keeps
         await until(lambda: ground.leases(order.role), lambda leases: len(leases) >= 2, 10)
         await order.settles()
 
-        # A revocation that fails: MariaDB refuses the root that OpenBao knows.
+        # Make the revocation fail: MariaDB refuses OpenBao's root credentials.
         name = f"database/mariadb/config/{ground.tenant.name}"
         password = await asyncio.to_thread(mariadb.root_password, real_stack.stack)
         broken = {**ground.tenant.connection("wrong"), "verify_connection": False}
@@ -51,7 +51,7 @@ async def test_d10_leases_are_revoked_before_their_role_goes_and_a_failure_keeps
 
 @pytest.mark.row("M23")
 async def test_d11_a_revocation_that_was_made_already_is_done(real_stack: Stage) -> None:
-    """A worker that dies after it has revoked, and a user that somebody drops by hand, stop no later teardown."""
+    """Neither a worker crash after the revocation nor a manually dropped user blocks a later teardown."""
     async with estate(real_stack) as ground:
         order = await ground.database(unique("twice")).place()
         await order.settles()

@@ -181,7 +181,7 @@ async def test_d14_an_existing_project_in_another_spelling_collides(real_stack: 
 
 
 async def test_d15_an_order_left_alone_is_left_alone_and_a_storm_folds(real_stack: Stage, place: Place) -> None:
-    """Half a minute without a request, an event or a write; then forty changes of a child make a handful of passes."""
+    """No request, event or write for half a minute. Then forty child changes cause only a few reconciliations."""
     orders = [await place("calm").place() for _ in range(3)]
     for order in orders:
         await order.is_ready()
@@ -205,7 +205,7 @@ async def test_d15_an_order_left_alone_is_left_alone_and_a_storm_folds(real_stac
 
 
 async def test_d15_a_message_moves_without_the_time_of_its_condition(real_stack: Stage, place: Place) -> None:
-    """K-ORC's words change while the order goes on waiting: the message follows, `lastTransitionTime` does not."""
+    """K-ORC's message changes during a wait. The order's message follows, but `lastTransitionTime` stays."""
     order = place("worded")
     async with real_stack.without("korc"):
         await order.place()
@@ -229,7 +229,7 @@ def words(message: str, type_: str = "Available", status: str = "False") -> Obje
 
 
 async def reasons(order: Order, last: str) -> list[str]:
-    """Every reason the order is seen to read, until it reads the last."""
+    """Collects the order's reasons until the final one appears."""
     found: list[str] = []
     while last not in found:
         found.append(condition(await order.live(), "ProjectReady").get("reason", ""))

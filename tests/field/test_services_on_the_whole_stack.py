@@ -29,7 +29,7 @@ async def resync(service: Service, times: int) -> None:
 async def test_d1_a_new_password_is_a_new_secret_and_nothing_is_ready_before_it_is_applied(
     real_stack: Stage, register: Register
 ) -> None:
-    """K-ORC is away for a while after the nudge: all stands between two generations, whatever passes meanwhile."""
+    """K-ORC is down after the rotation request, so reconciliations leave the order between two generations."""
     service = await register("reports", account=lambda name: account(f"{name}-project", "member")).place()
     await service.is_ready()
     first, (old,) = await service.child("Secret", "password-v1"), (await service.passwords()).values()
@@ -93,7 +93,7 @@ async def test_d2_somebody_elses_user_or_service_is_never_adopted(real_stack: St
 
 
 async def _reasons(service: Service, last: set[str]) -> set[str]:
-    """Every reason that its blocks are seen to read, until they read the last ones."""
+    """Collects the blocks' reasons until the final ones appear."""
     found: set[str] = set()
     while not last <= found:
         conditions = await service.conditions()
@@ -172,7 +172,7 @@ async def _pieces(service: Service) -> dict[str, tuple[str, Object]]:
 
 
 async def _is_what_was_pushed(service: Service) -> dict[str, tuple[str, Object]]:
-    """Both annotations tell of the very document that is delivered, and OpenBao has it."""
+    """Both annotations match the delivered document, and OpenBao stores it."""
     delivered = await service.credentials()
     clouds = delivered["clouds.yaml"]
     digest, pieces = hashlib.sha256(f"{clouds}{delivered['cacert']}".encode()).hexdigest(), await _pieces(service)

@@ -1,4 +1,4 @@
-"""Whatever happens to an order, in whatever sequence: in the end it reads as the world is, and goes without a trace."""
+"""After any sequence of events, an order's status matches the world and its deletion leaves nothing."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _FORBIDDEN = ClusterError("asking", 403, "Forbidden", "no right")
 
 
 class Fate:
-    """What may happen to an order; each happening is rung as the watcher would ring it."""
+    """Events that can happen to an order. Each is signalled as the watcher would."""
 
     def __init__(self, world: World, seed: int) -> None:
         self.world = world
@@ -89,7 +89,7 @@ async def test_in_the_end_it_reads_as_the_world_is(serve: Serve, seed: int, monk
             fate.happen()
             await flow.send_signal()
             if fate.random.random() < 0.1:
-                with contextlib.suppress(RPCError):  # a run that is over hears nothing more
+                with contextlib.suppress(RPCError):  # a closed run accepts no signals
                     await flow.resync()
             await asyncio.sleep(fate.random.choice((0, 0, 0.02, 0.1)))
         fate.ends_well()

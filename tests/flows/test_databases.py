@@ -1,4 +1,4 @@
-"""The workflow of a MariaDBDatabase: which step says what, what an error reads, and when it looks again."""
+"""The MariaDBDatabase workflow: each step's condition, error reporting and requeues."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ async def test_an_error_that_no_condition_is_for_is_in_ready_and_the_conditions_
         ready = world.condition("Ready")
         assert (ready["status"], ready["reason"]) == ("False", "NotAllReady")
         assert "reading MariaDB openstack/mariadb: 403 Forbidden: no right (since " in ready["message"]
-        assert world.reasons == ("", "")  # on a first pass there is nothing to keep
+        assert world.reasons == ("", "")  # the first reconciliation has nothing to keep
         world.database = there()
         await flow.resync_now()
         assert world.reasons == ("DatabaseProvisioned", "Delivered")

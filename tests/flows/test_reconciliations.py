@@ -1,4 +1,4 @@
-"""A pass: what it costs, what it says, and to whom."""
+"""The cost of a reconciliation, and its reports."""
 
 from __future__ import annotations
 
@@ -156,7 +156,7 @@ _UPSERTED = EventType.EVENT_TYPE_UPSERT_WORKFLOW_SEARCH_ATTRIBUTES
 
 
 async def test_texts_of_any_length_and_script_are_taken_by_the_server(serve: Serve) -> None:
-    """Names that nothing bounds, in letters of several bytes, must not make the server refuse what a pass asks for."""
+    """Unbounded multi-byte names must not make the server refuse a workflow's commands."""
     world = World("long")
     world.order(plane="ü" * 3000)
     async with serve(world) as flow:
@@ -316,7 +316,7 @@ async def test_the_order_is_read_again_when_it_changed_under_a_reconciliation(se
 
 
 async def test_a_trouble_verdict_is_no_wait_for_other_verdicts(serve: Serve) -> None:
-    """A verdict without a next look, on an order at home: nobody looks, and the history rests."""
+    """On the management cluster, a verdict without a requeue causes no poll and no history."""
     world = World("never")
     verdict = Verdict(type=reasons.PROJECT_READY, status=False, reason=reasons.COLLISION, message="reserved")
     world.find = Decision(verdict=verdict)

@@ -43,7 +43,7 @@ def steps_since(world: World, mark: int = 0) -> list[str]:
     return [call for call in world.calls[mark:] if call != "settle"]
 
 
-# -- a pass -----------------------------------------------------------------------------------------------------
+# -- reconciliation ---------------------------------------------------------------------------------------------
 
 
 async def test_a_new_order_is_provided_in_its_admission(serve: Serve) -> None:
@@ -86,7 +86,7 @@ async def test_an_error_of_one_block_is_its_own_and_the_other_reports(serve: Ser
         assert "applying Service: 403 Forbidden: no right" in world.condition(reasons.CATALOG_READY)["message"]
         assert world.condition("Ready")["status"] == "False"
         assert (world.live or {})["status"]["account"]["passwordGeneration"] == 1
-        # A whole pass follows by itself, after a pause.
+        # A full reconciliation follows after a pause.
         await flow.settled()
         world.catalog = ServiceWorld("x").catalog
         await flow.pass_time(seconds=11)
@@ -165,7 +165,7 @@ async def test_nothing_is_published_before_the_user_can_log_in(serve: Serve) -> 
         )  # fmt: skip
         await flow.resync_now()
         assert world.condition(reasons.ACCOUNT_READY)["message"] == "for OpenBao"
-        # What publishes works on what the step before it has found.
+        # The publish step uses the previous step's result.
         (known,) = [task for name, task in world.tasks if name == "publish_account"]
         assert known.order.status["account"]["passwordGeneration"] == 1
         world.published = provisioned()
@@ -190,7 +190,7 @@ async def test_an_undeclared_block_is_looked_at_by_every_reconciliation(serve: S
         await flow.send_signal()
         await flow.idle(2)
         assert world.count("provision_account") == 2
-        # A pass that finds all at rest is its admit alone, which has looked at it as well.
+        # An up-to-date order runs only `admit`, which checks that block too.
         world.at_rest = True
         await flow.send_signal()
         await flow.idle(3)
@@ -227,7 +227,7 @@ async def test_a_block_that_was_taken_out_behind_a_gate_is_swept_when_the_gate_o
 
 @pytest.mark.row("S13")
 async def test_trouble_says_nothing_of_an_order_that_it_could_not_look_at(serve: Serve) -> None:
-    """What was found of the order as it was before must not read as found of the order as it is now."""
+    """Results for an older version of the order must not be reported as current."""
     world = ServiceWorld("trouble-after-edit")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -305,7 +305,7 @@ async def test_a_paused_order_is_reported_on_with_the_reason(serve: Serve) -> No
         await until(lambda: world.condition("Ready")["status"] == "True")
 
 
-# -- the end ----------------------------------------------------------------------------------------------------
+# -- teardown ---------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.row("T11", "S18")
@@ -387,7 +387,7 @@ async def test_rotate_answers_the_new_generation_and_that_it_is_delivered(serve:
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
-        world.at_rest = True  # the nudge makes a look find something to do, and so it does here
+        world.at_rest = True  # a rotation request makes the check find work, here too
         world.hold = {"nudge_account": _unrest(world)}
         assert await rotate(flow) == Rotated(generation=2, delivered=True)
         assert world.generation == 2
@@ -411,7 +411,7 @@ async def test_rotate_answers_what_it_waits_on(serve: Serve) -> None:
         found = await rotate(flow)
         assert (found.generation, found.delivered) == (2, False)
         assert found.waits_on == "WaitingForServiceAccounts: for OpenBao"
-        # Asked again before it is there: another generation, as by hand.
+        # A second request before completion adds another generation, like a manual request.
         assert (await rotate(flow)).generation == 3
 
 
@@ -464,7 +464,7 @@ async def test_rotate_is_refused_with_the_reason(serve: Serve) -> None:
 
 @pytest.mark.row("T16")
 async def test_a_rotation_that_comes_with_the_run_waits_for_its_first_reconciliation(serve: Serve) -> None:
-    """A new run knows nothing of the account yet; that is no reason to turn anybody away."""
+    """A new run has no account state yet, but must not reject the request for that."""
     world = ServiceWorld("rotate-first")
     world.hold = {"admit": (stop := Stop())}
     async with serve(world) as flow:
@@ -488,7 +488,7 @@ async def test_a_rotation_that_comes_with_the_run_waits_for_its_first_reconcilia
 
 @pytest.mark.row("T16")
 async def test_a_rotation_is_answered_across_continue_as_new(serve: Serve) -> None:
-    """So many rings that the run begins anew: not before the rotation has heard of its own pass."""
+    """Many signals make the run continue as new, but only after the rotation has its reconciliation's result."""
     world = ServiceWorld("rotate-anew")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -532,12 +532,12 @@ async def test_a_rotation_is_answered_when_the_order_is_torn_down(serve: Serve) 
             await rotate(flow)
 
 
-# -- what Temporal keeps ----------------------------------------------------------------------------------------
+# -- history content --------------------------------------------------------------------------------------------
 
 
 @pytest.mark.row("T07")
 async def test_a_task_in_the_history_carries_names_and_no_more(serve: Serve) -> None:
-    """Whatever a step is given and answers is in the history for ever."""
+    """Step inputs and results stay in the history permanently."""
     world = ServiceWorld("history")
     async with serve(world) as flow:
         await flow.send_signal()

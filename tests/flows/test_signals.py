@@ -1,4 +1,4 @@
-"""Rings and updates: none is lost or left unanswered, whenever it comes, and no storm makes a history long."""
+"""No signal or update is lost or unanswered, regardless of timing, and storms keep histories short."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ STORM = 1500
 
 
 def refused_to_end(events: list[HistoryEvent]) -> bool:
-    """Whether Temporal refused a run's last word because something had arrived meanwhile."""
+    """True if Temporal refused a run's final command because new events had arrived."""
     failed = [e.workflow_task_failed_event_attributes for e in events if e.event_type == _TASK_FAILED]
     return any(each.cause == _UNHANDLED for each in failed)
 
@@ -30,7 +30,7 @@ _UNHANDLED = WorkflowTaskFailedCause.WORKFLOW_TASK_FAILED_CAUSE_UNHANDLED_COMMAN
 
 
 async def exhaust(flow: Flow, stop: Stop) -> None:
-    """Rings a run, whose first pass stands at `stop`, so often that it continues as new after that pass."""
+    """Signals a run that is blocked at `stop` so often that it continues as new after that reconciliation."""
     await flow.send_signal()
     await stop.reached()
     for _ in range(10):
@@ -61,7 +61,7 @@ async def test_a_signal_during_continue_as_new_is_heard_by_a_reconciliation(serv
         first = (await flow.handle.describe()).run_id
         gate.shut()
         stop.go_on()
-        await gate.reached()  # the run has decided to continue as new and Temporal does not know yet
+        await gate.reached()  # the continue-as-new command has not reached Temporal yet
         world.find = waiting("seen after that ring")
         await flow.send_signal()
         gate.open()
@@ -72,7 +72,7 @@ async def test_a_signal_during_continue_as_new_is_heard_by_a_reconciliation(serv
 
 @pytest.mark.row("T03")
 async def test_a_signal_at_completion_is_heard_by_the_same_run(serve: Serve) -> None:
-    """The order is gone; while its run says so, an order of the same name is written and rung."""
+    """While the run of a deleted order completes, an order of the same name is created and signalled."""
     world, gate = World("ring-at-the-end"), Gate(ends)
     world.vanish()
     async with serve(world, gate) as flow:
@@ -118,7 +118,7 @@ async def test_a_storm_is_folded_and_leaves_bounded_histories(serve: Serve) -> N
         signals = [sum(event.event_type == _SIGNALED for event in events) for events in histories]
         assert sum(signals) == STORM + 1, "each ring is in exactly one run"
         assert len(histories) > 2
-        # The bounds, and what comes during one pass of a slow machine.
+        # The limits, plus the events that arrive during one reconciliation on a slow machine.
         assert max(len(events) for events in histories) < LONG_HISTORY + 700
         assert max(signals) < MANY_SIGNALS + 500
         assert world.count("admit") < STORM / 2, "rings fold"
@@ -213,7 +213,7 @@ async def test_an_update_that_comes_while_a_run_continues_as_new_is_answered_by_
         await gate.reached()
         world.find = waiting("found by a pass of the next run")
         answer = asyncio.create_task(flow.resync_now())
-        await asyncio.sleep(0.5)  # it has reached the server, which cannot say so
+        await asyncio.sleep(0.5)  # its arrival at the server cannot be observed
         gate.open()
         described = await asyncio.wait_for(answer, 60)
         assert [verdict.message for verdict in described.verdicts] == ["found by a pass of the next run"]
@@ -288,7 +288,7 @@ async def until_two_accepted(flow: Flow) -> None:
 
 @pytest.mark.row("T16")
 async def test_an_update_is_answered_in_trouble_too(serve: Serve) -> None:
-    """Also after a pass whose order had moved, which is no pass to answer with."""
+    """A reconciliation during which the order changed does not count as the update's result."""
     world = World("update-in-trouble")
     world.home.refuse["patch keystoneprojects"] = Conflict("patch", 409, "Conflict", "it has changed")
     async with serve(world) as flow:

@@ -65,7 +65,7 @@ async def test_a_deletion_goes_on_under_the_same_id_and_ends_with_the_finalizer(
 
 
 async def test_an_order_that_went_while_its_finalizer_was_written_leaves_nothing(serve: Serve) -> None:
-    """The API server deletes at once what had no finalizer when it was asked, though one was written meanwhile."""
+    """The API server deletes an object that had no finalizer when the request began, even if one was added since."""
     world = World("raced")
     world.order(finalized=False)
 
@@ -93,7 +93,7 @@ async def test_an_order_that_went_while_its_finalizer_was_written_leaves_nothing
 
 
 async def test_an_order_that_was_reported_on_and_lost_its_finalizer_is_let_go(serve: Serve) -> None:
-    """Whoever takes a finalizer off by hand means it."""
+    """Removing a finalizer by hand is deliberate."""
     world = World("let-go")
     world.order(finalized=False)
     async with serve(world) as flow:
@@ -127,7 +127,7 @@ async def test_one_that_comes_after_an_order_that_went_so_keeps_its_children(ser
         await flow.idle(1)
         assert await type_of(flow) == "KeystoneProject"
         assert world.condition("Ready")["status"] == "True"
-        world.vanish()  # by now its finalizer has been seen: who takes that off by hand means it
+        world.vanish()  # the finalizer was observed, so its removal is deliberate
         await flow.send_signal()
         await flow.ended()
         assert world.count("remove_project") == 1
@@ -277,7 +277,7 @@ START_TO_CLOSE, DEADLINE = 2.0, 10.0
 
 @pytest.fixture
 def quick_limits(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A step times out sooner than it stops writing: what a stalled worker looks like to everybody else."""
+    """Makes a step time out before it stops writing, like a stalled worker."""
     monkeypatch.setattr(steps, "START_TO_CLOSE", timedelta(seconds=START_TO_CLOSE))
     monkeypatch.setattr(steps, "STEP_DEADLINE", timedelta(seconds=DEADLINE))
     monkeypatch.setattr(steps, "RETRY", RetryPolicy(maximum_attempts=1))
@@ -285,7 +285,7 @@ def quick_limits(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 class Late:
-    """A provisioning that stalls between its look at the order and its write of a child."""
+    """A provisioning step that stalls between reading the order and writing a child."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -316,7 +316,7 @@ class Late:
 
 
 async def _through_cancellation(stalled: Stop) -> None:
-    """A process that stands still does not hear either that its step is cancelled."""
+    """A stalled process does not notice the cancellation of its step either."""
     waiting = asyncio.ensure_future(stalled())
     while not waiting.done():
         with contextlib.suppress(asyncio.CancelledError):
@@ -350,7 +350,7 @@ _TIMER = EventType.EVENT_TYPE_TIMER_STARTED
 
 
 async def until_timed_out(flow: Flow) -> None:
-    """Until the server has given the step up; the run may have gone on to its teardown by then."""
+    """Waits until the step times out on the server. The run may be in its teardown by then."""
 
     async def timed_out() -> bool:
         histories = await flow.runs()
@@ -378,7 +378,7 @@ async def test_a_step_that_wakes_after_its_deadline_writes_nothing(serve: Serve,
 
 
 async def waits_for_late_writes(flow: Flow) -> None:
-    """Until the teardown waits, before it has looked at anything."""
+    """Returns when the teardown is in its initial wait, before any read."""
 
     async def waits() -> bool:
         kinds = [event.event_type for event in await flow.events()]
@@ -390,8 +390,10 @@ async def waits_for_late_writes(flow: Flow) -> None:
 @pytest.mark.row("T14")
 @pytest.mark.parametrize("how", ["terminated", "cancelled"])
 async def test_a_teardown_outwaits_the_step_of_a_run_that_somebody_ended(serve: Serve, how: str) -> None:
-    """The server has given that step up; it is alive all the same, and may have lifted its pen a moment ago. (A run
-    that is cancelled in a step goes on, without it.)"""
+    """The server has abandoned the step, but it still runs and may just have checked its write guard.
+
+    A run that is cancelled during a step continues without that step.
+    """
     world = World(f"ended-{how}")
     late = Late(world)
     async with serve(world) as flow:
@@ -435,7 +437,7 @@ async def test_a_teardown_outwaits_such_a_step_also_after_a_reconciliation_of_th
 
 @pytest.mark.row("T06", "T14")
 async def test_a_teardown_that_comes_back_outwaits_its_own_steps(serve: Serve) -> None:
-    """It failed because its history does not fit the code any more, which no step of it hears either."""
+    """The run failed on a replay mismatch, which its running steps do not notice."""
     world = World("reborn-in-teardown")
     world.remove = World.left(LEFT)
     async with serve(world, workflows=(KeystoneProject, UnguardedTeardown)) as flow:

@@ -1,6 +1,6 @@
-"""Worker versions and encryption under the order's workflow: who decides, what is kept, and what a missing key does.
+"""Worker versions and encryption for an order's workflow: routing, stored data and missing keys.
 
-The same is proven with programs and API servers in tests/upgrades; here it takes seconds.
+These tests take seconds. tests/upgrades covers the same with processes and API servers.
 """
 
 from __future__ import annotations
@@ -108,7 +108,7 @@ async def test_a_waiting_order_moves_to_the_current_version_and_takes_its_way_wh
     flow = rollout.flow
     async with rollout.version("1", FIRST):
         await flow.send_signal()
-        await rollout.make_current("1")  # until then nobody serves it
+        await rollout.make_current("1")  # no worker serves it before this
         await flow.settled()
         level, words = await rollout.says("1")
         assert (level, "is current" in words) == (logging.INFO, True)

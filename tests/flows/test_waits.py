@@ -75,7 +75,7 @@ async def test_a_signal_ends_a_wait_at_once(serve: Serve) -> None:
 
 
 async def interval(flow: Flow) -> float:
-    """Seconds between the look that was and the next, as the server has them. No load on this machine moves them."""
+    """Seconds between the last poll and the next, as scheduled by the server. Independent of machine load."""
     look = await flow.settled()
     return look.current_retry_interval.ToTimedelta().total_seconds()
 
@@ -185,7 +185,7 @@ async def test_trouble_pauses_longer_each_time_and_a_resync_clears_that(serve: S
 
 
 async def test_trouble_of_many_days_goes_on_as_it_was(serve: Serve) -> None:
-    """A power of two outgrew a float after three and a half days, and then no pass ended any more."""
+    """Regression test: the backoff overflowed a float after 3.5 days, and no reconciliation completed."""
     world = World("troubled-for-days")
     world.find = FORBIDDEN
     async with serve(world) as flow:

@@ -1,7 +1,7 @@
 """A fake world for the real shared steps: clusters are dictionaries, and the test sets the kind's results.
 
 `Orders` (admit, examine, report, release, settle) is the product's. Only the two steps of `KeystoneProject` that use
-K-ORC are replaced. Their results are `World.find` and `World.left`.
+K-ORC are replaced. Their results are `World.find` and `World.remove`.
 """
 
 from __future__ import annotations

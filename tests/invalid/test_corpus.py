@@ -1,4 +1,4 @@
-"""Every admission rule, on a real API server: what it refuses, in which words, and what it lets pass."""
+"""Every admission rule on a real API server: refusals, their messages, and admitted values."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def _check(case: Case, answer: Answer) -> None:
     assert answer.code == 422, f"answered {answer.code}: {answer.message or 'admitted'}"
     causes = answer.causes()
     assert any(f == case.field and case.refused in m for f, m in causes), causes
-    # Rules that could not run beside the broken value say so too; they are no second aspect.
+    # Rules that the invalid value kept from running are reported too. They are not separate violations.
     others = {f for f, m in causes if f != case.field and not any(echo in m for echo in ECHOES)}
     assert not others, f"more than one aspect: {causes}"
 
@@ -56,7 +56,7 @@ def test_corpus(api: Api, namespace: str, case: Case) -> None:
 
 @pytest.mark.api
 def test_a_full_plane_is_read_back_unharmed(api: Api, namespace: str) -> None:
-    """Whatever the subset does not list must survive: orders may run beside the reference operator's planes."""
+    """Fields outside the subset must survive, because orders may run beside the reference operator's planes."""
     unknown: Object = {"a": [1, {"b": None, "c": "x"}], "d": {"e": 1.5}}
     spec: Object = {
         "openStackRelease": "2025.2",

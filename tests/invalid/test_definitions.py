@@ -1,4 +1,4 @@
-"""What can be said of the YAML under deploy/ without a server: it parses, it explains itself, it asks for little."""
+"""Static checks of the YAML under deploy/: it parses, has descriptions and requests few rights."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.invalid.corpus import Case, all_cases
 
 DEFINITIONS = {d["metadata"]["name"]: d for d in definitions()}
 RIGHTS = sorted(DEPLOY.glob("rbac/*.yaml"))
-# What the API server says about each kind of value rule.
+# The API server's message for each kind of value rule.
 WORDS = {
     "required": "Required value",
     "minLength": "at least",

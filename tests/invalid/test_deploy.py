@@ -1,4 +1,4 @@
-"""What a person applies from deploy/, on a real API server: exactly these rights, and samples that are admitted."""
+"""The manifests in deploy/ on a real API server: they grant exactly these rights, and samples are admitted."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ OPERATOR = "system:serviceaccount:c5c3-system:c5c3-operator"
 GROUPS = ["system:serviceaccounts", "system:serviceaccounts:c5c3-system", "system:authenticated"]
 ANY = "team-a"
 KEPT = {"get", "list", "watch", "create", "patch", "delete"}
-"""What is asked for an object that the product applies, follows and takes back."""
+"""The verbs for an object that the product applies, watches and deletes."""
 # K-ORC's kinds that only registrations have as children.
 REGISTERED = ("services", "endpoints", "users", "domains", "roles", "roleassignments")
 
@@ -69,7 +69,7 @@ MANAGEMENT: dict[tuple[str, str, str, str], set[str]] = {
 }
 
 
-# Orders live there, what is delivered to them, and where Keystone is placed its databases.
+# The target cluster holds orders, their delivered Secrets, and databases if Keystone is placed there.
 TARGET: dict[tuple[str, str, str, str], set[str]] = {
     ("c5c3.io", "keystoneprojects", "", ANY): {"get", "list", "watch", "update"},
     ("c5c3.io", "keystoneprojects", "status", ANY): {"patch"},

@@ -1,4 +1,4 @@
-"""A name that is too long stops at the door, and an object that came in before the rule did can still leave."""
+"""An overlong name is refused, but an object that predates the rule can still be deleted."""
 
 from __future__ import annotations
 

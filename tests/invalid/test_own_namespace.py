@@ -1,4 +1,4 @@
-"""A KeystoneService's plane namespace is frozen by what it means: a policy's rule, for a schema knows no namespace."""
+"""A policy freezes a KeystoneService's effective plane namespace, because schema rules cannot read the namespace."""
 
 from __future__ import annotations
 

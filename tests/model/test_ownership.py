@@ -1,6 +1,6 @@
-"""Random stories: nobody loses what is theirs, and no order leaves anything behind.
+"""Random stories: no foreign resource is lost, and no order leaves anything behind.
 
-A story that fails is printed line by line, and its lines can be pasted below: faults that were found once stay there.
+A failing story is printed line by line. Paste its lines below as a regression test.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from tests.model.story import Story, ready
 from tests.world import World
 
 KINDS: dict[type[Story], int] = {Projects: 60, Databases: 60}
-"""How many stories of each are told in every run."""
+"""The number of stories per kind in each run."""
 
 KNOWN: dict[str, tuple[type[Story], str, str]] = {
     "a schema that somebody made": (
@@ -78,7 +78,7 @@ KNOWN: dict[str, tuple[type[Story], str, str]] = {
 
 
 def stories(kind: type[Story], count: int, *, derandomize: bool, real: World | None = None) -> None:
-    """Tells so many of them, each with a version of K-ORC; the first that fails is shortened and raised."""
+    """Runs stories, each with a K-ORC version. The first failure is shrunk and raised."""
 
     @settings(
         max_examples=count, derandomize=derandomize, deadline=None, database=None, report_multiple_bugs=False,
@@ -104,7 +104,7 @@ async def undisturbed(story: Story) -> None:
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("kind", [*KINDS, Services])
 def test_an_order_that_nobody_disturbs_is_served(kind: type[Story], version: str) -> None:
-    """Or none of the stories would say anything."""
+    """Otherwise the stories would prove nothing."""
     clock.run(undisturbed(kind(version)))
 
 

@@ -19,7 +19,7 @@ from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Revi
 from deploy.openbao.layout import Tenant
 from workflows.mariadbdatabase import schema
 
-# The server looks at its form alone.
+# The server checks only the format.
 JWT = "eyJhbGciOiJub25lIn0.eyJzdWIiOiJyZXZpZXdlciJ9.c2ln"
 
 
@@ -67,7 +67,7 @@ def everything(connection: Connection, *, overwrite: bool = False) -> None:
 def state(client: hvac.Client) -> dict[str, Any]:
     paths = [f"auth/kubernetes/management/role/{name}" for name in ("order-db", "eso-tenant", "c5c3-operator")]
     paths += ["sys/mounts", "sys/auth", "sys/policies/acl/eso-tenant", "sys/policies/acl/c5c3-operator"]
-    moving = {"modified", "version"}  # a policy's, told at each write
+    moving = {"modified", "version"}  # policy fields that change with each write
     return {
         path: {name: value for name, value in client.read(path)["data"].items() if name not in moving} for path in paths
     }

@@ -1,4 +1,4 @@
-"""What OpenBao is told to hold, as data: names, grants and isolation, without a server."""
+"""OpenBao's desired configuration as data: names, grants and isolation. These tests need no server."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""Whose a schema is, asked of a real MariaDB through a real OpenBao: what the two do with the statements, not what they
-should do."""
+"""Schema ownership: the actual effect of the statements on a real MariaDB, through a real OpenBao."""
 
 from __future__ import annotations
 
@@ -38,7 +37,7 @@ NAME = "order.openstack.reports-12345678-database-claim"
 
 @dataclass
 class Bank:
-    """A server that tells schemas apart by case, and one that folds their names; each by its connection."""
+    """Connections to two servers, with case-sensitive and case-insensitive schema names."""
 
     stack: Stack
     folding: Stack
@@ -49,7 +48,7 @@ class Bank:
 
     @asynccontextmanager
     async def session(self) -> AsyncIterator[Session]:
-        """As the worker's, but that root has logged in."""
+        """A session like the worker's, but logged in as root."""
         connection = openbao.connection(self.stack)
         pair = openbao.client_pair(self.stack)
         keys = {"ca.crt": Path(connection.verify), "tls.crt": pair.certificate, "tls.key": pair.key}

@@ -35,7 +35,7 @@ class Bank:
 
     @property
     def neighbour(self) -> str:
-        """Another plane's namespace; the plane's own name is the beginning of its."""
+        """Another plane's namespace, whose name starts with this plane's."""
         return f"{self.plane}x"
 
     async def login(self, namespace: str, account: str, role: str) -> hvac.Client:
@@ -53,7 +53,7 @@ class Bank:
         return pymysql.connect(host="127.0.0.1", port=port, user=data["username"], password=data["password"])
 
     def refuses(self, data: dict[str, Any]) -> bool:
-        """Whether MariaDB knows these credentials no more."""
+        """True if MariaDB rejects these credentials."""
         try:
             self.connect(data).close()
         except pymysql.err.OperationalError as error:

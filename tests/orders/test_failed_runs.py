@@ -1,4 +1,4 @@
-"""A run that cannot be replayed fails, and the order is served by a new one that nobody had to start."""
+"""A run that cannot be replayed fails, and a new run starts automatically."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.api
 
 @workflow.defn(name="KeystoneProject")
 class Incompatible:
-    """What an order's run might have been in a version that nobody can replay any more."""
+    """An order's workflow from a version that can no longer be replayed."""
 
     @workflow.run
     async def run(self) -> None:
@@ -48,7 +48,7 @@ async def test_a_run_of_an_incompatible_version_fails_and_comes_back_by_itself(p
         await until(timer_is_set)
     async with world.korc.playing():
         await product.start("worker")
-        await world.annotate(ref, "example.org/news", "any")  # nobody need know that the run is broken
+        await world.annotate(ref, "example.org/news", "any")  # an ordinary event is enough
         await product.reads(ref, reasons.PROVISIONED, 90)
     described = await product.client.get_workflow_handle(ref.workflow_id).describe()
     assert described.status == WorkflowExecutionStatus.RUNNING

@@ -1,4 +1,4 @@
-"""Whatever words K-ORC or a person finds, the order goes on: Temporal and API servers limit what may be said."""
+"""Orders survive any text from K-ORC or users, despite the limits of Temporal and the API server."""
 
 from __future__ import annotations
 

@@ -49,7 +49,7 @@ async def test_a_ready_order_costs_few_events_and_requests(product: Product) -> 
         print(f"{ref.workflow_id}: {events} events, {until_ready} requests to Ready, {len(asked)} until quiet")
         assert events <= 90
         assert until_ready <= 15, [str(one) for one in asked]
-        # What the watcher heard of the steps' own writes makes a pass or two more, which find nothing to do.
+        # Events from the steps' own writes cause one or two more no-op reconciliations.
         assert len(asked) <= 24, [str(one) for one in asked]
         assert [one for one in asked[until_ready:] if one.verb in WRITES] == []
 
@@ -66,7 +66,7 @@ async def test_a_plane_and_its_assignment_wake_their_orders_at_once(product: Pro
     await product.reads(ref, "WaitingForAdminCredential", 9)
     await world.credential(True)
     await product.reads(ref, reasons.PROBING, 9)
-    # Their own looks would have come after 10, 60 and 10 seconds.
+    # Their polls would have come after 10, 60 and 10 seconds.
     print(f"{time.monotonic() - begun:.1f} s for three gates")
 
 
@@ -106,7 +106,7 @@ async def test_a_held_deletion_goes_on_by_itself(product: Product) -> None:
         assert "deletionTimestamp" in live["metadata"]
         assert await world.names() == [world.project_of(ref)]
         await world.admin.delete(KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, "member", assignment["metadata"]["uid"])
-        await product.gone(ref, 45)  # its own look comes after a minute
+        await product.gone(ref, 45)  # its poll would take a minute
         await product.closed(ref)
     assert world.korc.keystone == {}
 
@@ -127,7 +127,7 @@ async def test_the_deletion_of_a_paused_order_waits_and_says_so(product: Product
         await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, on)
         await world.delete(ref)
         await until(lambda: says("on this order"))
-        # The plane's brake goes on before the order's comes off.
+        # Pause the plane before unpausing the order.
         await world.admin.patch(CONTROL_PLANE, world.plane_ns, "cp", on)
         await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, off)
         await until(lambda: says("on ControlPlane"))
@@ -138,7 +138,7 @@ async def test_the_deletion_of_a_paused_order_waits_and_says_so(product: Product
 
 
 async def test_every_wait_converges_by_its_own_look(product: Product) -> None:
-    """The watcher is stopped: nobody rings, and each wait ends by itself."""
+    """The watcher is stopped, so each wait must end by polling."""
     world = product.world
     ref = await world.order()
     await product.reads(ref, "ControlPlaneNotFound")
@@ -182,8 +182,8 @@ async def test_runs_whose_order_vanished_while_the_watcher_was_down_end_by_thems
         await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"metadata": {"finalizers": None}})
         await world.delete(ref)
         await product.gone(ref)
-    await product.closed(waiting, 40)  # by its own look
-    assert await product.is_open(ready)  # nobody told it
+    await product.closed(waiting, 40)  # by polling
+    assert await product.is_open(ready)  # it got no signal
     await product.start("watcher")
     await product.closed(ready, 40)
 

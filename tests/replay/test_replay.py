@@ -1,4 +1,4 @@
-"""Running orders survive a release: their histories replay, and one that cannot fails and begins anew."""
+"""Running orders survive a release: their histories replay, or the run fails and restarts."""
 
 from __future__ import annotations
 
@@ -35,10 +35,9 @@ STORED = sorted(record.FOLDER.glob("*.json"))
 
 
 async def replay(history: WorkflowHistory, workflows: Sequence[type] = REGISTRY.workflows) -> None:
-    """Replays as the worker would.
+    """Replays as the worker would, except that a mismatch does not fail the workflow.
 
-    But for one thing: a run that a mismatch fails makes the replayer wait without end (temporalio 1.35), so here a
-    mismatch is what it is for workflows that do not ask to be failed by it.
+    With that option the replayer hangs (temporalio 1.35).
     """
     with ExitStack() as changed:
         for each in workflows:
@@ -110,7 +109,7 @@ async def failure_of(flow: Flow, run_id: str) -> str:
 @pytest.mark.row("T06")
 @pytest.mark.parametrize("continued", [False, True], ids=["first run", "continued run"])
 async def test_a_run_that_cannot_be_replayed_fails_and_comes_back_clean(serve: Serve, continued: bool) -> None:
-    """By the retry policy that its first starter gave it, which continuing as new must not lose."""
+    """It restarts by its original retry policy, which must survive continue-as-new."""
     world = World(f"incompatible-{continued}".lower())
     world.find = waiting("it", requeue_after=600)
     async with serve(world) as flow:
@@ -161,5 +160,5 @@ async def test_the_next_signal_opens_a_clean_run_where_no_retry_does(serve: Serv
 @pytest.mark.row("T06")
 @pytest.mark.parametrize("each", REGISTRY.workflows)
 def test_every_workflow_asks_to_be_failed_by_a_mismatch(each: type) -> None:
-    """As the changed workflow above does: else its task would be tried again for ever, and the order stand still."""
+    """Otherwise the workflow task would be retried forever and the order would stall."""
     assert workflow._Definition.must_from_class(each).failure_exception_types == [workflow.NondeterminismError]

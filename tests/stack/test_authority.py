@@ -1,4 +1,4 @@
-"""Certificates of an instance: made once, kept while they are good, and made anew when they would not be trusted."""
+"""An instance's certificates are kept while valid, and reissued when they would not be trusted."""
 
 from __future__ import annotations
 

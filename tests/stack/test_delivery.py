@@ -1,6 +1,6 @@
-"""How a Secret travels by a tenant's store: pushed into OpenBao, brought back by name, taken away; without the product.
+"""A Secret's path through a tenant's store, without the product: push to OpenBao, fetch by name, removal.
 
-It is what the product's delivery stands on, with the real cert-manager, External Secrets and OpenBao.
+The product's delivery relies on this behaviour of the real cert-manager, External Secrets and OpenBao.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class DeliveryState:
         await kube.apply(self.stack, "management", [body])
 
     async def pushed(self, *, after: str = "") -> str:
-        """Waits until the PushSecret is ready and has moved on from a version, and answers the one it reached."""
+        """Waits until the PushSecret is ready at a new version, and returns that version."""
 
         async def reached() -> str:
             seen = await self.get(PUSHES, "backup")
@@ -91,7 +91,7 @@ class DeliveryState:
         return {name: base64.b64decode(value).decode() for name, value in ((seen or {}).get("data") or {}).items()}
 
     async def stored(self, part: str = "data") -> Object | None:
-        """What OpenBao has at the key: its "data", or its "metadata" and with it every version."""
+        """The entry in OpenBao: "data", or "metadata" with every version."""
         found = await asyncio.to_thread(self.bao.read, f"kv-v2/{part}/{self.key}")
         return dict(found["data"]) if found else None
 
@@ -168,13 +168,13 @@ async def test_the_deletion_takes_data_and_metadata_back(parcel: DeliveryState) 
     await until(parcel.delivered, bool, 10)
     await parcel.drop(PUSHES, "backup")
     assert (await parcel.stored(), await parcel.stored("metadata")) == (None, None)
-    assert await parcel.delivered() != {}  # what was delivered stays as long as its ExternalSecret does
+    assert await parcel.delivered() != {}  # the Secret lives as long as its ExternalSecret
     await parcel.drop(FETCHES, "credentials")
     await until(parcel.delivered, lambda data: data == {}, 20)
 
 
 async def test_the_version_reached_tells_what_was_pushed(parcel: DeliveryState) -> None:
-    """Ready alone does not: it stays True while a push is due. This is how to know, without remembering anything."""
+    """Ready stays True while a push is due. The synced version identifies the push without extra state."""
     await parcel.push("1")
     await parcel.pushed()
     await parcel.push("2")
@@ -192,7 +192,7 @@ async def test_the_version_reached_tells_what_was_pushed(parcel: DeliveryState) 
 
 
 async def test_a_strangers_secret_of_the_targets_name_is_taken_over(parcel: DeliveryState) -> None:
-    """Without a word, and it goes with the ExternalSecret: whoever writes one has to look first."""
+    """It is adopted silently and deleted with the ExternalSecret, so the product must check first."""
     theirs = planes.secret(NAMESPACE, f"{parcel.name}-credentials", password="theirs", other="kept?")
     await kube.apply(parcel.stack, "management", [theirs])
     await parcel.push("1")
@@ -203,7 +203,7 @@ async def test_a_strangers_secret_of_the_targets_name_is_taken_over(parcel: Deli
 
 
 async def test_a_delivered_clouds_yaml_logs_in(real_stack: Stage) -> None:
-    """By the address that a Managed plane delivers, which only the cluster's DNS would know."""
+    """Uses the address that a Managed plane delivers, which normally only the cluster's DNS resolves."""
     text = planes.clouds_yaml(real_stack.stack, auth_url="http://cp-keystone.openstack.svc:5000/v3")
     token = await real_stack.keystone.login_with(text)
     assert token is not None

@@ -1,4 +1,4 @@
-"""MariaDB servers side by side: one that starts removes whatever it takes for its own leftovers."""
+"""Concurrent MariaDB servers. A starting server deletes files that look like its own leftovers."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from deploy.local.parts.mariadb import MariaDB
 
 
 def test_each_has_a_folder_of_its_own_for_temporary_tables(tmp_path: Path) -> None:
-    """In a shared one, two installations out of twelve failed that had begun beside others."""
+    """With a shared folder, two of twelve concurrent installations failed."""
     stacks = [Stack(name, tmp_path, tmp_path / name, {"mariadb": 1}) for name in ("one", "two")]
     processes = [MariaDB().process(stack) for stack in stacks]
     folders = [Path((process.env if process else {})["TMPDIR"]) for process in processes]

@@ -35,7 +35,7 @@ async def test_a_started_process_is_found_again_by_its_note_alone(stack: Stack) 
 
 
 async def test_a_clock_that_is_set_ends_nothing(stack: Stack, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It moves the start time of every process. A whole run of our tests failed so: "ended while it started"."""
+    """Setting the clock shifts every process's start time, which once caused "ended while it started"."""
     note = processes.start(stack, "p", SLEEP)
     create_time = psutil.Process.create_time
     monkeypatch.setattr(psutil.Process, "create_time", lambda self: create_time(self) + 3600)

@@ -188,7 +188,7 @@ mkdir -p "$2/bin"; echo "$CONDA_PKGS_DIRS" >> "$HOME/fetched"; printf one > "$2/
 
 
 def conda(folder: Path, monkeypatch: pytest.MonkeyPatch, script: str = CONDA) -> dict[str, str]:
-    """A machine with a program that fetches; the programs `one` and `two` are in one package. Their hashes."""
+    """A machine with a package client. Returns the hashes of `one` and `two`, which share a package."""
     program = folder / "micromamba"
     program.write_text(script)
     program.chmod(0o755)

@@ -1,4 +1,4 @@
-"""The order in which parts come up and go, what is adopted and what replaced, and how failures are told."""
+"""Start and stop order of parts, adoption and replacement of processes, and failure reports."""
 
 from __future__ import annotations
 

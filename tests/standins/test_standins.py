@@ -177,7 +177,7 @@ async def test_a_role_stays_that_is_withdrawn_while_keystone_is_away(place: Plac
 
 
 async def test_an_assignment_without_a_status_is_found_by_its_references(place: Place) -> None:
-    """And the finalizer that came with it from a backup stays, for another field manager has set it."""
+    """Its restored finalizer stays, because another field manager set it."""
     await scenery(place, place.namespace)
     user = (await place.wait(f"roleassignments.{KORC}", "ra", "Available"))["status"]["resource"]["userID"]
     await stack.kill_part(place.stack, "standin-roleassignment")
@@ -203,7 +203,7 @@ async def test_an_assignment_without_a_status_is_found_by_its_references(place: 
 
 
 async def test_the_guards_hold_over_a_restart(place: Place) -> None:
-    """While nobody looks, a used user is deleted: who comes back must not take it for an unused one."""
+    """A user in use is deleted while the controller is down. After the restart it must still count as used."""
     await scenery(place, place.namespace)
     await place.wait(f"roleassignments.{KORC}", "ra", "Available")
     await stack.kill_part(place.stack, "standin-roleassignment")
@@ -235,7 +235,7 @@ async def schemas(place: Place, prefix: str) -> set[str]:
 
 
 async def server(place: Place) -> None:
-    """A MariaDB that runs; nothing is said of its `Ready`, which a Database's controller does not ask for."""
+    """A running MariaDB without a `Ready` condition, which the Database controller does not require."""
     password = mariadb.root_password(place.stack)
     await place.apply(
         planes.secret(place.namespace, "root", password=password),
@@ -326,7 +326,7 @@ async def test_a_dropped_schema_is_made_anew_and_empty(place: Place) -> None:
     where = (place.stack, "management", f"databases.{MARIADB}", place.namespace, "one")
     await kube.patch(
         *where, {"metadata": {"annotations": {"example.org/touched": "1"}}}
-    )  # any event is a reason to look
+    )  # any event triggers a reconciliation
     for _ in range(50):
         if await schemas(place, name):
             break

@@ -1,4 +1,4 @@
-"""Alerts, runbook, dashboard and the list of metrics say the same: each alert has its entry, each name is explained."""
+"""Alerts, runbook, dashboard and metric list agree: every alert has an entry and every name is documented."""
 
 from __future__ import annotations
 

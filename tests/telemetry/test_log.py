@@ -1,4 +1,4 @@
-"""What the worker's log tells of an order's life, to whoever is on call: one line for each effect, and nothing else."""
+"""The worker's log of an order has one line per effect and nothing else."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(900)]
 
 @dataclass
 class Log:
-    """What a program has logged since this was made."""
+    """A program's log since this object was created."""
 
     stage: Stage
     program: str
@@ -30,14 +30,16 @@ class Log:
         self._from = len(self.stage.log(self.program))
 
     def lines(self, order: str = "") -> list[dict[str, Any]]:
-        """Each line is one JSON object, but the launcher's own."""
+        """Each line is a JSON object, except the launcher's."""
         text = self.stage.log(self.program)[self._from :]
         found = [json.loads(line) for line in text.splitlines() if not line.startswith("---")]
         return [line for line in found if not order or line.get("order") == order]
 
     async def effects(self, order: str) -> Counter[str]:
-        """What was done for an order that is gone, with the kind of the child; how often the status was written is
-        chance. The last effect is told a moment after everybody sees it."""
+        """The logged effects of a deleted order, with the child's kind.
+
+        The number of status writes varies. The last effect is logged shortly after it becomes visible.
+        """
 
         async def last() -> list[str]:
             return [line["message"] for line in self.lines(order)]
@@ -51,10 +53,10 @@ class Log:
 
 
 def complete(lines: list[dict[str, Any]]) -> None:
-    """Every line of an order says of which run and of which trace it is."""
+    """Every line of an order names its run and its trace."""
     for line in lines:
         assert line["order"] == line["workflow_id"], line
-        if line["logger"] != "temporalio.activity":  # says that a step failed after the step's span has ended
+        if line["logger"] != "temporalio.activity":  # logs a failure after the step's span has ended
             assert len(line["trace_id"]) == 32, line
         assert line["run_id"], line
         assert "exc_info" not in line, line
@@ -144,7 +146,7 @@ async def test_trouble_that_is_expected_is_told_in_sentences(ground: Estate, pla
 
 
 async def test_an_outage_is_told_once_and_not_by_every_poller(real_stack: Stage, place: Callable[..., Order]) -> None:
-    """Temporal goes for a while: both programs say so, in JSON, in a handful of lines."""
+    """Both programs report a Temporal outage in a few JSON lines."""
     order = place("outlived")
     await order.place()
     await order.is_ready()

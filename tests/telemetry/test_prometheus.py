@@ -1,7 +1,7 @@
-"""A real Prometheus over the running programs: what they serve is what is documented, and alerts fire for real.
+"""A real Prometheus scrapes the programs: the metrics match the documentation, and alerts fire.
 
-One scene for all of it: orders become Ready; then K-ORC goes and OpenBao is sealed, so one order waits, one is deleted
-and one fails.
+All tests share one scene. Orders become Ready, then K-ORC stops and OpenBao is sealed, so that one order waits, one is
+deleted and one fails.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(900)]
 
 HEALTHY = {"C5C3WorkerNotPolling", "C5C3NoActiveWatcher", "C5C3OpenBaoUnreachable", "C5C3RingsNotTaken"}
 SELDOM = {
-    # They appear when something happens that this scene does not make.
+    # These appear only after events that this scene does not cause.
     "temporal_workflow_failed_total",
     "temporal_workflow_task_execution_failed_total",
     "temporal_request_failure_total",
@@ -38,7 +38,7 @@ WITHOUT_DATA = {"Failures at Temporal"}
 
 @dataclass
 class Scene:
-    """The stage, the Prometheus that watches it, and what the programs served while all was ill."""
+    """The stage, its Prometheus, and the metrics served during the outage."""
 
     stage: Stage
     prometheus: Prometheus
@@ -46,7 +46,7 @@ class Scene:
 
 
 async def served(stage: Stage, program: str) -> str:
-    """What a program answers to a scrape."""
+    """A program's response to a scrape."""
 
     def read() -> str:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -57,7 +57,7 @@ async def served(stage: Stage, program: str) -> str:
 
 
 async def fails_to_ask_openbao(database: Database) -> None:
-    """A pass over an order that is Ready asks OpenBao for its role."""
+    """Reconciling a Ready order reads its role from OpenBao."""
     mark = {"metadata": {"annotations": {"example.org/look": unique("now")}}}
     await kube.patch(database.stage.stack, "management", DATABASES, database.namespace, database.name, mark)
 
@@ -122,7 +122,7 @@ async def test_what_is_served_is_what_is_documented(scene: Scene) -> None:
 
 @pytest.mark.row("O01")
 async def test_no_label_has_a_value_of_an_order(scene: Scene) -> None:
-    """Nor of a namespace, a plane, a uid: what grows with the orders is in no label."""
+    """Nor of a namespace, plane or uid. Cardinality must not grow with the orders."""
     theirs = re.compile(r"team-a|waiting-|leaving-|measured-|[0-9a-f]{8}-[0-9a-f]{4}")
     for text in scene.served.values():
         for family in text_string_to_metric_families(text):

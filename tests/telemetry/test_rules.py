@@ -1,4 +1,4 @@
-"""Every alert, by promtool: each fires in a world that is ill, and is silent in one that is well."""
+"""promtool checks that every alert fires on a fault and is silent otherwise."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Orders whose histories are encrypted: nothing plain is in them, and no key that comes or goes loses one."""
+"""Encrypted histories contain no plaintext, and adding or removing a key loses no order."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def keys(tmp_path: Path) -> Path:
 
 
 def reader(env: WorkflowEnvironment, folder: Path) -> Client:
-    """Who reads with the keys, as people's command line does."""
+    """A client with the keys, like the command line's."""
     config = env.client.config()
     config["data_converter"] = data_converter(ConnectionSettings(payload_keys_dir=folder, payload_key=NONE))
     return Client(**config)
@@ -56,7 +56,7 @@ async def rollout(
 
 
 async def written(rollout: Rollout, ref: OrderRef) -> str:
-    """All that Temporal keeps of an order's runs, but for what the list is searched by and the headers of traces."""
+    """All stored data of an order's runs, except search attributes and trace headers."""
     kept = []
     run_id: str | None = (await rollout.client.get_workflow_handle(ref.workflow_id).describe()).run_id
     while run_id:
@@ -69,7 +69,7 @@ async def written(rollout: Rollout, ref: OrderRef) -> str:
 
 
 def readable(value: Any) -> Any:
-    """With every payload's base64 read, but for what the server itself says of a step that was cancelled early."""
+    """Decodes every payload's base64, except the server's own note on a step that was cancelled early."""
     if isinstance(value, list):
         return [readable(each) for each in value]
     if not isinstance(value, dict):
@@ -82,7 +82,7 @@ def readable(value: Any) -> Any:
 
 
 async def task_failures(rollout: Rollout, *refs: OrderRef) -> int:
-    """How many decisions of the current runs failed and were tried again."""
+    """The number of failed and retried workflow tasks in the current runs."""
     histories = [await rollout.recorded(ref) for ref in refs]
     return sum(event.HasField("workflow_task_failed_event_attributes") for each in histories for event in each)
 
@@ -92,7 +92,7 @@ PLAIN = (PROJECT, WORDS, "json/plain", "admit orders-", "KeystoneProject orders-
 
 
 async def troubled(rollout: Rollout, name: str) -> OrderRef:
-    """An order of which much is said: its project's name, K-ORC's words, and what it waits for."""
+    """An order with much text in its history: its project's name, K-ORC's message and its wait."""
     world = rollout.world
     ref = await world.order(name, f"{PROJECT}-{name}")
     await world.korc.absent(world.probe_of(ref))
@@ -105,7 +105,7 @@ async def troubled(rollout: Rollout, name: str) -> OrderRef:
 async def test_switched_on_rotated_and_switched_off_under_running_orders(
     rollout: Rollout, temporal_env: WorkflowEnvironment, keys: Path
 ) -> None:
-    """As docs/encryption.md says: whoever reads has a key before anybody writes with it."""
+    """Follows docs/encryption.md: all readers get a key before any writer uses it."""
     world = rollout.world
     await world.plane()
     plain = await rollout.worker()
@@ -190,7 +190,7 @@ async def test_a_key_that_is_missing_holds_its_orders_and_destroys_none(rollout:
     assert (await world.live(dying))["metadata"]["finalizers"]
     assert await rollout.is_open(kept)
 
-    # The one whose key is given up is begun anew, from what the cluster holds.
+    # The order whose key is abandoned restarts from the cluster's state.
     await rollout.temporal(
         "workflow", "terminate", "--workflow-id", lost.workflow_id, "--reason", "its payload key is lost",
         "--address", rollout.client.service_client.config.target_host,

@@ -1,4 +1,4 @@
-"""Worker deployment versioning on orders: a version that is made current takes them over, whatever they are doing."""
+"""Worker deployment versioning: a new current version takes over orders in any state."""
 
 from __future__ import annotations
 
@@ -43,11 +43,11 @@ async def test_a_version_gets_no_order_until_it_is_current_and_then_every_one(ro
         assert (await rollout.served_by(ref))[-1] == "2"
         assert not await rollout.patched(ref), "a run that has passed without the new step goes on without it"
 
-    # Runs that begin under the new version take its way: continued as new, handed over, or started.
+    # Runs that begin under the new version take its path, whether continued as new, handed over or started.
     handle = rollout.client.get_workflow_handle(early.workflow_id)
     run = (await handle.describe()).run_id
     await asyncio.gather(*(handle.signal(RESYNC) for _ in range(MANY_SIGNALS + 1)))
-    await world.delete(late := orders.living[1])  # nobody plays K-ORC: its teardown waits
+    await world.delete(late := orders.living[1])  # K-ORC is not running, so the teardown waits
     fresh = await world.order("fresh")
 
     async def all_patched() -> bool:
@@ -83,7 +83,7 @@ async def test_ramping_serves_orders_with_both_and_a_killed_version_loses_none(r
     late = await world.order("late")
     await world.korc.there(world.probe_of(late))
     await rollout.make_current(second)
-    await first.kill()  # in the middle of a step, if `late` is its
+    await first.kill()  # mid-step, if this worker serves `late`
     async with world.korc.playing():
         await rollout.becomes_ready(late)
         await touched(rollout, *old.living, *new)
@@ -126,7 +126,7 @@ async def test_a_release_that_cannot_follow_fails_runs_which_come_back_clean_and
 
 @pytest.mark.row("T06")
 async def test_without_versions_two_releases_serve_side_by_side_and_then_the_later_alone(rollout: Rollout) -> None:
-    """As a Deployment is updated. A run that the later has led may fall to the earlier, and fail there."""
+    """Like a rolling update. A run advanced by the later release may move to the earlier one and fail there."""
     world = rollout.world
     await world.plane()
     first = await rollout.worker()

@@ -1,4 +1,4 @@
-"""The active replica on real API servers, by exactly the operator's rights: who is woken by what, and who is not."""
+"""Which events signal which orders, on real API servers with exactly the operator's rights."""
 
 from __future__ import annotations
 
@@ -152,7 +152,7 @@ async def test_what_may_not_be_listed_is_named_in_one_sentence(api_stack: Stack,
 
 
 async def stranger(stack: Stack, folder: Path) -> Cluster:
-    """The management cluster for somebody who may do nothing on it."""
+    """The management cluster, as a user without rights."""
     path = "/api/v1/namespaces/c5c3-system/serviceaccounts/default/token"
     token: str = (await kube.call(stack, "management", "POST", path, {"spec": {}}))["status"]["token"]
     text = kube.kubeconfig(stack, "management", "operator").read_text()

@@ -1,4 +1,4 @@
-"""KeystoneServices on real API servers, by the operator's own rights: who is woken by an object of each kind."""
+"""Which objects signal which KeystoneServices, on real API servers with the operator's rights."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ WHEN = "2026-11-30T00:00:00Z"
 
 
 class Services:
-    """Registrations in two namespaces, and what one of them makes, all of it by the test's hand."""
+    """Registrations in two namespaces and the children of one, all created by the test."""
 
     def __init__(self, place: Place) -> None:
         self.place = place
@@ -63,7 +63,7 @@ class Services:
         return await self.place.create(KINDS[body["kind"]], body)
 
     async def says(self, child: Object, status: str, **more: object) -> None:
-        """K-ORC or External Secrets reports on an object; a Secret is written, for nobody reports on one."""
+        """Updates an object's status as its controller would. A Secret has no status, so it is written instead."""
         kind, meta = KINDS[child["kind"]], child["metadata"]
         if kind == SECRET:
             await self.touch(child, {"written": status})
@@ -132,7 +132,7 @@ async def test_each_source_wakes_exactly_its_registrations(
 
 
 async def of_nobody(services: Services, signaller: Mine, mine: OrderRef, made: list[Object]) -> None:
-    """Half of the name, or none, is nobody's, as is what somebody else has with the same prefix."""
+    """Objects that name an order partly or not at all signal none. Nor do foreign objects with its prefix."""
     spec = next(child["spec"] for child in made if child["kind"] == KORC_PROJECT.kind)
     name, namespace = "c5c3.io/keystoneservice-name", "c5c3.io/keystoneservice-namespace"
     for labels in ({}, {name: mine.name}, {name: "", namespace: mine.namespace}):
@@ -162,7 +162,7 @@ async def by_owner(services: Services, signaller: Mine, mine: OrderRef, order: O
 
 
 async def by_name(services: Services, signaller: Mine, mine: OrderRef, away: OrderRef) -> None:
-    """The consumer Secret, of a registration that there is."""
+    """The consumer Secret of an existing registration."""
     for ref in (mine, away):
         consumer = await services.secret(delivery.consumer_name(ref), ref.namespace)
         await woken(signaller, ref)

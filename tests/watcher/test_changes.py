@@ -1,4 +1,4 @@
-"""What counts as a change: every field that a judge reads, and no other."""
+"""Exactly the fields that a decision reads count as changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The whole of the active replica, against API servers that say what the test wants and a doorbell that remembers."""
+"""The whole active replica, with scripted API servers and a recording signaller."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def registration(name: str, url: str, *, created: str = "", **data: str) -> Obje
 
 @pytest.fixture
 async def rig() -> AsyncIterator[Rig]:
-    """Not started yet: tests say first what the servers hold."""
+    """Not started, so that tests can fill the servers first."""
     async with serving() as (server, cluster):
         signaller = Recorder()
         yield Rig(server, Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=RATES, pace=PACE), signaller)
@@ -145,7 +145,7 @@ async def test_a_bad_registration_disturbs_nobody_and_is_read_again_when_correct
 async def test_a_registration_that_is_replaced_while_it_is_read_is_read_again(
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The answer that there is none was on its way when the next one came."""
+    """The 404 was in flight when the new registration arrived."""
     management, told, answers = rig.engine._management, asyncio.Event(), [None]
 
     async def late(kind: Kind, namespace: str | None, name: str) -> Object | None:
@@ -211,7 +211,7 @@ async def test_a_cluster_that_is_registered_twice_is_served_as_the_older_registr
 
 
 async def test_who_has_a_database_on_a_cluster_is_signalled_when_it_is_heard_again(rig: Rig) -> None:
-    """What was deleted there meanwhile is on no list that we ever had."""
+    """Objects deleted there in the meantime appear in none of our lists."""
     keystone = {"services": {"keystone": {"targetClusterRef": {"name": "edge-1"}}}}
     rig.server.of("controlplanes").objects = [{**plane(), "spec": keystone}]
     rig.server.of("mariadbdatabases").objects = [ready(order("reports"))]
@@ -296,7 +296,7 @@ async def test_registrations_are_served_at_home_and_without_external_secrets_too
             await rig.server.of("users").say("ADDED", says(part("u", of=service()), "Available", "True"))
             await until(lambda: len(rig.signaller.signals) == 3)
             assert target.of("keystoneservices").requests == []
-            # Of Secrets, where databases are delivered, only the metadata is heard.
+            # Only the metadata of delivered database Secrets is watched.
             assert all("as=PartialObjectMetadata" in accept for _, _, accept in target.of("secrets").requests)
             asked = [accept for what, _, accept in secrets.requests if what != "get"]
             assert all("as=PartialObjectMetadata" in accept for accept in asked)
@@ -319,7 +319,7 @@ async def test_an_api_server_that_was_away_is_heard_again(rig: Rig) -> None:
 
 
 async def test_orders_are_signalled_again_when_a_kind_is_listed_late(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Meanwhile an order may have been found well and lost its project, and no list of ours would miss that."""
+    """An order may have become Ready and lost its project meanwhile, which no list would show."""
     monkeypatch.setattr(engine, "HELD_SECONDS", 0.3)
     rig.server.objects = [ready(order("served"))]
     projects = rig.server.of("projects")
@@ -348,7 +348,7 @@ async def test_no_order_is_signalled_at_a_start_before_its_children_are_listed(r
 async def test_an_order_whose_run_somebody_ended_is_signalled_without_an_event(
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It may wait for what is not watched, so nobody else would ever miss its run."""
+    """The order may wait for something unwatched, so no event would restart its run."""
     over = order("over", deletionTimestamp="2026-01-01T00:00:00Z", finalizers=["example.org/hold"])
     rig.server.objects = [ready(order("served")), ready(order("ended")), order("waits"), over]
     rig.server.of("keystoneservices").objects = [ready(order("images"))]
@@ -378,7 +378,7 @@ async def test_an_order_whose_run_somebody_ended_is_signalled_without_an_event(
 
 
 async def test_a_run_that_is_not_listed_for_a_moment_is_not_missed(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As one is that has just begun, or begins anew: what Temporal lists comes later than what it does."""
+    """Visibility lags, so a run that just started or continued as new may be missing from the list."""
     rig.server.objects = [ready(order("served"))]
     rig.signaller.open = [ref("served")]
     monkeypatch.setattr(engine, "MISSED_SECONDS", 0.15)

@@ -1,4 +1,4 @@
-"""From events to rings: which orders an event is news for, on which cluster, after which history."""
+"""Which orders an event signals, depending on its cluster and on earlier events."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ FINALIZER = "c5c3.io/keystoneproject-teardown"
 
 
 class House:
-    """Ears of several kinds and clusters over one index, as in a running watcher."""
+    """Event handlers of several kinds and clusters with one index, as in a running watcher."""
 
     def __init__(self) -> None:
         self.index = Index(REGISTRY)
@@ -57,7 +57,7 @@ class House:
 
 @pytest.fixture
 def house() -> House:
-    """One order at home, one of the same name on a target cluster, one that names another plane; all known."""
+    """Three indexed orders: one on the management cluster, its namesake on a target, and one of another plane."""
     house = House()
     house.handler(KEYSTONE_PROJECT).listed([order(), order("other", plane="cp-ext")])
     house.handler(KEYSTONE_PROJECT, "edge-1").listed([order()])
@@ -241,7 +241,7 @@ def test_an_object_that_cannot_be_read_concerns_nobody_and_stops_nothing(house: 
 
 
 def test_what_is_nothing_to_an_order_that_is_ready(house: House) -> None:
-    """A child that K-ORC says is available, if nobody wrote to it, and whatever becomes of a probe; no other news."""
+    """Only probe events and events of an Available child without foreign writes are irrelevant."""
     handler = house.handler(KORC_PROJECT)
     managed, probe = child(), {**child("project-probe"), "spec": {"managementPolicy": "unmanaged"}}
     told = [
@@ -294,7 +294,7 @@ def test_something_was_said_of_an_order_only_at_its_generation(house: House) -> 
 
 
 def test_a_list_in_pages_is_one_list() -> None:
-    """What the pages of a list that broke off had told is news for the one that ends."""
+    """Changes in the pages of an interrupted list still count when a later list completes."""
     house = House()
     handler = house.handler(KEYSTONE_PROJECT)
     handler.listed([order("a"), ready(order("b"))], ends=False)

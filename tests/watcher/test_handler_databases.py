@@ -1,4 +1,4 @@
-"""From events to the rings of MariaDBDatabases: what is beside the plane, beside Keystone, and beside the order."""
+"""Events that signal MariaDBDatabases, from objects beside the plane, Keystone and the order."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def database(name: str = "reports", cluster: str = "", namespace: str = "team-a"
 
 
 def made(of: OrderRef | None, namespace: str = "openstack", *, version: str = "7", **meta: Any) -> Object:
-    """What an order made and labelled, as it is for every kind of child."""
+    """A labelled child of any kind."""
     labels = ownership_labels(of) if of else {}
     common = {"name": "made", "namespace": namespace, "uid": "uid-m", "resourceVersion": version, "labels": labels}
     return {"metadata": {**common, **meta}}
@@ -48,7 +48,7 @@ def beside(name: str, *, controller: bool = True, kind: str = "MariaDBDatabase",
 
 @pytest.fixture
 def house() -> House:
-    """The same order at home and on a target cluster, one of another plane, and a plane with Keystone beside it."""
+    """The same order on both clusters, an order of another plane, and a plane with Keystone beside it."""
     house = House()
     house.handler(MARIADB_DATABASE).listed([order("reports"), order("foreign", plane="other")])
     house.handler(MARIADB_DATABASE, EDGE).listed([order("reports")])
@@ -203,7 +203,7 @@ def test_a_plane_that_cannot_be_read_places_nothing(house: House) -> None:
 )
 @pytest.mark.parametrize("listed", ["before", "after", "never"])
 def test_labels_on_a_target_cluster_wake_no_order_of_the_management_cluster(of: OrderRef, listed: str) -> None:
-    """Whatever somebody writes there, in whatever namespace, and whether the order is known or not."""
+    """This holds for any labels in any namespace, whether or not the order is indexed."""
     house, kind = House(), {each.kind.kind: each.kind for each in sources_of(REGISTRY)}[of.kind]
     theirs = [made(of, where, name="made") for where in ("openstack", "team-a", "theirs")]
     if listed == "before":
@@ -221,7 +221,7 @@ def test_labels_on_a_target_cluster_wake_no_order_of_the_management_cluster(of: 
 
 @pytest.mark.parametrize("kind", AT_HOME, ids=lambda kind: kind.kind)
 def test_labels_that_were_listed_before_their_order_wake_it_from_its_own_places_alone(kind: Kind) -> None:
-    """Where an order has its children is known once the order is."""
+    """The location of an order's children is unknown until the order is indexed."""
     house = House()
     house.handler(kind).listed([made(database(), "theirs"), made(database(), "openstack")])
     house.handler(MARIADB_DATABASE).listed([order("reports")])
@@ -240,7 +240,7 @@ def tls(**more: Any) -> Object:
 
 
 def test_what_a_plane_names_wakes_the_orders_that_are_built_from_it(house: House) -> None:
-    """The database's authority, the login and the store; at home and, with Keystone, on a target cluster."""
+    """The database's CA, the login and the store, on the management cluster and on Keystone's target cluster."""
     ours = {database(), database(cluster=EDGE)}
     house.handler(CONTROL_PLANE).on_event("MODIFIED", tls())
     house.changed()

@@ -1,4 +1,4 @@
-"""From events to the rings of KeystoneServices: whose part it is, by what it is known, and what is nothing to them."""
+"""Events that signal KeystoneServices: how a child's order is identified, and which events are irrelevant."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def house() -> House:
 
 
 def said(kind: Kind, found: Object, status: str) -> Object:
-    """What the controller of the kind says of it; nobody says anything of a Secret, which is only written."""
+    """The object with its controller's status. A Secret has no status and is only written."""
     if kind == SECRET:
         return {**found, "metadata": {**found["metadata"], "resourceVersion": status}}
     return says(found, "Available" if kind in KORC else "Ready", status)
@@ -68,7 +68,7 @@ def test_each_kind_is_one_stream_and_each_kind_of_order_is_heard() -> None:
 def test_no_registration_and_nothing_of_one_is_looked_for_on_target_clusters(house: House) -> None:
     away = {source.kind for source in sources_of(REGISTRY) if source.on_targets}
     assert not away & {KEYSTONE_SERVICE, *KORC, *DELIVERY}
-    # Secrets are, for databases are delivered there: a registration's labels on one are anybody's writing.
+    # Secrets are watched there, because of database deliveries. A registration's labels on them are untrusted.
     house.handler(SECRET, "edge-1").on_event("ADDED", part("made", of=service()))
     house.handler(SECRET, "edge-1").on_event("MODIFIED", said(SECRET, part("made", of=service()), "8"))
     assert house.changed() == set()
@@ -78,7 +78,7 @@ def test_of_secrets_only_the_metadata_is_heard() -> None:
     assert [source.kind for source in sources_of(REGISTRY) if source.metadata_only] == [SECRET]
 
 
-# -- whose it is --------------------------------------------------------------------------------------------------
+# -- ownership ----------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.row("S21")
@@ -221,7 +221,7 @@ def test_a_plane_signals_the_registrations_of_every_namespace(house: House) -> N
     assert house.changed() == set(), "a plane of the same name elsewhere"
 
 
-# -- what is nothing to one that is Ready ---------------------------------------------------------------------------
+# -- events that are irrelevant to a Ready order --------------------------------------------------------------------
 
 
 def irrelevant_when_ready(house: House, kind: Kind, type_: str, found: Object) -> bool:
@@ -250,7 +250,7 @@ def test_that_all_is_well_is_nothing_new_until_somebody_writes(house: House, kin
 @pytest.mark.parametrize("kind", KORC, ids=lambda kind: kind.kind)
 @pytest.mark.parametrize("field", ["id", "roleID", "userID", "projectID", "serviceID"])
 def test_what_was_made_anew_in_keystone_is_never_nothing(house: House, kind: Kind, field: str) -> None:
-    """It is well by itself; what refers to it is not, and nobody says so of that."""
+    """The child is healthy, but its dependents are stale and produce no event."""
 
     def known(id_: str) -> Object:
         more = {"id": id_} if field == "id" else {"id": "a", "resource": {field: id_}}
@@ -272,7 +272,7 @@ def test_what_was_made_anew_in_keystone_is_never_nothing(house: House, kind: Kin
 def test_a_child_that_comes_back_undeclared_signals_at_once_and_one_that_is_declared_does_not(
     house: House, kind: Kind
 ) -> None:
-    """Out of a backup without a word of its controller, and soon with all well with it: it must go all the same."""
+    """A restored child has no status at first and soon becomes healthy. It must still be removed."""
     handler, start = house.handler(kind), prefix(service())
     declared = order("images")
     declared["spec"] |= {
@@ -302,7 +302,7 @@ def test_a_child_that_comes_back_undeclared_signals_at_once_and_one_that_is_decl
     house.changed()
     handler.on_event("ADDED", part(f"{start}user", of=service()))
     assert house.changed() == {service()}
-    # Of an order that is not known yet nobody can tell, and it is rung for itself when it is.
+    # An order that is not indexed cannot be checked. It is signalled when its own event arrives.
     handler.on_event("ADDED", part(f"{prefix(service('new'))}user", of=service("new")))
     assert house.changed() == set()
 
@@ -386,7 +386,7 @@ def test_a_secret_that_is_written_or_deleted_is_never_nothing(house: House) -> N
 )
 @pytest.mark.parametrize("kind", DELIVERY, ids=lambda kind: kind.kind)
 def test_one_object_that_is_odd_takes_no_others_an_event_along(house: House, kind: Kind, spec: Object) -> None:
-    """A duration may have leading zeros, as many as somebody likes."""
+    """A duration may have any number of leading zeros."""
     odd = {**part("odd", of=service("nobody"), namespace="team-a"), "spec": spec}
     mine = part("mine", of=service(), namespace="team-a")
     house.handler(kind).listed([odd, says(mine, "Ready", "False")])

@@ -1,4 +1,4 @@
-"""`python -m watcher` as a person or a kubelet runs it: a sentence for what is wrong, waiting for what is down."""
+"""`python -m watcher` as a process: it reports errors in one sentence and waits for unavailable services."""
 
 from __future__ import annotations
 

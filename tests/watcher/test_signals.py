@@ -1,4 +1,4 @@
-"""What the doorbell makes of Temporal, on a real server: started and rung in one request, or only rung."""
+"""The signaller on a real Temporal server: signal-with-start and plain signals."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ async def test_a_missing_run_is_started_and_an_open_one_is_signalled(
 
 
 async def test_an_order_may_name_its_plane_by_any_letters(temporal_env: WorkflowEnvironment) -> None:
-    """Only its run can say that there is no such plane."""
+    """Only its run can report that the plane does not exist."""
     signaller = TemporalSignaller(temporal_env.client, QUEUE)
     for letter in "é漢😀":
         assert await signaller.send_signal(fresh(), ("openstack", letter * 60)) == "rung"

@@ -1,4 +1,4 @@
-"""How many orders there are and how they stand, by labels that are closed sets; and children whose order is gone."""
+"""Counts of orders by state, with bounded label values, and of orphaned children."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def ago(seconds: float) -> str:
 
 
 def reads(found: Object, ready: str, reason: str, since: float = 0, generation: int = 1) -> Object:
-    """The order with what is reported of it."""
+    """The order with a status."""
 
     def condition(type_: str, reason: str) -> dict[str, Any]:
         return {"type": type_, "status": ready, "reason": reason, "observedGeneration": generation,
@@ -122,7 +122,7 @@ def test_every_reason_of_the_documentation_is_a_label() -> None:
 
 
 class Took:
-    """What the histogram got since it was made: how often, and how long together."""
+    """The histogram's count and sum since this object was created."""
 
     def __init__(self, told: Told) -> None:
         self._told = told

@@ -1,4 +1,4 @@
-"""Streams against a server that does everything that API servers and what lies between have been seen to do."""
+"""Streams against a server that reproduces known failures of API servers and proxies."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ QUICK = Pace(silence=0.5, lived_long=0.3, watch=30, first_pause=0.05, longest_pa
 
 
 class Ledger:
-    """A listener that writes down what it is told."""
+    """A listener that records its calls."""
 
     def __init__(self) -> None:
         self.lists: list[list[str]] = []
@@ -195,7 +195,7 @@ async def test_an_event_of_five_mebibytes_is_heard(rig: Rig) -> None:
 
 
 async def test_an_object_as_deep_as_an_api_server_takes_one_is_heard(rig: Rig) -> None:
-    """Anybody may write one, where a definition keeps unknown fields."""
+    """Any user can write such an object if a definition preserves unknown fields."""
     nested: Object = {}
     for _ in range(9_900):
         nested = {"a": nested}

@@ -29,7 +29,7 @@ pytestmark = pytest.mark.api
 
 @workflow.defn(name="KeystoneProject")
 class Toy:
-    """Stands for the real workflow. The first run of an order named `broken` fails; others wait for a second ring."""
+    """Replaces the real workflow. The first run of the order `broken` fails; others wait for a second signal."""
 
     def __init__(self) -> None:
         self._signals = 0
@@ -53,7 +53,7 @@ async def place(api_stack: Stack) -> AsyncIterator[Place]:
 
 
 class Real(Mine):
-    """Rings Temporal for one test's orders, and remembers."""
+    """Signals Temporal for one test's orders and records the signals."""
 
     def __init__(self, namespace: str, through: TemporalSignaller) -> None:
         super().__init__(namespace)

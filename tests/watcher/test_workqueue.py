@@ -1,4 +1,4 @@
-"""Rings: at once, folded, limited, and kept for as long as Temporal does not take them."""
+"""The work queue signals promptly, coalesces, limits, and keeps a signal until Temporal accepts it."""
 
 from __future__ import annotations
 
@@ -98,7 +98,7 @@ async def test_what_is_well_by_then_is_nothing_to_an_order_that_is_ready(tower: 
 
 @pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.05, hold=2.0)], indirect=True)
 async def test_an_event_of_children_wait_until_something_was_said_of_their_order(tower: Tower) -> None:
-    """The pass that will say it follows them; had they to ring, it would have to be followed by another."""
+    """The running reconciliation already watches the children. A signal would force a second one."""
     plane, began = ("openstack", "cp"), time.monotonic()
     names = ("reporting", "waits", "silent", "edited")
     for name in names:
@@ -174,7 +174,7 @@ async def test_one_order_that_temporal_refuses_does_not_hurry_or_hold_the_others
 async def test_an_order_that_is_refused_alone_keeps_its_growing_pause_and_says_nothing_of_temporal(
     tower: Tower, everybody: bool
 ) -> None:
-    """A database answers for one workflow id as Temporal does when it is down. Others are taken meanwhile."""
+    """Temporal's database fails for one workflow id as if Temporal were down. Other signals are still accepted."""
     tower.signaller.poison = ref("poison")
     tower.signaller.poisoned = NotTaken("Temporal answered UNAVAILABLE", everybody=everybody)
     tower.queue.enqueue([ref("poison")])
@@ -233,7 +233,7 @@ async def test_a_cold_start_signals_the_unconverged_first_and_the_rest_gently(to
 
 @pytest.mark.parametrize("tower", [Rates(cold=20)], indirect=True)
 async def test_a_first_lists_signal_is_owed_whatever_minor_an_event_are_forgotten_meanwhile(tower: Tower) -> None:
-    """What the minor news are about may be well by itself; what happened while nobody listened is not known."""
+    """The irrelevant event's object may be healthy, but changes made while no watcher ran are unknown."""
     orders = [ref(f"o{n}") for n in range(4)]
     for each in orders:
         tower.index.put(each, ("openstack", "cp"), ready=True)

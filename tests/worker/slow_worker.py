@@ -1,6 +1,6 @@
-"""The worker program with a toy in place of the kinds: its step takes as long as TOY_SECONDS says.
+"""The worker program with a toy workflow instead of the kinds. Its step takes TOY_SECONDS.
 
-`python -m tests.worker.slow_worker` is otherwise `python -m worker`, checks, signals and all.
+In every other respect `python -m tests.worker.slow_worker` is `python -m worker`, including checks and signals.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What one worker serves: every step that workflows name, and workflows that hear the same."""
+"""A worker serves every step that workflows name, and all workflows accept the same messages."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from workflows.registry import REGISTRY
 
 
 def test_every_step_that_workflows_name_is_there_with_the_same_types() -> None:
-    """Temporal finds a step by its name alone, so nothing else would tell that one is missing or takes other things."""
+    """Temporal finds a step by name only, so nothing else would detect a missing step or a wrong signature."""
     wanted: dict[str, type] = {
         each.name: each.result for each in vars(steps).values() if isinstance(each, steps.Activity)
     }

@@ -1,4 +1,4 @@
-"""What keeps the worker from starting, on real API servers: each one sentence with the remedy."""
+"""The worker's startup checks on real API servers. Each failure is one sentence with a remedy."""
 
 from __future__ import annotations
 
@@ -108,7 +108,7 @@ async def test_the_reference_operator_is_looked_for_where_it_is_and_not_where_we
 
 
 async def test_a_lease_that_nobody_renews_is_a_dead_operators(api_stack: Stack, lease: Lease) -> None:
-    """However recent its time: it is watched, not compared with a clock."""
+    """The Lease is watched for renewals. Its timestamp is not compared with a clock."""
     await lease.renew()
     async with cluster_of(kube.kubeconfig(api_stack, "management", "operator")) as cluster:
         await check_cluster(cluster, WorkerSettings(), REGISTRY)

@@ -1,4 +1,4 @@
-"""Temporal behind TLS, client certificates and API keys: who is let in, what is said to who is not, and rotation."""
+"""Temporal behind TLS, client certificates and API keys: access, error messages and rotation."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def ca(tmp_path: Path) -> Pair:
 
 @pytest.fixture
 def other(tmp_path: Path) -> Pair:
-    """An authority that nobody asked for."""
+    """An unrelated CA."""
     return authority.authority(tmp_path, "other")
 
 
@@ -99,7 +99,7 @@ async def test_tls_where_there_is_none(temporal_env: WorkflowEnvironment, front:
 
 
 async def test_no_tls_where_it_is_spoken(front: Front, caplog: pytest.LogCaptureFixture) -> None:
-    """It cannot be told from a server that is just coming up, so it is waited for, with a hint."""
+    """This looks like a server that is still starting, so the client waits and logs a hint."""
     async with front.up():
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(connect(ConnectionSettings(temporal_address=front.address), identity="test"), 8)
@@ -109,7 +109,7 @@ async def test_no_tls_where_it_is_spoken(front: Front, caplog: pytest.LogCapture
 async def test_a_client_certificate_lets_in(
     front: Front, ca: Pair, client: Pair, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Without one this front closes the connection and says nothing: it is waited for, with a hint."""
+    """Without a certificate this proxy closes the connection silently, so the client waits and logs a hint."""
     front.accepts = ca
     async with front.up():
         found = await connect(settings(front, ca, **pair(client)), identity="test")
@@ -139,7 +139,7 @@ async def test_a_client_certificate_that_is_missing_wrong_or_expired(
 
 
 async def test_files_that_are_not_what_they_are_for(front: Front, ca: Pair, other: Pair, client: Pair) -> None:
-    """Said before anybody is asked: no front is up."""
+    """Reported before connecting. No proxy is running."""
     mixed = {"temporal_tls_cert": client.certificate, "temporal_tls_key": other.key}
     assert (await refusal(settings(front, ca, **mixed))).endswith(
         "certificate and its key: they are PEM files of one pair"
@@ -220,7 +220,7 @@ async def test_a_running_worker_is_given_what_was_rotated(
 async def test_a_worker_and_a_watcher_follow_what_is_rotated_on_disk(
     api_stack: Stack, front: Front, ca: Pair, other: Pair, client: Pair, tmp_path: Path
 ) -> None:
-    """First the API key, then the client certificate and its authority; the front takes the former ones no more."""
+    """First the API key, then the client certificate and its CA. The proxy stops accepting the old ones."""
     front.accepts, front.api_key = ca, KEY
     key = tmp_path / "api-key"
     key.write_text(KEY)
@@ -261,7 +261,7 @@ async def test_a_worker_and_a_watcher_follow_what_is_rotated_on_disk(
             for program in programs:
                 await program.logs("the TLS files have changed: connected to Temporal with the new ones", 90)
             await worker.says(200, "ready", 60)
-            await asyncio.sleep(6)  # readiness is asked for anew, by the new connection
+            await asyncio.sleep(6)  # readiness is checked again over the new connection
             await worker.says(200, "ready", 30)
             assert set(front.shown) == {"Bearer rotated"}
     finally:

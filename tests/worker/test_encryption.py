@@ -1,4 +1,4 @@
-"""Keys and what is sealed with them: every payload opens that can, and what cannot says which file would help."""
+"""Keys and payload encryption. If a payload cannot be decrypted, the error names the key file needed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Ready is what Temporal says about this very worker, not what the process thinks of itself."""
+"""Readiness depends on Temporal's view of this worker, not on the process's own state."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ async def polling(env: WorkflowEnvironment, **more: str) -> AsyncIterator[tuple[
 
 
 async def becomes(proof: health.Polling, *, ready: bool) -> str:
-    """Waits until the answer is the wanted one; it is not kept meanwhile."""
+    """Waits for the wanted result, without caching."""
     async with asyncio.timeout(60):
         while bool(why := await proof.why_not_ready()) is ready:
             proof._until = 0.0

@@ -36,7 +36,7 @@ async def program(api_stack: Stack, temporal_env: WorkflowEnvironment, tmp_path:
 
 
 async def order(env: WorkflowEnvironment, program: Program) -> Any:
-    """Starts a toy order; answers its handle once its step has begun."""
+    """Starts a toy order. Returns its handle once its step has begun."""
     handle = await env.client.start_workflow(
         Toy.run, args=[1], id=f"Toy:a/{uuid.uuid4().hex[:8]}", task_queue=program.settings["C5C3_TASK_QUEUE"],
         start_signal="changed",

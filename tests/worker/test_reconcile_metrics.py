@@ -1,4 +1,4 @@
-"""Every pass is measured once, by how it ended, and by nothing that names the order; a replay measures nothing."""
+"""Each reconciliation is measured once, by outcome and without per-order labels. A replay measures nothing."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ REFUSED = Verdict(type="ProjectReady", status=False, reason="NamespaceNotAssigne
 
 
 class Steps:
-    """Answers of `admit`, one a pass."""
+    """Results of `admit`, one per reconciliation."""
 
     def __init__(self, answers: Sequence[Admitted]) -> None:
         self._answers = list(answers)

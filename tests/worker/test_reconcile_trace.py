@@ -1,4 +1,4 @@
-"""One trace per pass, over both programs: the watcher's ring, the worker's steps, their requests, at a collector."""
+"""A collector receives one trace per reconciliation: the watcher's signal, the worker's steps, their requests."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class Span:
 
 
 class Collector(Protocol):
-    """Takes OTLP over HTTP on `port` and tells which spans it was sent."""
+    """Accepts OTLP over HTTP on `port` and returns the received spans."""
 
     port: int
 
@@ -47,7 +47,7 @@ class Collector(Protocol):
 
 
 class OurCollector:
-    """Decodes what is sent as OpenTelemetry's own definitions say."""
+    """Decodes requests with OpenTelemetry's own definitions."""
 
     def __init__(self) -> None:
         self.port = 0
@@ -162,7 +162,7 @@ ORDERS = "/apis/c5c3.io/v1alpha1/namespaces/team-a/keystoneprojects"
 
 
 async def order(api_stack: Stack, name: str) -> None:
-    """An order whose plane does not exist: its first pass ends with a report."""
+    """An order without a plane. Its first reconciliation ends with a status write."""
     spec = {"controlPlaneRef": {"name": "absent", "namespace": "openstack"}}
     meta = {"name": name, "namespace": "team-a"}
     body = {"apiVersion": "c5c3.io/v1alpha1", "kind": "KeystoneProject", "metadata": meta, "spec": spec}

@@ -1,4 +1,4 @@
-"""Every wrong setting is told in a sentence that names it and helps, and no secret is in one."""
+"""An invalid setting gives a helpful sentence that names it and contains no secret."""
 
 from __future__ import annotations
 

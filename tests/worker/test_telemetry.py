@@ -1,4 +1,4 @@
-"""Names and labels at /metrics, the fields of a log line, and spans that reach a collector, or hold nobody up."""
+"""Metric names and labels, log fields, and span export, which must never block."""
 
 from __future__ import annotations
 
@@ -114,7 +114,10 @@ time.sleep(1)
 
 
 async def test_what_temporals_core_complains_of_is_a_line_like_any_other_and_one() -> None:
-    """Here of a buffer that nobody empties, ten times. In a process of its own: its first runtime says where to."""
+    """Provokes ten warnings about a full buffer.
+
+    It needs its own process, because the first runtime sets the log target.
+    """
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-c", COMPLAINS, cwd=ROOT, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
     )
@@ -140,7 +143,7 @@ async def test_temporals_own_metrics_are_in_seconds_at_the_same_place(
 
 def test_what_is_measured_counts_for_the_labels_that_it_was_measured_with() -> None:
     core = CoreMetrics()
-    runtime = Runtime(telemetry=TelemetryConfig(metrics=core.config))  # which serves for as long as it is held
+    runtime = Runtime(telemetry=TelemetryConfig(metrics=core.config))  # serves while it is referenced
     calls, size = runtime.metric_meter.create_counter("calls"), runtime.metric_meter.create_gauge("size")
     expected: Counter[str] = Counter()
     for number in range(1400):
@@ -162,7 +165,7 @@ def test_which_version_runs_is_said(told: Told) -> None:
 
 @pytest_asyncio.fixture
 async def collector() -> AsyncIterator[tuple[str, list[ExportTraceServiceRequest]]]:
-    """An OTLP/HTTP collector: its address, and what was sent to it."""
+    """An OTLP/HTTP collector: its address and the received requests."""
     sent: list[ExportTraceServiceRequest] = []
 
     async def take(request: web.Request) -> web.Response:

@@ -1,4 +1,4 @@
-"""The connection: waits for a server that is not there, and says what to do about one that cannot be used."""
+"""Connecting waits for an absent server, and reports a remedy for an unusable one."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ async def test_waits_for_a_server_and_says_so(caplog: pytest.LogCaptureFixture) 
 
 
 async def _run(command: str) -> None:
-    """Runs the command that a sentence told us to run."""
+    """Runs the command that an error message recommends."""
     program, *arguments = shlex.split(command)
     assert program == "temporal"
     process = await asyncio.create_subprocess_exec(temporal_program(), *arguments)

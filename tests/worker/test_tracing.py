@@ -1,4 +1,4 @@
-"""One trace per pass: what a ring caused belongs to that ring's trace, and to no earlier one."""
+"""One trace per reconciliation: work belongs to the trace of the signal that caused it."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _watcher = trace.get_tracer("watcher")
 
 
 class Steps:
-    """Speaks to nobody, but opens a span as a request does. `fails` are the errors of the next attempts."""
+    """Opens a span like a request, but sends nothing. `fails` are the errors of the next attempts."""
 
     def __init__(self, *fails: Exception) -> None:
         self.fails = list(fails)
@@ -53,7 +53,7 @@ async def serving(env: WorkflowEnvironment, steps: Steps) -> AsyncIterator[tuple
 
 
 async def send_signal(client: Client, queue: str, order: str, passes: int) -> tuple[WorkflowHandle[Toy, None], int]:
-    """Rings as the watcher does; the handle, and the trace of that ring."""
+    """Signals as the watcher does. Returns the handle and the signal's trace."""
     with _watcher.start_as_current_span("ring") as span:
         handle = await client.start_workflow(
             Toy.run, args=[passes], id=order, task_queue=queue, start_signal="changed",
@@ -132,7 +132,7 @@ async def test_retries_stay_in_the_trace_and_only_failures_are_errors(
 async def test_a_reconciliation_long_after_the_signal_is_a_trace_of_its_own(
     temporal_env: WorkflowEnvironment, told: Told, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A look of its own, not the ring, has caused it; its steps still belong together."""
+    """A poll caused it, not the signal. Its steps still share one trace."""
     monkeypatch.setattr(tracing_workflow, "_SAME_RECONCILIATION", timedelta(seconds=5))
     async with serving(temporal_env, Steps()) as (client, queue):
         with _watcher.start_as_current_span("ring") as span:

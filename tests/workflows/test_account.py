@@ -70,7 +70,7 @@ def put_user(
     over: Account = CREATED,
     **more: Any,
 ) -> KorcObject:
-    """The managed User referring to a generation, K-ORC having applied one; `mark` is what its annotation says."""
+    """The managed User with its referenced and applied password generations. `mark` is its annotation's value."""
     said = str(generation) if mark == "same" else mark
     body = manifests.user(live.reg, over, generation, said)
     sent = {} if applied is None else {"appliedPasswordRef": delivery.password_name(live.reg.order, applied)}
@@ -79,7 +79,7 @@ def put_user(
 
 
 def whole(live: Live, over: Account = CREATED, **user: Any) -> None:
-    """An account that is done, at the first generation if nothing else is said."""
+    """A complete account, by default at the first generation."""
     imported = manifests.domain(live.reg, over)
     if imported:
         live.put(imported, *DONE, id_="domain-0")
@@ -202,7 +202,7 @@ def test_an_account_keeps_the_domain_it_is_bound_to_when_the_plane_renames_its_o
     says(decided(live, user), "AccountProvisioned")
     live.reg = live.reg.model_copy(update={"plane": plane(domainName=now)})
     says(decided(live, user), "AccountProvisioned")
-    # A user that is made anew goes where the project is.
+    # A re-created user goes into the project's domain.
     live.drop(manifests.user(live.reg, user, 1, None))
     says(decided(live, user), "ProbingForCollision", (Act.CREATE, USER_PROBE))
     probe = next(write for write in decided(live, user).do).body
@@ -229,7 +229,7 @@ def test_a_project_that_exists_is_a_collision_that_points_at_referencing_it(
     message = says(decided(live), "ServiceAccountCollision")
     assert "project.create to false" in message
     assert "adopt" not in message
-    # Consent to taking over a user is none to taking over a project.
+    # Consent to adopting a user does not cover a project.
     says(decided(live, account(create=True, adopt=True)), "ServiceAccountCollision")
 
 
@@ -256,7 +256,7 @@ def test_claims_of_project_and_user_are_told_apart_by_their_label() -> None:
         ("project", manifests.project_claim(live.reg, CREATED)),
         ("user", manifests.user_claim(live.reg, CREATED)),
     ):
-        # One after the other: of two orders that want the same two, each could get one.
+        # Claims are taken in sequence. Otherwise two competing orders could get one each.
         (claim,) = [write for write in decided(live).do if write.act is Act.CLAIM]
         assert (claim.body["metadata"]["labels"]["c5c3.io/claims"], claim.name) == (kind, name)
         live.claims[name] = live.me
@@ -271,7 +271,7 @@ def test_who_lost_the_project_claims_no_user() -> None:
 
 
 def test_a_password_made_before_the_order_was_to_adopt_is_made_anew() -> None:
-    """K-ORC only records the first password of a user that it takes over, so that one has to be known by its mark."""
+    """K-ORC only records an adopted user's first password, so that password must be marked."""
     live = Live()
     live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
     put_secret(live, 1)
@@ -364,7 +364,7 @@ def test_an_account_that_is_done_wants_nothing() -> None:
         "projectID": "project-0",
         "passwordGeneration": 1,
     }
-    # What people and other programs write on it is no difference.
+    # Additions by users and other programs are not drift.
     put_user(live, over=user, annotations={"team": "x"})
     says(decided(live, user), "AccountProvisioned")
 
@@ -419,7 +419,7 @@ def test_a_wrong_mark_is_no_rotation_and_a_missing_one_is_written() -> None:
     missing = decided(live)
     says(missing, "WaitingForServiceAccounts", (Act.APPLY, USER))
     assert missing.do[0].body["metadata"]["annotations"] == {GENERATION: "1"}
-    # Another write keeps what the annotation says, unless it says nothing.
+    # Other writes keep the annotation's value, unless it is empty.
     older = manifests.user(live.reg, CREATED, 1, "7")
     older["spec"]["cloudCredentialsRef"] = {"secretName": "old", "cloudName": "admin"}
     live.put(older, *DONE, id_="user-0", resource={"appliedPasswordRef": secret(1)[1]})
@@ -447,7 +447,7 @@ def test_an_applied_password_that_is_nowhere_any_more_is_replaced_by_the_next() 
 
 @pytest.mark.row("S12", "A11")
 def test_a_tenants_secret_of_a_passwords_name_stands_for_no_password() -> None:
-    """Beside the order its owner may write what they like: under that name, with both labels."""
+    """A tenant can create a Secret with that name and both labels in the order's namespace."""
     live = Live()
     whole(live)
     hostile = delivery.password_secret(live.reg, 1)
@@ -495,7 +495,7 @@ def test_a_korc_that_knows_no_assignments_serves_an_account_without_roles(roles:
 
 
 def test_a_password_that_was_lost_before_it_was_applied_is_made_anew() -> None:
-    """K-ORC waits for the Secret that the user refers to; nobody knows its password yet."""
+    """K-ORC waits for the referenced Secret. Its password has not been used yet."""
     live = Live()
     whole(live, applied=None)
     live.drop(delivery.password_secret(live.reg, 1))
@@ -508,7 +508,7 @@ def test_a_password_that_was_lost_before_it_was_applied_is_made_anew() -> None:
 
 @pytest.mark.row("A11")
 def test_a_password_that_came_after_its_user_is_followed_by_the_next() -> None:
-    """A backup without Secrets and status: K-ORC takes the user over, and Keystone has the password of before."""
+    """After a restore without Secrets and status, K-ORC adopts the user and Keystone keeps the old password."""
     live = Live()
     whole(live, applied=None)
     live.drop(delivery.password_secret(live.reg, 1))
@@ -549,7 +549,7 @@ def test_an_adopted_user_gets_a_second_password_once() -> None:
 
 
 def test_an_account_that_was_not_taken_over_by_us_is_left_alone() -> None:
-    """As the reference leaves it, or one that adopts by a later edit, whatever holds it meanwhile."""
+    """Covers an account from the reference operator and one that sets `adopt` later, even while it is blocked."""
     live, adopting = Live(), account(create=True, adopt=True)
     whole(live, adopting)
     says(decided(live, adopting), "AccountProvisioned")
@@ -557,7 +557,7 @@ def test_an_account_that_was_not_taken_over_by_us_is_left_alone() -> None:
 
 @pytest.mark.row("A19")
 def test_no_new_password_is_due_before_korc_has_reported_the_first() -> None:
-    """What it reports first may only be recorded, so a nudge waits until after it."""
+    """K-ORC may only record the first password, so a rotation request waits for that report."""
     live, adopting = Live(), account(create=True, adopt=True)
     whole(live, adopting, applied=None, mark="")
     says(decided(live, adopting), "WaitingForServiceAccounts")
@@ -574,7 +574,7 @@ def test_superseded_passwords_go_and_nothing_else_of_the_kind() -> None:
     put_secret(live, 5, deleting=True)
     meta = manifests.metadata(live.reg, f"{P}password-vx", "openstack")
     live.put({"kind": "Secret", "metadata": meta})
-    # 12 is of a user that is no more: the rotation to come must not find its password made.
+    # Generation 12 belongs to a former user. A future rotation must not reuse its password.
     says(
         decided(live),
         "AccountProvisioned",
@@ -608,7 +608,7 @@ def test_no_role_is_bound_while_a_latched_user_is_asked_about() -> None:
     says(decided(live, user), "ServiceAccountCollision")
 
 
-# -- what is waited for -----------------------------------------------------------------------------------------
+# -- waits ------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.row("A16")
@@ -656,7 +656,7 @@ def test_waits_on_an_external_plane_are_classified_project_before_user() -> None
     assert says(decided(live, user), "TLSVerificationFailed") == f"{URL}: x509: unknown authority"
     live.put(manifests.project(live.reg, user), DENIED, id_="")
     assert says(decided(live, user), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
-    # Of the roles every blocked one is heard, not only the first.
+    # Every blocked role is considered, not only the first.
     live, user = Live(plane(external=URL)), account("reader", "member", create=True)
     whole(live, user)
     live.put(manifests.role_import(live.reg, "reader"), *ABSENT)
@@ -696,7 +696,7 @@ def test_a_strangers_assignment_is_refused() -> None:
 
 
 def test_an_assignment_that_k_orc_has_made_and_not_found_is_looked_for_again() -> None:
-    """Its list after the PUT failed. Nobody is asked first: what it assigned could only be ours."""
+    """K-ORC's list after the PUT failed. No probe is needed, because the assignment can only be ours."""
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     body, assign = manifests.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
@@ -708,7 +708,7 @@ def test_an_assignment_that_k_orc_has_made_and_not_found_is_looked_for_again() -
     assert "after a pause" in says(decided(live, user), "ServiceAccountsFailed")
 
 
-# -- what is made anew in Keystone --------------------------------------------------------------------------------
+# -- resources re-created in Keystone -----------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -719,7 +719,7 @@ def test_an_assignment_that_k_orc_has_made_and_not_found_is_looked_for_again() -
 def test_an_assignment_of_what_is_no_more_goes_and_is_made_anew(
     field: str, changed: tuple[str, str], create: bool
 ) -> None:
-    """A newer K-ORC makes a vanished User anew under another id, and leaves its assignments Available as they were."""
+    """A newer K-ORC re-creates a vanished User with a new id, and leaves its stale assignments Available."""
     live, user = Live(), account("reader", create=create)
     whole(live, user)
     body, assign = manifests.assignment(live.reg, "reader"), f"{P}assign-reader-{eight_hex('reader')}"
@@ -799,7 +799,7 @@ def test_an_assignment_is_not_measured_by_a_strangers_role() -> None:
 @pytest.mark.row("A24")
 @pytest.mark.parametrize("domain", ["", "Corp"])
 def test_adopt_does_not_take_the_user_that_another_managed_child_keeps(domain: str) -> None:
-    """One whose order was taken over from the reference operator holds no claim; its password would be replaced."""
+    """An order migrated from the reference operator has no claim. Adoption would replace its password."""
     live, user = Live(), account(create=True, adopt=True, userName="Reports", domainName=domain)
     handle = "their-domain" if domain else live.reg.plane.domain_handle
     imported = {"kind": "Domain", "metadata": {"name": handle, "namespace": "openstack", "labels": {}},
@@ -818,11 +818,11 @@ def test_adopt_does_not_take_the_user_that_another_managed_child_keeps(domain: s
     assert decided(live, user).verdict.reason == "WaitingForServiceAccounts"
 
 
-# -- what is deleted by hand, or spelled otherwise ----------------------------------------------------------------
+# -- manual deletions and changed spellings -----------------------------------------------------------------------
 
 
 def test_a_user_that_somebody_deletes_goes_with_its_assignments_and_all_come_back() -> None:
-    """K-ORC holds it until nothing refers to it, for ever if nobody sees to that."""
+    """K-ORC blocks the deletion until all referring objects are removed."""
     live, user = Live(), account("reader", create=True)
     whole(live, user)
     assigned = manifests.assignment(live.reg, "reader")
@@ -833,7 +833,7 @@ def test_a_user_that_somebody_deletes_goes_with_its_assignments_and_all_come_bac
     live.put(assigned, *DONE, deleting=True)
     says(decided(live, user), "WaitingForServiceAccounts")
     live.drop(assigned)
-    says(decided(live, user), "WaitingForServiceAccounts")  # one that referred to it now would hold it again
+    says(decided(live, user), "WaitingForServiceAccounts")  # a new reference would block it again
 
 
 def test_a_project_that_somebody_deletes_takes_the_user_along_and_an_import_takes_nothing() -> None:
@@ -845,7 +845,7 @@ def test_a_project_that_somebody_deletes_takes_the_user_along_and_an_import_take
 
 
 def test_a_user_that_korc_has_no_id_of_does_not_go_with_its_project() -> None:
-    """K-ORC would delete whatever carries the name."""
+    """K-ORC would delete any user with that name."""
     live, user = Live(), account(create=True)
     whole(live, user)
     put_user(live, *stopped(REFUSED), over=user, applied=None, id_="")
@@ -855,7 +855,7 @@ def test_a_user_that_korc_has_no_id_of_does_not_go_with_its_project() -> None:
 
 @pytest.mark.row("S26", "A15")
 def test_a_role_that_is_spelled_otherwise_is_bound_after_it_was_taken_back() -> None:
-    """Both are one assignment in Keystone: the former's end would take it, whoever else reads Available."""
+    """Both are one assignment in Keystone. Deleting the old object would remove it even if the new one is Available."""
     live, user = Live(), account("Member", create=True)
     whole(live, user)
     now = account("member", create=True)
@@ -880,7 +880,7 @@ def test_nothing_is_bound_to_a_role_whose_import_is_a_strangers() -> None:
     says(decided(live, user), "ServiceAccountError")
 
 
-# -- blocks that go ---------------------------------------------------------------------------------------------
+# -- removed blocks ---------------------------------------------------------------------------------------------
 
 
 @pytest.mark.row("S03", "S27")
@@ -919,7 +919,7 @@ def test_a_user_that_is_made_anew_begins_at_the_first_generation() -> None:
     }  # fmt: skip
 
 
-# -- a password that is due, or over ------------------------------------------------------------------------------
+# -- due and expired passwords ------------------------------------------------------------------------------------
 
 
 def test_a_new_password_that_waits_for_a_role_is_reported() -> None:

@@ -166,7 +166,7 @@ def test_terminal_errors_are_told_the_services_before_the_endpoints() -> None:
     assert "bad url" in says(decided(live), "CatalogFailed")
     live.put(manifests.service(live.reg, TWO), *stopped(conflict("no right")), id_="s")
     assert "no right" in says(decided(live), "CatalogFailed")
-    # An Endpoint that has failed is told before a Service that is only waited for.
+    # A failed Endpoint takes precedence over a pending Service.
     live.put(manifests.service(live.reg, TWO), WORKING, id_="s")
     assert "bad url" in says(decided(live), "CatalogFailed")
 
@@ -215,7 +215,7 @@ def test_a_changed_url_is_projected() -> None:
 
 
 def test_a_service_that_somebody_deletes_goes_with_its_endpoints_and_all_come_back() -> None:
-    """K-ORC holds it until nothing refers to it, for ever if nobody sees to that."""
+    """K-ORC blocks the deletion until all referring objects are removed."""
     live = Live()
     whole(live)
     live.put(manifests.service(live.reg, TWO), *DONE, id_="s", deleting=True)
@@ -226,7 +226,7 @@ def test_a_service_that_somebody_deletes_goes_with_its_endpoints_and_all_come_ba
     says(decided(live), "WaitingForCatalog")
     for each in TWO.endpoints:
         live.drop(manifests.endpoint(live.reg, each))
-    says(decided(live), "WaitingForCatalog")  # one that referred to it now would hold it again
+    says(decided(live), "WaitingForCatalog")  # a new reference would block it again
 
 
 # -- rivals -----------------------------------------------------------------------------------------------------
@@ -234,7 +234,7 @@ def test_a_service_that_somebody_deletes_goes_with_its_endpoints_and_all_come_ba
 
 @pytest.mark.row("A24")
 def test_adopt_does_not_take_what_another_managed_service_keeps() -> None:
-    """One whose order was taken over from the reference operator holds no claim."""
+    """An order migrated from the reference operator has no claim."""
     live, entry = Live(), TWO.model_copy(update={"adopt": True})
     theirs = manifests.service(live.reg, TWO)
     theirs = {**theirs, "metadata": {**theirs["metadata"], "name": "theirs", "labels": {}}}
@@ -264,7 +264,7 @@ def test_a_latched_service_without_an_id_is_cleared_only_past_a_fresh_probe() ->
     says(decided(live), "CatalogFailed", (Act.UNLATCH, SERVICE))
     live.put(manifests.service_probe(live.reg, TWO), *DONE, age=timedelta(minutes=2))
     says(decided(live), "ServiceCollision")
-    # Who consented to a takeover is not asked.
+    # An adopting order needs no probe.
     says(decided(live, TWO.model_copy(update={"adopt": True})), "CatalogFailed", (Act.UNLATCH, SERVICE))
 
 
@@ -275,7 +275,7 @@ def test_a_latched_endpoint_is_cleared() -> None:
     assert REFUSED in says(decided(live), "CatalogFailed", (Act.UNLATCH, PUBLIC))
 
 
-# -- blocks that go ---------------------------------------------------------------------------------------------
+# -- removed blocks ---------------------------------------------------------------------------------------------
 
 
 @pytest.mark.row("S03", "S13")
@@ -302,11 +302,11 @@ def test_a_sweep_holds_the_condition_and_hides_no_other_trouble() -> None:
     assert "no right" in says(decided(live, TWO, SWEEPING), "CatalogFailed", (Act.DELETE, ("Role", "old")))
 
 
-# -- what is made anew in Keystone --------------------------------------------------------------------------------
+# -- resources re-created in Keystone -----------------------------------------------------------------------------
 
 
 def test_an_endpoint_of_a_service_that_is_no_more_goes_and_is_made_anew() -> None:
-    """A newer K-ORC makes a vanished Service anew under another id, and leaves its Endpoints Available as they were."""
+    """A newer K-ORC re-creates a vanished Service with a new id, and leaves its stale Endpoints Available."""
     live, (public, internal) = Live(), TWO.endpoints
     whole(live)
     for endpoint in TWO.endpoints:

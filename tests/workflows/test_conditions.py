@@ -1,4 +1,4 @@
-"""Status as it is written: what differs and nothing else, and time that moves only with a flip."""
+"""A status patch contains only differences. The transition time changes only when a condition flips."""
 
 from __future__ import annotations
 

@@ -82,7 +82,7 @@ def test_a_full_upstream_plane_is_read() -> None:
     assert plane.cred_ref == {"secretName": "clouds", "cloudName": "west"}
     assert plane.managed_cred_ref == {"secretName": "cp-admin-password-cloud", "cloudName": "west"}
     assert plane.domain_handle == "cp-domain-default"
-    assert plane.admin_credential_ready, "its own generation is not asked (2.3)"
+    assert plane.admin_credential_ready, "its own generation is not checked"
     assert plane.paused
     assert plane.assigns("team-a", "")
     assert not plane.assigns("team-a", "edge-1")
@@ -136,7 +136,7 @@ def test_what_a_plane_leaves_out_or_empty_has_the_defaults(spec: dict[str, objec
     [
         ({}, "http://cp-keystone.openstack.svc:5000/v3"),
         ({"mode": "Managed", "namespace": {"name": "identity"}}, "http://cp-keystone.identity.svc:5000/v3"),
-        # What is said to others counts only where the plane's own address does not reach.
+        # The public endpoint is used only where the plane's internal address is unreachable.
         ({"publicEndpoint": "https://k.example.com/v3"}, "http://cp-keystone.openstack.svc:5000/v3"),
         ({"external": {"authURL": "https://old"}}, "http://cp-keystone.openstack.svc:5000/v3"),
         ({"targetClusterRef": {"name": "edge"}, "publicEndpoint": "https://k/v3", "gateway": {"hostname": "g"}},

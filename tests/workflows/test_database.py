@@ -1,4 +1,4 @@
-"""What a MariaDBDatabase is called, granted and delivered, and how its judges answer: pure, in milliseconds."""
+"""Pure tests of a MariaDBDatabase's names, grants, delivery and decisions."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def ordered(ref: OrderRef | None = None, of: ControlPlane | None = None, **spec:
 
 
 class Scene:
-    """What a judge sees, put together piece by piece as a faithful cluster would have it."""
+    """The input of a decision, built object by object as a cluster would hold it."""
 
     def __init__(self, want: Ordered) -> None:
         self.want = want
@@ -184,7 +184,7 @@ def test_the_role_says_exactly_this() -> None:
 
 
 def test_a_schema_is_claimed_by_statements_that_make_no_user() -> None:
-    """With an assignment: OpenBao waits for the rows of a `SELECT`, and a `DO` ends well whatever is in it."""
+    """They use an assignment, because OpenBao waits for the rows of a `SELECT` and a `DO` always succeeds."""
     others = (
         "SET @c5c3 = IF(EXISTS(SELECT 1 FROM information_schema.SCHEMATA"
         " WHERE SCHEMA_NAME='reports' AND SCHEMA_COMMENT<>'u1'), (SELECT 1 UNION ALL SELECT 2), 0)"
@@ -641,7 +641,7 @@ def test_an_authority_is_delivered_under_tls_and_dropped_without_it() -> None:
     decision = delivery.decide_delivery(want, TO, with_ca.model_copy(update={"live": held, "ours": ours}))
     assert decision.fields["secretKeys"][-1] == "ca.crt"
     assert decision.verdict.requeue_after == 3600, "nobody hears when it is renewed"
-    # Off again: ours goes; one that somebody else has put there stays.
+    # Switched off again: ours is removed, a foreign one stays.
     assert len(delivery.decide_delivery(want, TO, parcel(want, live=held, ours=ours)).do) == 1
     assert delivery.decide_delivery(want, TO, parcel(want, live=held)).verdict.status
 

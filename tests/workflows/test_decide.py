@@ -68,7 +68,7 @@ UNLATCH, DETACH, DELETE = (Act.UNLATCH, PROJECT), (Act.DETACH, PROJECT), (Act.DE
 
 
 def says(decision: Decision, reason: str, *do: tuple[Act, str], requeue_after: float | None = 10) -> str:
-    """Asserts what is found, what is to be done, and when to look again; the message."""
+    """Asserts the verdict, the writes and the requeue. Returns the message."""
     verdict = decision.verdict
     assert (verdict.type, verdict.status, verdict.reason) == ("ProjectReady", reason == "ProjectProvisioned", reason)
     assert tuple((write.act, write.name) for write in decision.do) == do
@@ -160,7 +160,7 @@ def test_a_probe_that_found_something_is_asked_anew_after_a_while() -> None:
 
 
 def test_a_probe_whose_find_was_deleted_is_asked_anew() -> None:
-    """K-ORC looks no more then, and the order would wait for ever."""
+    """K-ORC stops retrying then, so the order would wait forever."""
     spent = probe(*stopped("resource has been deleted from OpenStack", "UnrecoverableError"), id_="p-9")
     says(ask(probe=spent), "ProbingForCollision", DROP_PROBE)
     says(ask(probe=probe(*stopped("bad filter"))), "ProbingForCollision")
@@ -349,7 +349,7 @@ def test_a_latch_without_a_resource_is_cleared_only_past_a_probe_younger_than_it
 
 
 def test_a_probe_for_something_else_clears_nothing() -> None:
-    """It is called as the right one is: an order whose name was edited left it."""
+    """The probe has the right object name, but is left from before the order's name was edited."""
     other = probe(*ABSENT, name="older", age=timedelta(minutes=2))
     says(ask(managed(*LATCHED), other), "WaitingForProject", DROP_PROBE)
     says(ask(managed(*LATCHED), probe(*ABSENT, name="older", deleting=True)), "WaitingForProject")
@@ -411,7 +411,7 @@ def test_what_is_going_is_waited_for_and_what_is_gone_is_not() -> None:
 
 
 def test_what_is_going_gets_the_credentials_as_they_are_called_now() -> None:
-    """K-ORC logs in to let go of any object, and would hold it for a cloud that the plane has renamed since."""
+    """K-ORC logs in to release any object, so an outdated cloud name would block the deletion."""
     old, ref = plane(cloudCredentialsRef={"cloudName": "old"}), {"cloudName": "admin"}
     project = korc(AVAILABLE, body=manifests.project(ORDER, old, "billing"), id_="p-1", deleting=True)
     asked = korc(*ABSENT, body=manifests.probe(ORDER, old, "billing"), deleting=True)

@@ -126,7 +126,7 @@ def test_the_document_is_exactly_this() -> None:
     ],
 )
 def test_no_name_escapes_its_quotes(text: str) -> None:
-    """Every free text of the document at once: what a parser reads is what was named, and nothing is added."""
+    """Covers all free-text fields at once. Parsing must return exactly the input."""
     admin = {"cloudCredentialsRef": {"cloudName": text}, "domainName": text}
     weird = over(
         region=text,

@@ -68,7 +68,7 @@ def test_an_unassigned_namespace_is_told_where_and_how() -> None:
 
 
 def test_on_a_target_cluster_a_missing_plane_reads_byte_for_byte_like_an_unassigned_one() -> None:
-    """Whatever the plane says of others, and whether it is ready: nothing of it shows."""
+    """The result reveals neither the plane's other assignments nor its readiness."""
     ref = order(cluster="edge-1")
 
     def read(gate: Gate | None) -> bytes:

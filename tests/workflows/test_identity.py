@@ -1,4 +1,4 @@
-"""Which children stand for another identity: a block that was taken out and put back in before any pass saw it."""
+"""Detects children of a former identity, after a block was removed and re-added between reconciliations."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ ENTRY = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
 USER = account("reader", create=True)
 ASSIGNMENT = f"{P}assign-reader-{eight_hex('reader')}"
 BOUND = {f"{P}user", ASSIGNMENT, f"{P}password-v1"}
-"""What goes with every user that goes."""
+"""The children that are removed with a user."""
 
 
 def spec(entry: Catalog | None, user: Account | None) -> KeystoneServiceSpec:
@@ -32,7 +32,7 @@ def spec(entry: Catalog | None, user: Account | None) -> KeystoneServiceSpec:
 
 
 def there(user: Account = USER, entry: Catalog = ENTRY, **admin: Any) -> Live:
-    """Everything of a registration, done."""
+    """All children of a complete registration."""
     live = Live(plane(**admin))
     reg = live.reg
     imported = manifests.domain(reg, user)
@@ -49,7 +49,7 @@ def there(user: Account = USER, entry: Catalog = ENTRY, **admin: Any) -> Live:
 
 
 def held(user: Account = USER) -> frozenset[str]:
-    """What an order holds that made such an account."""
+    """The claims of an order that created such an account."""
     reg = registration()
     return frozenset({manifests.user_claim(reg, user), manifests.project_claim(reg, user)})
 

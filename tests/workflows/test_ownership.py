@@ -46,7 +46,7 @@ def test_a_same_named_order_elsewhere_owns_other_things() -> None:
 
 
 def test_a_delivered_secret_out_of_a_backup_is_ours_by_its_labels() -> None:
-    """A restored object has no owner references. One that has another controller is somebody else's."""
+    """A restored object has no owner references. An object with another controller is foreign."""
     beside = {key: value for key, value in OURS.items() if not key.endswith("-cluster")}
     marks = MARKS.model_copy(update={"beside": beside, "also": ("Secret/reporting-credentials",)})
     assert marks.own(meta(beside, "reporting-credentials"))

@@ -114,7 +114,7 @@ def test_the_words_of_external_secrets_are_in_every_wait() -> None:
 
 
 def test_a_push_that_was_taken_back_for_want_of_its_source_is_made_anew() -> None:
-    """External Secrets (chart 2.3 on) neither tries again nor hears of the source; its key in OpenBao is gone."""
+    """External Secrets (chart 2.3 on) neither retries nor watches the source. Its key in OpenBao is gone."""
     live = Live()
     whole(live)
     gone = condition("Ready", "False", "SourceDeleted", "source secret deleted", generation=None)
@@ -129,7 +129,7 @@ def test_a_push_that_was_taken_back_for_want_of_its_source_is_made_anew() -> Non
     waits(decided(live))
     live.drop(delivery.push_secret(live.reg, ONE))
     waits(decided(live), (Act.APPLY, PUSH))
-    # Whatever else it says, and even that word on a push that went well, is no reason to take a key out of OpenBao.
+    # No other reason justifies removing a key from OpenBao, nor does this reason on a successful push.
     for status, reason in (("False", "Errored"), ("Unknown", "SourceDeleted")):
         put_push(live, condition("Ready", status, reason, "", generation=None))
         waits(decided(live))
@@ -152,7 +152,7 @@ def test_a_rotated_password_is_pushed_and_fetched_and_the_old_one_never_reads_re
     waits(decided(live, new), (Act.APPLY, SOURCE))
     put_source(live, new)
     waits(decided(live, new), (Act.APPLY, PUSH))
-    # Ready still, of the push before.
+    # Still Ready from the previous push.
     put_push(live, digest=TWO, synced="1-a")
     assert "has not brought" in waits(decided(live, new))
     put_push(live, digest=TWO, synced="1-b")
@@ -210,7 +210,7 @@ def test_objects_of_the_reference_operator_are_taken_as_they_are() -> None:
     put_push(live, labels={})
     put_fetch(live, labels={})
     says(decided(live), "AccountProvisioned")
-    # Whatever has to be written for another reason gets them.
+    # An object gets the labels when it is written for another reason.
     put_push(live, digest=TWO, labels={})
     (written,) = decided(live).do
     assert written.body["metadata"]["labels"] == manifests.labels(live.reg.order)
@@ -219,7 +219,7 @@ def test_objects_of_the_reference_operator_are_taken_as_they_are() -> None:
 @pytest.mark.row("S30")
 @pytest.mark.parametrize("labelled", [True, False], ids=["an earlier release", "the reference operator"])
 def test_owner_references_of_before_are_put_right_by_one_write_each(labelled: bool) -> None:
-    """And by nothing else: other labels would have External Secrets push and fetch all of it again."""
+    """Nothing else changes, because new labels would make External Secrets push and fetch again."""
     live = Live()
     live.reg = live.reg.model_copy(update={"namespace_uid": "n-1"})
     whole(live)
@@ -298,7 +298,7 @@ def test_an_owner_that_is_gone_or_changed_is_a_difference() -> None:
 
 @pytest.mark.row("S12")
 def test_a_strangers_secret_of_the_name_is_not_handed_to_external_secrets() -> None:
-    """It would be taken over without a word, and go with the ExternalSecret."""
+    """It would be adopted silently and deleted with the ExternalSecret."""
     live = Live()
     put_source(live)
     put_push(live)

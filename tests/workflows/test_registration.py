@@ -302,7 +302,7 @@ def block(kind: str) -> str:
 
 
 def is_child(name: str) -> bool:
-    """The name test of a sweep, of what carries the labels."""
+    """The name check that a sweep applies to labelled objects."""
     marks = manifests.marks(order(), "uid")
     return any(marks.sweeps(kind, Meta(name=name, labels=marks.labels)) for kind in ("User", "ExternalSecret"))
 

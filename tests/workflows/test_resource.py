@@ -1,4 +1,4 @@
-"""Whose resource in Keystone a child stands for, through its whole life: K-ORC finds nothing but the order's."""
+"""Throughout a child's life, K-ORC can match only the order's own Keystone resource."""
 
 from __future__ import annotations
 
@@ -251,7 +251,7 @@ def test_a_user_of_another_id_gets_no_role_and_no_password() -> None:
 
 
 def test_an_order_that_adopts_has_the_name_from_the_beginning_and_tries_a_conflict_again() -> None:
-    """K-ORC could not list while Keystone was away, so it tried to create what it was to take over."""
+    """K-ORC could not list while Keystone was down, so it tried to create the resource instead of adopting it."""
     live = with_project_and_password(**{delivery.MAYBE_RECORDED: "true"})
     live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
     create = next(write for write in account_of(live, adopt=True).do if write.kind == "User")

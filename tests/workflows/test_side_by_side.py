@@ -1,4 +1,4 @@
-"""Two blocks of one pass: both run to their ends, and the first failure is what the pass ends with."""
+"""Both blocks of a reconciliation run to completion. The first failure becomes its result."""
 
 from __future__ import annotations
 

@@ -92,7 +92,7 @@ def test_what_never_got_an_id_is_asked_about_by_a_probe_that_stays_meanwhile(kin
     assert (asked.act, asked.name) == (Act.CREATE, f"{name}-probe")
     assert asked.body["spec"] == probe["spec"], "the probe asks for what the child would have become"
     assert asked.body["metadata"]["labels"] == manifests.labels(live.reg.order)
-    # The order may not declare the block any more: the probe is asked all the same, and outlives the sweep till then.
+    # The probe runs even if the block is no longer declared, and is not swept until it has a result.
     live.put(probe, condition("Progressing", "True", "Progressing", "Waiting for Domain/x"), age=timedelta(minutes=1))
     for found in (
         removal(live),
@@ -110,7 +110,7 @@ def test_what_never_got_an_id_is_asked_about_by_a_probe_that_stays_meanwhile(kin
 
 @pytest.mark.row("S29")
 def test_what_a_probe_found_out_before_the_deletion_is_not_believed() -> None:
-    """Keystone was away when it was asked, and a stranger has taken the name since: K-ORC would delete that by name."""
+    """Keystone was down during the probe, and a foreign resource now has the name. K-ORC would delete it by name."""
     live = Live()
     user, probe = manifests.user(live.reg, USER, 1, "1"), manifests.user_probe(live.reg, USER)
     live.put(user, *LATCHED, finalizers=("openstack.k-orc.cloud/user",))
@@ -130,7 +130,7 @@ def test_what_can_be_nobody_elses_goes_without_an_id(kind: str) -> None:
 
 @pytest.mark.parametrize("kind", ["User", "Endpoint", "RoleAssignment"])
 def test_what_korc_would_not_hear_of_is_shown_to_it_before_it_goes(kind: str) -> None:
-    """A backup that keeps an object's status and not its finalizers: deleted so, its resource would be nobody's."""
+    """A restore kept the status but not the finalizers. Deleting the object now would orphan its resource."""
     live = whole()
     body = next(b for b in everything(live.reg, FULL) if b["kind"] == kind and "resource" in b["spec"])
     name, id_ = body["metadata"]["name"], "" if kind == "RoleAssignment" else "x"
@@ -151,7 +151,7 @@ def test_what_korc_would_not_hear_of_is_shown_to_it_before_it_goes(kind: str) ->
 
 @pytest.mark.parametrize("deleting", [False, True])
 def test_anothers_resource_is_let_go_of_before_anything_else(deleting: bool) -> None:
-    """Also when somebody has deleted the child already, and when K-ORC's finalizer is not there to stop anything."""
+    """Even if the child is already being deleted or lacks K-ORC's finalizer."""
     live, name = whole(), f"{P}project"
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=())
     seen = live.seen.model_copy(update={"ids": {"Project": "y"}})
@@ -186,7 +186,7 @@ def test_finalizers_that_a_restore_has_set_are_taken_off_before_the_deletion() -
 
 
 def test_one_that_is_already_going_names_who_has_set_its_finalizer() -> None:
-    """Whether its resource is gone from Keystone is not known, so nobody but a person may take it off."""
+    """The resource may still exist in Keystone, so only a person may remove the finalizer."""
     live, name = whole(), f"{P}project"
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=(f"{GROUP}/project",), deleting=True)
     set_by(live, "Project", name, "velero-server")
@@ -210,7 +210,7 @@ def test_what_is_left_says_whose_turn_it_is() -> None:
 
 
 def pushed(*, seconds: float | None, policy: str = "Delete", message: str = "") -> Live:
-    """A registration whose PushSecret has been on its way out for so long, or is not."""
+    """A registration whose PushSecret is live, or has been terminating for the given time."""
     live = whole()
     push = delivery.push_secret(live.reg, "0" * 64)
     push["spec"]["deletionPolicy"] = policy
@@ -223,7 +223,7 @@ def pushed(*, seconds: float | None, policy: str = "Delete", message: str = "") 
 
 
 def test_what_was_pushed_is_let_go_of_only_when_nobody_can_take_it_back() -> None:
-    """Whatever External Secrets says: a store that is there and lacks its client certificate reads "not found", too."""
+    """External Secrets' message is no proof, because a store without its client certificate is also "not found"."""
     message = 'could not get secrets client for store s: SecretStore: cannot get Secret "tls": not found'
     backup = f"{P}backup"
 
@@ -252,7 +252,7 @@ def test_the_store_is_asked_for_once_external_secrets_has_had_its_time() -> None
 
 @pytest.mark.row("S17")
 def test_without_a_plane_only_what_nobody_can_take_back_is_let_go_of() -> None:
-    """External Secrets takes back the rest by itself, when the order has long been released."""
+    """External Secrets removes the rest itself, even after the order is released."""
 
     def acts(live: Live, *lost: str) -> list[tuple[Act, str, str]]:
         return does(decide_pushed(manifests.marks(live.reg.order, live.reg.uid), live.seen, lost))
