@@ -269,19 +269,30 @@ class Projection:
     async def _claim(self, write: Write) -> None:
         namespace = write.body["metadata"]["namespace"]
         labels = {**self._marks.labels, **write.body["metadata"].get("labels", {})}
-        me, folded = self._ref.workflow_id, write.body.get("folded", write.name)
-        holder = None if folded == write.name else await claims.holder_of_all(self._cluster, namespace, folded)
-        if holder in (None, me):
-            holder = await claims.claim(self._cluster, namespace, write.name, me, labels)
+        me = self._ref.workflow_id
+        holder = await self._rival_of_all_spellings(write) or await claims.claim(
+            self._cluster, namespace, write.name, me, labels
+        )
         if holder is not None:
             self._claims[write.name] = holder
         if holder == me:
             self._log_write("identity claimed", "Lease", namespace, write.name)
 
     async def _read_claim(self, write: Write) -> None:
-        holder = await claims.holder_of(self._cluster, write.body["metadata"]["namespace"], write.name)
+        namespace = write.body["metadata"]["namespace"]
+        holder = await self._rival_of_all_spellings(write) or await claims.holder_of(
+            self._cluster, namespace, write.name
+        )
         if holder is not None:
             self._claims[write.name] = holder
+
+    async def _rival_of_all_spellings(self, write: Write) -> str | None:
+        """Another order whose claim, made by an earlier release, covers every spelling of the name."""
+        folded = write.body.get("folded", write.name)
+        if folded == write.name:
+            return None
+        holder = await claims.holder_of_all(self._cluster, write.body["metadata"]["namespace"], folded)
+        return None if holder == self._ref.workflow_id else holder
 
     async def _create(self, kind: Kind, write: Write) -> None:
         """Creates the object. An existing object of that name is only read, regardless of its owner."""
@@ -387,7 +398,7 @@ class Projection:
 
     def _write_guard(self) -> WriteGuard:
         if self._guard is None:
-            raise ValueError("only a step that has a pen writes")
+            raise ValueError("only a step that has a write guard writes")
         return self._guard
 
     # -- reads --------------------------------------------------------------------------------------------------

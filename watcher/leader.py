@@ -102,7 +102,7 @@ class Leader:
             level = logging.DEBUG if self._trouble else logging.WARNING
             self._trouble = True
             what = f"the Lease {self._namespace}/{NAME} cannot be read or written"
-            _log.log(level, "%s, retrying every few seconds: %s", what, error or "no answer")
+            _log.log(level, "%s, retrying every few seconds: %s", what, str(error) or "no answer")
             return False
         return self._holder == self._identity
 
