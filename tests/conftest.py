@@ -5,6 +5,7 @@ A service that cannot start is a test error, never a skip.
 
 from __future__ import annotations
 
+import gc
 import logging
 import os
 import shutil
@@ -39,6 +40,9 @@ API_PARTS = ("crds", "operator", "controllers-management", "controllers-target",
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Moves the tests that inspect the whole run to the end."""
     items.sort(key=lambda item: item.get_closest_marker("last") is not None)
+    # Modules and tests live until the end, so the garbage collector need not visit them again.
+    gc.collect()
+    gc.freeze()
 
 
 def temporal_program() -> str:

@@ -33,6 +33,7 @@ from workflows.api.kinds import (
 )
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase import delivery, manifests, reasons
+from workflows.mariadbdatabase.kind import KIND
 from workflows.reconcile import conditions
 from workflows.reconcile.delivery import delivered_name
 from workflows.reconcile.order import OrderRef
@@ -237,7 +238,7 @@ class Ordering:
 
     async def report(self, ref: OrderRef, order: OrderSeen, outcome: Outcome, note: str = "") -> None:
         patch = conditions.changes(
-            order.status, order.generation, reasons.CONDITIONS, outcome.verdicts, outcome.fields, note,
+            order.status, order.generation, KIND.condition_types, outcome.verdicts, outcome.fields, note,
             datetime.now(UTC),
         )  # fmt: skip
         if patch is not None:

@@ -32,7 +32,7 @@ from workflows.api.kinds import (
     SECRET,
     SECRET_STORE,
 )
-from workflows.keystoneservice import delivery, manifests, reasons
+from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.kind import KIND
 from workflows.reconcile import conditions
 from workflows.reconcile.concurrency import side_by_side
@@ -253,7 +253,7 @@ class Registered:
     async def report(self, ref: OrderRef, seen: Admitted, outcome: Outcome) -> None:
         order, self._again = seen.order, {verdict.type: verdict.requeue_after for verdict in outcome.verdicts}
         patch = conditions.changes(
-            order.status, order.generation, reasons.CONDITIONS, outcome.verdicts, outcome.fields, order.paused,
+            order.status, order.generation, KIND.condition_types, outcome.verdicts, outcome.fields, order.paused,
             datetime.now(UTC),
         )  # fmt: skip
         if patch is not None:

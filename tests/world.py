@@ -42,6 +42,7 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject.kind import KIND
 from workflows.reconcile import conditions
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.steps import Admitted, Removal, Report, State, StepInput
@@ -296,7 +297,7 @@ class World:
         """Writes the status as the workflow would. Returns None if it is unchanged."""
         order = seen.order
         patch = conditions.changes(
-            order.status, order.generation, reasons.CONDITIONS, outcome.verdicts, outcome.fields, note,
+            order.status, order.generation, KIND.condition_types, outcome.verdicts, outcome.fields, note,
             datetime.now(UTC),
         )  # fmt: skip
         if patch is None:

@@ -37,6 +37,7 @@ from workflows.api.kinds import (
 )
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase import manifests, reasons
+from workflows.mariadbdatabase.kind import KIND
 from workflows.reconcile.delivery import delivered_name
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.steps import State
@@ -95,7 +96,7 @@ async def test_planes_that_issue_nothing_are_refused_on_both_conditions(ordering
     assert await both(ordering, ref) == ("DynamicCredentialsUnavailable", "DynamicCredentialsUnavailable")
     assert {v.requeue_after for v in admitted.refused} == {600}
     assert await ordering.children() == []
-    assert (await ordering.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert (await ordering.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
     assert ordering.vault.calls == []
 
 
@@ -709,7 +710,7 @@ async def test_an_openbao_that_fails_in_teardown_holds_everything(ordering: Orde
         await ordering.torn_down(ref)
     assert await ordering.children() == before
     assert await ordering.secret(ref) is not None
-    assert (await ordering.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert (await ordering.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
     if call == "revoke":
         assert ordering.vault.roles, "the role stays while its leases are not revoked"
     ordering.vault.refuse.clear()
@@ -866,7 +867,7 @@ async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(
 async def test_a_name_too_long_for_a_label_is_released_at_once(ordering: Ordering) -> None:
     ref = OrderRef(kind="MariaDBDatabase", cluster="", namespace=ordering.world.order_ns, name="a" * 64)
     await ordering.plane()
-    short = await ordering.order(finalizers=(manifests.FINALIZER,))
+    short = await ordering.order(finalizers=(KIND.finalizer,))
     await ordering.delete(short)
     inputs = (await ordering.inputs(short)).model_copy(update={"ref": ref})
     assert not (await run(ordering.databases.remove_database, inputs)).left

@@ -7,7 +7,8 @@ import pytest
 from tests.audit import Audit, writes
 from tests.world import TARGET, World, run
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, SECRET
-from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject import reasons
+from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.steps import State
 
 pytestmark = pytest.mark.api
@@ -62,7 +63,7 @@ async def test_a_withdrawn_assignment_freezes_the_order_with_its_project(world: 
     assert await world.reason(ref) == "NamespaceNotAssigned"
     for field in ("projectID", "projectName", "domainName"):
         assert after[field] == before[field]
-    assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert (await world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
     # Deletion does not require the assignment.
     await world.removed(ref)
     assert await world.names() == []
@@ -121,7 +122,7 @@ async def test_an_unready_admin_credential_is_waited_for_past_the_finalizer_and_
     assert ready["reason"] == "WaitingForAdminCredential"
     assert f"{world.plane_ns}/cp" in ready["message"]
     live = await world.live(ref)
-    assert live["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert live["metadata"]["finalizers"] == [KIND.finalizer]
     assert live["status"]["observedGeneration"] == live["metadata"]["generation"]
     assert not {"projectID", "projectName", "domainName"} & set(live["status"])
     assert await world.names() == []

@@ -49,7 +49,7 @@ def inputs(kind: str) -> StepInput:
     return StepInput(ref=ref, order=order, plane=PLANE)
 
 
-class Phase:
+class OrderAndPlane:
     """One order and its current plane."""
 
     def __init__(self, plane: dict[str, Any] | None, *, deleting: bool) -> None:
@@ -107,7 +107,7 @@ _ALLOWED = plane_with(korc={"serviceRegistrations": {"allowedNamespaces": ["team
 
 async def lifted(made: str, plane: dict[str, Any] | None, *, deleting: bool = False) -> None:
     """Uses a step's second attempt, because a removal's first attempt does not read the plane."""
-    cluster = cast(Cluster, Phase(plane, deleting=deleting))
+    cluster = cast(Cluster, OrderAndPlane(plane, deleting=deleting))
     clusters = SimpleNamespace(management=cluster, get=AsyncMock(return_value=cluster))
     environment = ActivityEnvironment()
     environment.info = replace(environment.info, attempt=2)

@@ -18,7 +18,8 @@ from tests.audit import Audit, writes
 from tests.lawless import an_order, without_rules
 from tests.world import REGISTRATIONS, TARGET, World, run
 from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
-from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject import reasons
+from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.steps import State
 
@@ -59,7 +60,7 @@ async def test_longer_names_get_a_reason_and_go_at_once_where_no_rule_stops_them
         assert (await world.conditions(ref))["ProjectReady"]["reason"] == reasons.ERROR
         assert not (await world.live(ref))["metadata"].get("finalizers")
         # If the order has our finalizer anyway, it is released at once.
-        body = {"metadata": {"finalizers": [manifests.FINALIZER]}}
+        body = {"metadata": {"finalizers": [KIND.finalizer]}}
         await world.target.patch(KEYSTONE_PROJECT, world.order_ns, name, body)
         await world.delete(ref)
         assert (await world.torn_down(ref)).left == ()
@@ -86,7 +87,7 @@ async def test_a_cluster_name_too_long_is_said_never_looked_at_again_and_holds_n
         assert await world.reason(ref) == "ClusterNameTooLong"
         assert not (await world.live(ref))["metadata"].get("finalizers")
         assert await audit.asked(world.plane_ns) == []
-        body = {"metadata": {"finalizers": [manifests.FINALIZER]}}
+        body = {"metadata": {"finalizers": [KIND.finalizer]}}
         await world.target.patch(KEYSTONE_PROJECT, world.order_ns, ref.name, body)
         await world.delete(ref)
         assert (await world.torn_down(ref)).left == ()

@@ -21,7 +21,7 @@ from tests.meddled import Call, Meddled
 from tests.runner import Runner
 from tests.world import CRD, REGISTRATIONS, TARGET, World, definition, run, run_attempt, until
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT
-from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.kind import Registry
 from workflows.reconcile.order import OrderRef
@@ -154,7 +154,7 @@ async def test_a_finalizer_never_overwrites_what_another_wrote_meanwhile(world: 
     await run(world.orders.admit, ref)
     meta = (await world.live(ref))["metadata"]
     assert meta["annotations"]["example.org/note"] == "theirs"
-    assert meta["finalizers"] == [manifests.FINALIZER]
+    assert meta["finalizers"] == [KIND.finalizer]
 
 
 # -- status ----------------------------------------------------------------------------------------------------------
@@ -273,7 +273,7 @@ async def test_with_the_control_planes_kind_missing_no_finalizer_is_released(wor
             assert "ControlPlane" in seen.trouble
             assert "CRD" in seen.trouble
             assert seen.refused == ()
-        assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
+        assert (await world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
         assert await world.names() == [world.project_of(ref)]
     finally:
         await _restore(world, live)

@@ -10,7 +10,8 @@ from tests.audit import Audit, writes
 from tests.registered import Registered
 from tests.world import TARGET, World, run
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT
-from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject import reasons
+from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.order import OrderRef
 
 pytestmark = [pytest.mark.api, pytest.mark.row("P16")]
@@ -72,7 +73,7 @@ async def test_a_served_order_is_still_looked_at_but_not_repaired_nor_deleted(wo
     await world.delete(ref)
     inputs = await world.removal(ref)
     assert "c5c3.io/paused" in inputs.order.paused
-    assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert (await world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
     await pause(world, ref, where, None)
     assert (await world.removal(ref)).order.paused == ""
 

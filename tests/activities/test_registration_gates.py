@@ -20,6 +20,7 @@ from tests.runner import Runner
 from tests.world import REGISTRATIONS, run
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, PUSH_SECRET, Kind
 from workflows.keystoneservice import manifests
+from workflows.keystoneservice.kind import KIND
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.steps import State
 
@@ -69,7 +70,7 @@ async def test_a_dangling_plane_is_named_on_declared_blocks_and_heals(registered
     assert f"{registered.world.plane_ns}/cp" in await registered.message(ref, "AccountReady")
     live = await registered.world.live(ref)
     # The finalizer is set before the plane exists, so a deletion always finds every child.
-    assert live["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert live["metadata"]["finalizers"] == [KIND.finalizer]
     assert not {"catalog", "account"} & set(live["status"])
     assert live["status"]["observedGeneration"] == 1
     assert await registered.children() == []
@@ -190,7 +191,7 @@ async def test_a_definition_that_is_missing_releases_no_finalizer(registered: Re
     examined = await run(orders.examine, ref)
     assert examined.plane is None
     assert "could not find the requested resource" in examined.trouble, "the pass ends here, before any removal"
-    assert (await registered.world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert (await registered.world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
 
 
 # -- names that are no label value ------------------------------------------------------------------------------
@@ -237,7 +238,7 @@ async def test_a_name_that_is_no_label_value_is_said_creates_nothing_and_goes_at
     assert not (await registered.world.live(ref))["metadata"].get("finalizers")
     assert await registered.children() == []
     # If the order has our finalizer anyway, it is released at once, with or without a plane.
-    body = {"metadata": {"finalizers": [manifests.FINALIZER]}}
+    body = {"metadata": {"finalizers": [KIND.finalizer]}}
     await registered.admin.patch(KEYSTONE_SERVICE, ref.namespace, ref.name, body)
     await registered.world.delete(ref)
     assert (await registered.torn_down(ref)).left == ()

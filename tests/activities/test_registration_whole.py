@@ -31,6 +31,7 @@ from workflows.api.kinds import (
     SECRET_STORE,
 )
 from workflows.keystoneservice import delivery, manifests, sweep
+from workflows.keystoneservice.kind import KIND
 from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.api
@@ -118,7 +119,7 @@ async def test_deletion_asks_dependents_first_and_waits_for_the_last(registered:
     deleted = [one.resource for one in await audit.asked(registered.world.plane_ns) if one.verb == "delete"]
     assert deleted == ["roleassignments", "roles", "endpoints", "endpoints", "services", "users", "projects", "secrets"]
     assert any("Service" in each and "K-ORC" in each for each in removal.left)
-    assert (await registered.world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert (await registered.world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
     assert len(await registered.leases()) == 3, "nobody else may create what is still going"
     # A child that cannot be deleted holds the order and is named in the status.
     hand, user = registered.hand(ref, "user")
@@ -203,7 +204,7 @@ async def test_with_the_plane_alone_gone_what_was_pushed_is_taken_back(
 async def test_foreign_finalizers_are_never_touched(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready()
-    both = {"metadata": {"finalizers": [manifests.FINALIZER, "example.org/hold"]}}
+    both = {"metadata": {"finalizers": [KIND.finalizer, "example.org/hold"]}}
     await registered.admin.patch(KEYSTONE_SERVICE, ref.namespace, ref.name, both)
     await registered.world.delete(ref)
     async with registered.playing():

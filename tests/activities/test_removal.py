@@ -21,6 +21,7 @@ from tests.runner import Runner
 from tests.world import REGISTRATIONS, TARGET, World, retried, run, until
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
 from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.steps import Removal
@@ -148,7 +149,7 @@ async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(
     assert "K-ORC: " in removal.left[0]
     deleted = [one.name for one in await audit.asked(world.plane_ns) if one.verb == "delete"]
     assert deleted == [world.project_of(ref), world.probe_of(ref)]
-    assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert (await world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
     assert len(await world.leases()) == 1
     # Another controller's finalizer holds it, and the message names the blocker.
     await world.korc.say(
@@ -417,7 +418,7 @@ async def test_a_server_that_does_not_answer_never_looks_like_nothing_left(world
         with pytest.raises(ApplicationError) as caught:
             await run(Runner(Clusters(meddled, REGISTRATIONS)).remove_project, inputs)
         assert not caught.value.non_retryable
-    assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert (await world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
 
 
 async def test_a_removal_writes_nothing_for_an_order_that_is_another_by_now(world: World) -> None:
@@ -436,7 +437,7 @@ async def test_a_removal_writes_nothing_for_an_order_that_is_another_by_now(worl
     # Nor is the new order's finalizer taken.
     await world.inputs(ref)
     await run(world.orders.release, inputs)
-    assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert (await world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
 
 
 async def test_the_children_of_an_order_that_went_unseen_go_unless_another_has_come(world: World) -> None:

@@ -45,10 +45,10 @@ class Limits:
     batch: float
     requests: int
     events: int
-    resync: int = 16
+    resync: int = 12
 
 
-LIMITS = {"project": Limits(1.3, 1.2, 15, 90), "service": Limits(1.15, 1.15, 60, 150)}
+LIMITS = {"project": Limits(1.3, 1.2, 15, 40), "service": Limits(1.15, 1.15, 60, 40)}
 
 
 @dataclass(frozen=True)
@@ -166,7 +166,7 @@ def rows(found: dict[str, Any]) -> list[Row]:
         made.append(Row.counted(what, max(cost["requests"]), limits.requests, max(cost["by_hand"])))
         made.append(Row.counted("API requests with those for the plane and the streams", max(cost["requests_all"])))
         made.append(Row.counted("events in Temporal until it is quiet", max(cost["events"]), limits.events))
-        made.append(Row.counted("events of a pass that changes nothing", max(cost["resync"]), limits.resync))
+        made.append(Row.counted("events of a reconciliation that changes nothing", max(cost["resync"]), limits.resync))
     return made
 
 

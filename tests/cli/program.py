@@ -21,7 +21,7 @@ ROOT = Path(__file__).parents[2]
 
 
 @dataclass(frozen=True)
-class ExplainedCondition:
+class Output:
     """Exit code, stdout and stderr of one run."""
 
     code: int
@@ -41,7 +41,7 @@ class ExplainedCondition:
 
 async def run(
     here: Stack, *words: str, user: str = "admin", columns: int | None = None, page: str = "", **more: str
-) -> ExplainedCondition:
+) -> Output:
     """Runs it against the stack, found by the variables that `python -m deploy.local env` sets. Never on a terminal."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith(("C5C3_", "TEMPORAL_", "COLUMNS"))}
     found = {
@@ -56,7 +56,7 @@ async def run(
         stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
     )  # fmt: skip
     out, err = await asyncio.wait_for(process.communicate(), 120)
-    said = ExplainedCondition(process.returncode or 0, out.decode(), err.decode())
+    said = Output(process.returncode or 0, out.decode(), err.decode())
     assert "\x1b" not in said.out + said.err
     assert "Traceback" not in said.err, said.err
     if pages := os.environ.get("C5C3_CLI_PAGES"):

@@ -23,7 +23,7 @@ from temporalio.service import RPCError, RPCStatusCode
 
 from deploy.local import kube
 from deploy.local.parts import temporal
-from tests.cli.program import ROOT, ExplainedCondition, run
+from tests.cli.program import ROOT, Output, run
 from tests.e2e.stage import LEASES, Object, Order, Stage, unique, until
 from worker.cli.doctor import rights
 
@@ -35,7 +35,7 @@ CREDENTIALS = "keystoneapplicationcredentials.c5c3.io"
 STORES = "secretstores.external-secrets.io"
 
 
-def found(said: ExplainedCondition, *words: str) -> Object:
+def found(said: Output, *words: str) -> Object:
     """The one check whose text has these words."""
     matching = [each for each in said.json["checks"] if all(word in each["text"] for word in words)]
     assert len(matching) == 1, (words, [each["text"] for each in said.json["checks"] if each["state"] != "ok"])
@@ -43,7 +43,7 @@ def found(said: ExplainedCondition, *words: str) -> Object:
     return dict(check)
 
 
-def failed(said: ExplainedCondition) -> list[str]:
+def failed(said: Output) -> list[str]:
     return [each["text"] for each in said.json["checks"] if each["state"] == "fail"]
 
 
@@ -369,7 +369,7 @@ async def test_a_registration_bound_in_one_namespace_is_looked_at_there_alone(re
     inside = real_stack.order(unique("inside"), cluster="target")
     outside = real_stack.order(unique("outside"), cluster="target", namespace="team-b")
 
-    async def doctor(namespaces: str) -> ExplainedCondition:
+    async def doctor(namespaces: str) -> Output:
         token = await kube.call(
             here, "target", "POST", f"/api/v1/namespaces/c5c3-system/serviceaccounts/{edge}/token", {"spec": {}}
         )

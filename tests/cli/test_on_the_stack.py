@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 
 from deploy.local import kube
-from tests.cli.program import ExplainedCondition, run
+from tests.cli.program import Output, run
 from tests.e2e.databases import ORDERS as DATABASES
 from tests.e2e.services import Service, account, catalog
 from tests.e2e.stage import CP, TARGET, Object, Order, Plane, Stage, condition, unique, until
@@ -35,7 +35,7 @@ class Scene:
     service: Service
     database: str
 
-    async def run(self, *words: str, **more: object) -> ExplainedCondition:
+    async def run(self, *words: str, **more: object) -> Output:
         said = await run(self.stage.stack, *words, **more)  # type: ignore[arg-type]
         assert not [secret for secret in self.stage.secrets if secret in said.out + said.err]
         return said

@@ -14,12 +14,9 @@ from types import ModuleType
 
 from tests.docs.pages import ROOT, rows
 from workflows.reconcile import conditions, gates, korc, steps
+from workflows.registry import REGISTRY
 
-KINDS = {
-    "keystoneproject": "KeystoneProject",
-    "keystoneservice": "KeystoneService",
-    "mariadbdatabase": "MariaDBDatabase",
-}
+KINDS = {kind.name.lower(): kind.name for kind in REGISTRY}
 NOT_A_CONDITION = {"ScheduledRotationDeferred"}
 """The one event."""
 NEVER = {("KeystoneService", "ClusterNameTooLong"), ("MariaDBDatabase", "TransportErrorRetryFailed")}
@@ -28,7 +25,7 @@ NEVER = {("KeystoneService", "ClusterNameTooLong"), ("MariaDBDatabase", "Transpo
 The management cluster has no name, and only K-ORC children have connection failures to clear.
 """
 
-ExplainedCondition = set[tuple[str, str, str]]
+Reasons = set[tuple[str, str, str]]
 """(kind, condition, reason)"""
 
 
@@ -74,16 +71,26 @@ def _named(node: ast.AST, of_the_kind: dict[str, str]) -> set[str]:
     }
 
 
-def written() -> ExplainedCondition:
-    said: ExplainedCondition = set()
+def written() -> Reasons:
+    said: Reasons = set()
     answers = _gates()
     for kind, name in KINDS.items():
         reasons = importlib.import_module(f"workflows.{kind}.reasons")
-        of_the_kind = {key: value for key, value in constants(reasons).items() if value in reasons.CONDITIONS}
+        of_the_kind = {
+            key: value for key, value in constants(reasons).items() if value in REGISTRY[name].condition_types
+        }
         known = {key: value for key, value in constants(reasons).items() if key not in of_the_kind}
-        for condition in reasons.CONDITIONS:
-            # `activities.orders` checks these two gates for every order.
-            said |= {(name, condition, reason) for gate in ("cluster_name", "order_name") for reason in answers[gate]}
+        for condition in REGISTRY[name].condition_types:
+            # `activities.orders` checks the first two gates for every order.
+            asked = (
+                "cluster_name",
+                "order_name",
+                *(each.__name__ for each in (REGISTRY[name].consent, *REGISTRY[name].gates)),
+            )
+            said.add((name, condition, steps.TRANSPORT_RETRY_FAILED))
+            said |= {(name, condition, reason) for gate in asked for reason in answers.get(gate, ())}
+        holds = (each.hold for each in REGISTRY.references if each.target.kind == name)
+        said |= {(name, REGISTRY[name].condition_types[0], reason) for reason in holds}
         for tree in sources(kind):
             shared = _shared(tree)
             for node in ast.walk(tree):
@@ -94,11 +101,11 @@ def written() -> ExplainedCondition:
                     found = {known[node.attr]}
                 elif node.value.id == "korc" and node.attr == "classify_wait":
                     found = {reason for _, reason in korc._CLASSES}
-                elif node.attr == "trouble_verdict":  # reports a connection failure that could not be cleared
-                    found = {steps.TRANSPORT_RETRY_FAILED}
                 elif node.value.id in shared:  # a gate's answer goes on every condition
                     said |= {
-                        (name, each, reason) for each in reasons.CONDITIONS for reason in answers.get(node.attr, ())
+                        (name, each, reason)
+                        for each in REGISTRY[name].condition_types
+                        for reason in answers.get(node.attr, ())
                     }
                 if found:
                     said |= {(name, condition, each) for condition in around(node, of_the_kind) for each in found}
@@ -115,7 +122,7 @@ def _shared(tree: ast.Module) -> set[str]:
 def _gates() -> dict[str, set[str]]:
     """The reasons that each function of the shared gates may answer with."""
     names, found = constants(gates), dict[str, set[str]]()
-    for function in ast.parse((ROOT / "workflows" / "scaffold" / "gates.py").read_text()).body:
+    for function in ast.parse((ROOT / "workflows" / "reconcile" / "gates.py").read_text()).body:
         if not isinstance(function, ast.FunctionDef):
             continue
         used = [node.id for node in ast.walk(function) if isinstance(node, ast.Name)]
@@ -127,8 +134,8 @@ def _gates() -> dict[str, set[str]]:
 def documented() -> dict[tuple[str, str, str], list[str]]:
     """The rows of docs/reasons.md, by what they are about."""
     owners: dict[str, set[str]] = {}
-    for kind, name in KINDS.items():
-        owners |= {each: {name} for each in importlib.import_module(f"workflows.{kind}.reasons").CONDITIONS}
+    for name in KINDS.values():
+        owners |= {each: {name} for each in REGISTRY[name].condition_types}
     owners["Ready"] = set(KINDS.values())
     found: dict[tuple[str, str, str], list[str]] = {}
     for section in re.split(r"^### ", (ROOT / "docs" / "reasons.md").read_text(), flags=re.M)[1:]:
@@ -154,7 +161,9 @@ def test_every_constant_of_a_kind_is_used() -> None:
     for kind, name in KINDS.items():
         module = importlib.import_module(f"workflows.{kind}.reasons")
         unused = {
-            each for each in constants(module).values() if each not in module.CONDITIONS and (name, each) not in said
+            each
+            for each in constants(module).values()
+            if each not in REGISTRY[name].condition_types and (name, each) not in said
         }
         assert unused == set()
 

@@ -33,18 +33,15 @@ async def page(stage: Stage, workflow_id: str) -> str:
 
 
 @pytest.mark.row("T08")
-async def test_a_reconciliation_over_a_service_shows_its_two_blocks_side_by_side(
+async def test_the_timeline_of_a_new_service_shows_every_step(
     real_stack: Stage, register: Register, tmp_path: Path
 ) -> None:
-    """Both blocks are edited at once, so the reconciliation has work in each."""
     order = register("registry", catalog=catalog("public"), account=lambda name: account(name, "reader"))
     await order.place()
     await order.is_ready()
-    await order.edit(catalog=catalog("public", "internal"), account=account(order.name, "reader", "member"))
-    await order.is_ready()
     async with browser.opened() as window:
         where = await page(real_stack, order.workflow_id)
-        words = ("provision the catalog", "provision the account", "publish the account")
+        words = ("admit", "provision the catalog", "provision the account", "publish the account", "report")
         await window.shows(f"{where}/timeline", *words)
         await window.picture(images(tmp_path) / "temporal-service.png")
 

@@ -15,7 +15,8 @@ from tests.product import Product
 from tests.runner import Runner
 from tests.world import REGISTRATIONS, World, run
 from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject import reasons
+from workflows.keystoneproject.kind import KIND
 
 pytestmark = [pytest.mark.api, pytest.mark.row("S18")]
 
@@ -24,7 +25,7 @@ HOLD = "example.org/audit-hold"
 
 async def test_a_label_written_between_our_read_and_our_write_survives(world: World) -> None:
     await world.plane()
-    ref = await world.order(finalizers=(HOLD, manifests.FINALIZER, "example.org/second"))
+    ref = await world.order(finalizers=(HOLD, KIND.finalizer, "example.org/second"))
     await world.delete(ref)
     task = await world.removal(ref)
     meddled = Meddled(world.clusters.management)
@@ -57,7 +58,7 @@ async def test_the_run_ends_and_does_not_tear_down_again_while_another_holds_the
     async with world.korc.playing():
         ref = await world.order(finalizers=(HOLD,))
         live = await product.reads(ref, reasons.PROVISIONED)
-        assert live["metadata"]["finalizers"] == [HOLD, manifests.FINALIZER]
+        assert live["metadata"]["finalizers"] == [HOLD, KIND.finalizer]
         await world.delete(ref)
         await product.closed(ref)
     assert (await world.live(ref))["metadata"]["finalizers"] == [HOLD]

@@ -10,7 +10,8 @@ from tests.audit import Audit
 from tests.product import Product
 from tests.world import NAMESPACE, until
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT
-from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject import reasons
+from workflows.keystoneproject.kind import KIND
 
 pytestmark = pytest.mark.api
 
@@ -39,7 +40,7 @@ async def test_a_plane_whose_credential_is_not_ready_is_patient_until_the_childr
     await until(deleting)
     await until(said)  # once the step stops waiting for K-ORC
     live = await world.live(ref)
-    assert live["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert live["metadata"]["finalizers"] == [KIND.finalizer]
     ready = (await world.conditions(ref))["Ready"]
     assert world.project_of(ref) in ready["message"]
     await world.korc.let_go(world.project_of(ref))

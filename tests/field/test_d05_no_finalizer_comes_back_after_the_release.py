@@ -19,7 +19,7 @@ pytestmark = pytest.mark.api
 HOLD = "example.org/hold"
 
 
-async def test_late_an_event_of_a_released_order_changes_nothing(product: Product) -> None:
+async def test_late_event_of_a_released_order_changes_nothing(product: Product) -> None:
     world = product.world
     await world.plane()
     async with world.korc.playing():

@@ -10,7 +10,8 @@ from deploy.local.part import Stack
 from tests.meddled import Call, Meddled, lost
 from tests.product import Product, alone
 from tests.world import World, made, retried
-from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject import reasons
+from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.steps import StepInput
 
@@ -26,7 +27,7 @@ async def one_of_everything(world: World, ref: OrderRef) -> None:
     assert await world.names() == [world.project_of(ref)]
     assert len(await world.leases()) == 1
     live = await world.live(ref)
-    assert live["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert live["metadata"]["finalizers"] == [KIND.finalizer]
     assert live["status"]["projectID"] == world.korc.keystone[ref.name]
     assert [c["status"] for c in live["status"]["conditions"]] == ["True", "True"]
     assert list(world.korc.keystone) == [ref.name]
@@ -109,7 +110,7 @@ async def test_the_worker_is_killed_between_the_project_and_the_status(product: 
     await world.plane()
     ref = await world.order()
     await world.korc.there(world.probe_of(ref))
-    assert (await world.live(ref))["metadata"]["finalizers"] == [manifests.FINALIZER]
+    assert (await world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
     await world.korc.absent(world.probe_of(ref))
     first = await world.korc.there(world.project_of(ref), 30)
     await product.kill("worker")

@@ -10,7 +10,8 @@ from typing import Any
 from activities.runner import CheckResult, StepRunner
 from tests.flows.world import Dictated, World, found, raised
 from workflows.api.kinds import MARIADB_DATABASE
-from workflows.mariadbdatabase import delivery, manifests, reasons
+from workflows.mariadbdatabase import delivery, reasons
+from workflows.mariadbdatabase.kind import KIND
 from workflows.reconcile.steps import Removal, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
@@ -33,7 +34,7 @@ class DatabaseWorld(World):
     """One order. `database` and `parcel` are the next results of its steps."""
 
     order_kind = MARIADB_DATABASE
-    finalizer = manifests.FINALIZER
+    finalizer = KIND.finalizer
     steps = ("provision_database", "deliver_database", "remove_database")
     gated_by = "DBCredentialsReady"
 
@@ -50,7 +51,7 @@ class DatabaseWorld(World):
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        return tuple(self.condition(type_).get("reason", "") for type_ in reasons.CONDITIONS)
+        return tuple(self.condition(type_).get("reason", "") for type_ in KIND.condition_types)
 
     def kind(self) -> StepRunner:
         return FakeDatabase(self)

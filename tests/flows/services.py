@@ -13,7 +13,8 @@ from activities.errors import at_boundary
 from activities.runner import CheckResult, StepRunner
 from tests.flows.world import Dictated, World, found
 from workflows.api.kinds import KEYSTONE_SERVICE
-from workflows.keystoneservice import gates, manifests, reasons
+from workflows.keystoneservice import gates, reasons
+from workflows.keystoneservice.kind import KIND
 from workflows.reconcile.steps import Removal, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
@@ -38,7 +39,7 @@ class ServiceWorld(World):
     """One registration. `catalog`, `account` and `published` are the next results of its steps."""
 
     order_kind = KEYSTONE_SERVICE
-    finalizer = manifests.FINALIZER
+    finalizer = KIND.finalizer
     steps = ("provision_catalog", "provision_account", "publish_account", "nudge_account", "remove_registration")
 
     def __init__(self, name: str, *blocks: str) -> None:
@@ -71,7 +72,7 @@ class ServiceWorld(World):
 
     @property
     def reasons(self) -> tuple[str, ...]:
-        return tuple(self.condition(type_).get("reason", "") for type_ in reasons.CONDITIONS)
+        return tuple(self.condition(type_).get("reason", "") for type_ in KIND.condition_types)
 
     def kind(self) -> StepRunner:
         return FakeService(self)

@@ -13,7 +13,8 @@ from tests.flows.conftest import Serve
 from tests.flows.flow import until
 from tests.flows.world import Stop, World, waiting
 from workflows.api.controlplane import PAUSED
-from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject import reasons
+from workflows.keystoneproject.kind import KIND
 from workflows.reconcile import search, steps
 from workflows.reconcile.steps import StepInput
 from workflows.reconcile.verdict import Decision, Outcome, Verdict
@@ -28,7 +29,7 @@ async def test_a_new_order_becomes_ready_in_one_step(serve: Serve) -> None:
         assert world.calls == ["admit"]
         assert world.home.writes == ["update keystoneprojects", "patch keystoneprojects"]
         assert world.live is not None
-        assert world.live["metadata"]["finalizers"] == [manifests.FINALIZER]
+        assert world.live["metadata"]["finalizers"] == [KIND.finalizer]
         assert world.live["status"] == {
             "observedGeneration": 1,
             "projectID": "id-1",
@@ -242,7 +243,7 @@ async def test_an_unreadable_plane_is_told_in_ready_and_keeps_the_conditions(ser
         assert world.condition("Ready")["status"] == "False"
         assert "reading ControlPlane: 403 Forbidden" in world.condition("Ready")["message"]
         assert world.live is not None
-        assert world.live["metadata"]["finalizers"] == [manifests.FINALIZER]
+        assert world.live["metadata"]["finalizers"] == [KIND.finalizer]
 
 
 async def test_a_gate_reads_on_the_condition_and_creates_nothing(serve: Serve) -> None:
@@ -270,7 +271,7 @@ async def test_what_a_step_does_not_say_is_kept(serve: Serve) -> None:
         assert world.condition("ProjectReady")["reason"] == "NamespaceNotAssigned"
         assert world.live is not None
         assert world.live["status"]["projectID"] == "id-1"
-        assert world.live["metadata"]["finalizers"] == [manifests.FINALIZER]
+        assert world.live["metadata"]["finalizers"] == [KIND.finalizer]
         assert world.count("provision_project") == 1
 
 

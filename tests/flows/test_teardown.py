@@ -21,7 +21,8 @@ from tests.flows.world import Stop, World
 from tests.upgrades.releases import UnguardedTeardown
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject import reasons
+from workflows.keystoneproject.kind import KIND
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.reconcile import search, steps
 from workflows.reconcile.run_state import RunState
@@ -135,7 +136,7 @@ async def test_one_that_comes_after_an_order_that_went_so_keeps_its_children(ser
 
 async def test_other_finalizers_stay_and_the_teardown_is_not_done_twice(serve: Serve) -> None:
     world = World("held-by-others")
-    world.touch(finalizers=["example.org/hold", manifests.FINALIZER, "example.org/other"])
+    world.touch(finalizers=["example.org/hold", KIND.finalizer, "example.org/other"])
     async with serve(world) as flow:
         world.delete()
         await flow.send_signal(run_state=RunState())
@@ -210,7 +211,7 @@ async def test_trouble_holds_the_finalizer_and_is_told(serve: Serve) -> None:
         await flow.settled()
         assert "no right to delete it" in world.condition("Ready")["message"]
         assert world.live is not None
-        assert manifests.FINALIZER in world.live["metadata"]["finalizers"]
+        assert KIND.finalizer in world.live["metadata"]["finalizers"]
         world.remove = Removal()
         await flow.pass_time(seconds=15)
         await flow.ended()

@@ -18,7 +18,8 @@ from activities.errors import ClusterError, Conflict, at_boundary
 from activities.orders import Orders
 from activities.runner import CheckResult, StepRunner
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, Kind
-from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject import reasons
+from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.steps import Removal, StepInput
 from workflows.reconcile.verdict import Decision, Outcome, Verdict
@@ -95,7 +96,7 @@ class World:
     """One order and its surroundings. The workflow sees changed attributes in its next step."""
 
     order_kind: ClassVar[Kind] = KEYSTONE_PROJECT
-    finalizer: ClassVar[str] = manifests.FINALIZER
+    finalizer: ClassVar[str] = KIND.finalizer
     steps: ClassVar[tuple[str, ...]] = ("provision_project", "remove_project")
     """The names of the kind's own steps."""
 

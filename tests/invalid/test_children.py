@@ -8,7 +8,7 @@ import pytest
 
 from tests.invalid.api import Api, plural_path
 from tests.workflows.test_registration import FULL, everything, registration
-from workflows.keystoneservice import sweep
+from workflows.keystoneservice.kind import KIND
 from workflows.keystoneservice.manifests import Body, Registration
 
 ELSEWHERE = {
@@ -16,7 +16,10 @@ ELSEWHERE = {
     "PushSecret": ("external-secrets.io/v1alpha1", "pushsecrets"),
     "ExternalSecret": ("external-secrets.io/v1", "externalsecrets"),
 }
-KORC = {kind: ("openstack.k-orc.cloud/v1alpha1", f"{kind.lower()}s") for kind in sweep.BESIDE_THE_PLANE}
+KORC = {
+    kind: ("openstack.k-orc.cloud/v1alpha1", f"{kind.lower()}s")
+    for kind in [each.resource.kind for each in KIND.children if "k-orc" in each.resource.group]
+}
 KINDS = {**ELSEWHERE, **KORC}
 
 

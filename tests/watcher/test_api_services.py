@@ -28,6 +28,7 @@ from watcher.workqueue import Rates
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, KINDS, KORC_PROJECT, KORC_USER, PUSH_SECRET, SECRET
 from workflows.keystoneservice import delivery, sweep
+from workflows.keystoneservice.kind import KIND
 from workflows.keystoneservice.manifests import GENERATION, Registration, prefix
 from workflows.reconcile.order import OrderRef
 
@@ -112,7 +113,7 @@ async def test_each_source_wakes_exactly_its_registrations(
 
         made = [await services.make(body) for body in services.children(order)]
         kinds = {child["kind"] for child in made}
-        assert kinds == {*sweep.BESIDE_THE_PLANE, *sweep.BESIDE_THE_ORDER, sweep.SECRETS}
+        assert kinds == {each.resource.kind for each in KIND.children}
         assert await quiet(signaller) == [], "what it made itself"
         first = {child["kind"]: child for child in reversed(made)}
         secrets = [child for child in made if child["kind"] == "Secret"]

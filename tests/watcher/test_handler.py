@@ -67,7 +67,7 @@ def house() -> House:
     return house
 
 
-def test_an_order_is_its_own_an_event_on_its_own_cluster(house: House) -> None:
+def test_an_order_is_its_own_event_on_its_own_cluster(house: House) -> None:
     house.handler(KEYSTONE_PROJECT, "edge-1").on_event("MODIFIED", order(generation=2))
     assert house.changed() == {ref(cluster="edge-1")}
 

@@ -20,7 +20,8 @@ from workflows.api.kinds import (
     VAULT_DYNAMIC_SECRET,
     Kind,
 )
-from workflows.mariadbdatabase import manifests, removal
+from workflows.mariadbdatabase import removal
+from workflows.mariadbdatabase.kind import KIND
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
@@ -183,7 +184,7 @@ def test_what_is_well_again_is_nothing_to_a_ready_order(house: House) -> None:
 def test_every_kind_that_is_taken_back_is_watched() -> None:
     kinds = {kind.kind for kind in (*AT_HOME, DATABASE)}
     assert set(removal.KINDS) <= kinds
-    assert manifests.FINALIZER == "c5c3.io/mariadbdatabase-teardown"
+    assert KIND.finalizer == "c5c3.io/mariadbdatabase-teardown"
 
 
 def test_a_plane_that_cannot_be_read_places_nothing(house: House) -> None:

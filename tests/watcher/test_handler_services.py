@@ -23,8 +23,9 @@ from workflows.api.kinds import (
     SECRET,
     Kind,
 )
-from workflows.keystoneservice import delivery, sweep
-from workflows.keystoneservice.manifests import FINALIZER, GENERATION, prefix, role_slug
+from workflows.keystoneservice import delivery
+from workflows.keystoneservice.kind import KIND
+from workflows.keystoneservice.manifests import GENERATION, prefix, role_slug
 from workflows.registry import REGISTRY
 
 KORC = (
@@ -61,7 +62,7 @@ def test_each_kind_is_one_stream_and_each_kind_of_order_is_heard() -> None:
     kinds = [source.kind for source in sources_of(REGISTRY)]
     assert len(kinds) == len(set(kinds))
     assert {source.kind for source in sources_of(REGISTRY) if source.is_order} == set(REGISTRY.resources.values())
-    children = {*sweep.BESIDE_THE_PLANE, *sweep.BESIDE_THE_ORDER, sweep.SECRETS}
+    children = {each.resource.kind for each in KIND.children}
     assert children <= {kind.kind for kind in kinds}
 
 
@@ -82,14 +83,16 @@ def test_of_secrets_only_the_metadata_is_heard() -> None:
 
 
 @pytest.mark.row("S21")
-def test_a_registration_is_its_own_an_event(house: House) -> None:
+def test_a_registration_is_its_own_event(house: House) -> None:
     house.handler(KEYSTONE_SERVICE).on_event("MODIFIED", order("images", generation=2))
     assert house.changed() == {service()}
-    house.handler(KEYSTONE_SERVICE).on_event("MODIFIED", ready(order("images", generation=2, finalizers=[FINALIZER])))
+    house.handler(KEYSTONE_SERVICE).on_event(
+        "MODIFIED", ready(order("images", generation=2, finalizers=[KIND.finalizer]))
+    )
     assert house.changed() == set()
     assert not house.index.is_ready(service()), "it was Ready before the edit"
     house.handler(KEYSTONE_SERVICE).on_event(
-        "MODIFIED", order("images", deletionTimestamp=DELETING, finalizers=[FINALIZER])
+        "MODIFIED", order("images", deletionTimestamp=DELETING, finalizers=[KIND.finalizer])
     )
     assert service() in house.index, "its teardown is started if need be"
 
@@ -385,7 +388,7 @@ def test_a_secret_that_is_written_or_deleted_is_never_nothing(house: House) -> N
     "spec", [{"refreshInterval": "0" * 5000 + "1h"}, {"refreshInterval": "1" * 5000}, {"refreshInterval": {"a": [1]}}]
 )
 @pytest.mark.parametrize("kind", DELIVERY, ids=lambda kind: kind.kind)
-def test_one_object_that_is_odd_takes_no_others_an_event_along(house: House, kind: Kind, spec: Object) -> None:
+def test_one_object_that_is_odd_takes_no_others_event_along(house: House, kind: Kind, spec: Object) -> None:
     """A duration may have any number of leading zeros."""
     odd = {**part("odd", of=service("nobody"), namespace="team-a"), "spec": spec}
     mine = part("mine", of=service(), namespace="team-a")

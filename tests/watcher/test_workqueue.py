@@ -36,7 +36,7 @@ async def tower(request: pytest.FixtureRequest) -> AsyncIterator[Tower]:
 
 
 @pytest.mark.row("T13")
-async def test_the_first_an_event_signals_at_once_and_a_storm_folds(tower: Tower) -> None:
+async def test_the_first_event_signals_at_once_and_a_storm_folds(tower: Tower) -> None:
     began = time.monotonic()
     tower.queue.enqueue([ref()])
     await until(lambda: tower.signaller.signals)
@@ -53,7 +53,7 @@ async def test_the_first_an_event_signals_at_once_and_a_storm_folds(tower: Tower
 
 
 @pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.4)], indirect=True)
-async def test_an_event_of_a_child_folds_for_longer_and_other_an_event_does_not_wait_for_it(tower: Tower) -> None:
+async def test_an_event_of_a_child_folds_for_longer_and_other_event_does_not_wait_for_it(tower: Tower) -> None:
     began = time.monotonic()
     tower.queue.enqueue([ref()], of_child=True)
     await until(lambda: len(tower.signaller.signals) == 1)
@@ -73,7 +73,7 @@ async def test_an_event_of_a_child_folds_for_longer_and_other_an_event_does_not_
 
 
 @pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.3)], indirect=True)
-async def test_minor_an_event_are_forgotten_if_the_order_is_ready_by_then(tower: Tower) -> None:
+async def test_irrelevant_events_are_forgotten_if_the_order_is_ready_by_then(tower: Tower) -> None:
     tower.queue.enqueue([ref(), ref("slow"), ref("both")])
     await until(lambda: len(tower.signaller.signals) == 3)
     tower.queue.enqueue([ref(), ref("slow"), ref("both")], of_child=True, irrelevant_when_ready=True)
@@ -97,7 +97,7 @@ async def test_what_is_well_by_then_is_nothing_to_an_order_that_is_ready(tower: 
 
 
 @pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.05, hold=2.0)], indirect=True)
-async def test_an_event_of_children_wait_until_something_was_said_of_their_order(tower: Tower) -> None:
+async def test_events_of_children_wait_until_something_was_said_of_their_order(tower: Tower) -> None:
     """The running reconciliation already watches the children. A signal would force a second one."""
     plane, began = ("openstack", "cp"), time.monotonic()
     names = ("reporting", "waits", "silent", "edited")
@@ -232,7 +232,7 @@ async def test_a_cold_start_signals_the_unconverged_first_and_the_rest_gently(to
 
 
 @pytest.mark.parametrize("tower", [Rates(cold=20)], indirect=True)
-async def test_a_first_lists_signal_is_owed_whatever_minor_an_event_are_forgotten_meanwhile(tower: Tower) -> None:
+async def test_a_first_lists_signal_is_owed_whatever_irrelevant_events_are_forgotten_meanwhile(tower: Tower) -> None:
     """The irrelevant event's object may be healthy, but changes made while no watcher ran are unknown."""
     orders = [ref(f"o{n}") for n in range(4)]
     for each in orders:

@@ -9,6 +9,7 @@ import pytest
 
 from tests.workflows.things import order, plane
 from workflows.keystoneproject import manifests
+from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.naming import child_prefix, claim_name, keystone_name_key, ownership_labels
 from workflows.reconcile.order import OrderRef
 
@@ -29,7 +30,7 @@ def test_the_prefix_is_name_hash_and_segment() -> None:
 def test_the_children_of_a_project() -> None:
     assert manifests.project_name(order()) == "reporting-fa5e0ba7-project-project"
     assert manifests.probe_name(order()) == "reporting-fa5e0ba7-project-project-probe"
-    assert manifests.FINALIZER == "c5c3.io/keystoneproject-teardown"
+    assert KIND.finalizer == "c5c3.io/keystoneproject-teardown"
 
 
 def test_no_child_name_is_too_long_for_an_object() -> None:

@@ -13,6 +13,7 @@ from workflows.api.keystoneservice import Account, Catalog, Endpoint, KeystoneSe
 from workflows.api.meta import Meta
 from workflows.keystoneproject import manifests as projects
 from workflows.keystoneservice import delivery, manifests, sweep
+from workflows.keystoneservice.kind import KIND
 from workflows.keystoneservice.manifests import Registration
 from workflows.reconcile.order import OrderRef
 
@@ -79,7 +80,7 @@ def test_the_prefix_hashes_namespace_and_name() -> None:
     assert manifests.prefix(order()) == P
     assert manifests.prefix(order(namespace="team-b")) == f"images-{eight_hex('team-b/images')}-registration-"
     assert manifests.prefix(order("a.b")) == f"a.b-{eight_hex('team-a/a.b')}-registration-"
-    assert manifests.FINALIZER == "c5c3.io/keystoneservice-teardown"
+    assert KIND.finalizer == "c5c3.io/keystoneservice-teardown"
 
 
 @pytest.mark.row("S09")
@@ -154,7 +155,11 @@ def test_marks_are_both_labels_and_beside_the_order_the_owner_too() -> None:
 
 @pytest.mark.row("S23")
 def test_imports_have_the_admin_credential_and_managed_children_the_password_cloud() -> None:
-    korc = [c for c in everything(registration(), FULL) if c["kind"] in sweep.BESIDE_THE_PLANE]
+    korc = [
+        c
+        for c in everything(registration(), FULL)
+        if c["kind"] in [each.resource.kind for each in KIND.children if "k-orc" in each.resource.group]
+    ]
     policies = {(c["kind"], c["spec"]["managementPolicy"]) for c in korc}
     assert len(policies) == 10
     for child in korc:
@@ -345,7 +350,7 @@ def test_names_of_others_are_never_swept() -> None:
 
 
 def test_dependents_go_first() -> None:
-    kinds = (*sweep.BESIDE_THE_PLANE, *sweep.BESIDE_THE_ORDER, sweep.SECRETS)
+    kinds = tuple(dict.fromkeys(each.resource.kind for each in KIND.children))
     assert kinds == ("RoleAssignment", "Role", "Endpoint", "Service", "User", "Project", "Domain",
                      "PushSecret", "ExternalSecret", "Secret")  # fmt: skip
     for block_kinds in sweep.KINDS.values():

@@ -13,11 +13,12 @@ from tests.workflows.things import ABSENT, AVAILABLE, NOW, REFUSED, condition, p
 from workflows.api.keystoneservice import Account, Catalog
 from workflows.api.korc import GROUP
 from workflows.keystoneservice import delivery, manifests, sweep
+from workflows.keystoneservice.kind import KIND
 from workflows.reconcile.child import key
 from workflows.reconcile.removal import Removing, decide_pushed, decide_removal, held_pushes
 from workflows.reconcile.verdict import Act
 
-KINDS = (*sweep.BESIDE_THE_PLANE, *sweep.BESIDE_THE_ORDER, sweep.SECRETS)
+KINDS = tuple(dict.fromkeys(each.resource.kind for each in KIND.children))
 ENTRY, USER = FULL
 LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
 

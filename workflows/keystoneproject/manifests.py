@@ -10,12 +10,11 @@ from typing import Any
 from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneproject import KeystoneProjectStatus
 from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
-from workflows.reconcile.order import OrderRef, finalizer
+from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.steps import OrderSeen
 
 SEGMENT = "project"
-FINALIZER = finalizer("KeystoneProject")
 
 
 def prefix(order: OrderRef) -> str:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 PROJECT_READY = "ProjectReady"
-CONDITIONS = (PROJECT_READY,)
-"""The kind's sub-conditions, in display order."""
 
 PROVISIONED = "ProjectProvisioned"
 COLLISION = "ProjectCollision"

@@ -16,10 +16,9 @@ from workflows.api.keystoneservice import Account, Catalog, Endpoint
 from workflows.api.meta import Model
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.naming import claim_name, keystone_name_key
-from workflows.reconcile.order import OrderRef, finalizer
+from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks, owners
 
-FINALIZER = finalizer("KeystoneService")
 GENERATION = "cobaltcore.c5c3.io/password-generation"
 """Annotation of the managed User. Emptying it requests a new password."""
 

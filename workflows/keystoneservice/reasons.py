@@ -4,8 +4,6 @@ from __future__ import annotations
 
 CATALOG_READY = "CatalogReady"
 ACCOUNT_READY = "AccountReady"
-CONDITIONS = (CATALOG_READY, ACCOUNT_READY)
-"""The kind's sub-conditions, in display order."""
 
 # Either block
 NAMESPACE_NOT_ALLOWED = "NamespaceNotAllowed"

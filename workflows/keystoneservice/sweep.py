@@ -9,9 +9,6 @@ from workflows.keystoneservice.delivery import backup_name, consumer_name, sourc
 from workflows.keystoneservice.manifests import password_prefix, prefix, role_slug, roles
 from workflows.reconcile.order import OrderRef
 
-BESIDE_THE_PLANE = ("RoleAssignment", "Role", "Endpoint", "Service", "User", "Project", "Domain")
-"""K-ORC's kinds, dependents first. Its finalizers would enforce this order too, with a failed attempt for each."""
-
 BESIDE_THE_ORDER = ("PushSecret", "ExternalSecret")
 SECRETS = "Secret"
 """Removed last: in the order's namespace, and then in the plane's if that differs."""

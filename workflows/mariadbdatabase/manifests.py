@@ -17,12 +17,11 @@ from workflows.mariadbdatabase.schema import Role
 from workflows.reconcile.delivery import delivered_secret, delivering_marks
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
-from workflows.reconcile.order import OrderRef, finalizer
+from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.steps import OrderSeen
 
 SEGMENT = "database"
-FINALIZER = finalizer("MariaDBDatabase")
 
 ENGINE = "database/mariadb"
 """The mount of OpenBao's database engine."""

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 DATABASE_READY = "DatabaseReady"
 DELIVERY_READY = "DeliveryReady"
-CONDITIONS = (DATABASE_READY, DELIVERY_READY)
-"""The kind's sub-conditions, in display order."""
 
 # Either condition
 DYNAMIC_UNAVAILABLE = "DynamicCredentialsUnavailable"

@@ -339,7 +339,7 @@ class Run:
     def _measure(self, begun: datetime, result: str) -> None:
         """Records a reconciliation's duration, including the waits for a worker. A replay records nothing."""
         workflow.metric_meter().create_histogram_timedelta(
-            "c5c3_pass_duration", "Duration of a whole pass over an order", "s"
+            "c5c3_pass_duration", "Duration of one reconciliation of an order", "s"
         ).record(workflow.now() - begun, {"kind": self.kind.name, "result": result})
 
     def _plan(self, pause: float | None) -> None:
