@@ -340,6 +340,8 @@ async def test_a_schema_goes_with_an_order_that_was_deleted_before_it_had_a_data
     ordering.vault.refuse["run"] = OpenBaoError("OpenBao gave no answer")
     async with ordering.neighbours():
         await run(ordering.orders.admit, ref)
+        with pytest.raises(ApplicationError, match="gave no answer"):
+            await run(ordering.databases.provision_database, await ordering.inputs(ref))
     assert ordering.vault.schemas.keys() == {"reports"}
     ordering.vault.refuse.clear()
     await ordering.delete(ref)

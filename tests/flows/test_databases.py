@@ -15,18 +15,19 @@ from workflows.reconcile.steps import Removal
 
 
 @pytest.mark.row("M27")
-async def test_a_new_order_is_ready_in_one_step_and_then_waits_for_a_signal_alone(serve: Serve) -> None:
+async def test_a_new_order_runs_every_step_and_then_waits_for_a_signal_alone(serve: Serve) -> None:
     world = DatabaseWorld("one-step")
     world.order(finalized=False)
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
-        assert world.calls == ["admit"]
+        assert world.calls == ["admit", "provision_database", "deliver_database", "report"]
+        assert len(await flow.events()) <= 40
         assert world.reasons == ("DatabaseProvisioned", "Delivered")
         world.at_rest = True
         await flow.send_signal()
         await flow.idle(2)
-        assert world.calls == ["admit", "admit"]
+        assert world.calls[4:] == ["admit"]
         assert await flow.waits() == []
 
 
@@ -149,7 +150,8 @@ async def test_an_order_at_rest_is_reconciled_when_a_condition_expires(serve: Se
     async with serve(world) as flow:
         world.database = there().model_copy(update={"until": datetime.now(UTC) + timedelta(hours=3)})
         await flow.send_signal()
-        await flow.settled()
+        await flow.idle(1)
+        assert sum(event.HasField("timer_started_event_attributes") for event in await flow.events()) == 1
         await flow.pass_time(minutes=170)
         assert world.count("admit") == 1
         world.database = waits(reasons.REFRESH_OVERDUE)

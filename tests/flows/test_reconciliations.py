@@ -20,13 +20,13 @@ from workflows.reconcile.steps import StepInput
 from workflows.reconcile.verdict import Decision, Outcome, Verdict
 
 
-async def test_a_new_order_becomes_ready_in_one_step(serve: Serve) -> None:
+async def test_a_new_order_runs_its_step_as_an_activity(serve: Serve) -> None:
     world = World("one-pass")
     world.order(finalized=False)
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
-        assert world.calls == ["admit"]
+        assert world.calls == ["admit", "provision_project", "report"]
         assert world.home.writes == ["update keystoneprojects", "patch keystoneprojects"]
         assert world.live is not None
         assert world.live["metadata"]["finalizers"] == [KIND.finalizer]
@@ -39,10 +39,10 @@ async def test_a_new_order_becomes_ready_in_one_step(serve: Serve) -> None:
         }
         said = {each["type"]: (each["status"], each["reason"]) for each in world.live["status"]["conditions"]}
         assert said == {"ProjectReady": ("True", "ProjectProvisioned"), "Ready": ("True", "AllReady")}
-        assert len(await flow.events()) <= 12
+        assert len(await flow.events()) <= 24
 
 
-async def test_what_fails_in_the_admission_of_a_new_order_is_left_to_its_step(serve: Serve) -> None:
+async def test_a_failure_of_a_new_order_is_reported_by_its_step(serve: Serve) -> None:
     world = World("left-to-steps")
     world.order(finalized=False)
 
@@ -72,7 +72,12 @@ async def test_a_new_order_that_moved_before_its_report_is_read_again(serve: Ser
     async with serve(world) as flow:
         await flow.send_signal()
         await until(lambda: world.condition("Ready").get("observedGeneration") == 2)
-        assert [call for call in world.calls if call != "settle"][:3] == ["admit", "report", "admit"]
+        assert [call for call in world.calls if call != "settle"][:4] == [
+            "admit",
+            "provision_project",
+            "report",
+            "admit",
+        ]
 
 
 async def test_a_reconciliation_that_changes_nothing_costs_at_most_16_events(serve: Serve) -> None:

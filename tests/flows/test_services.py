@@ -46,16 +46,17 @@ def steps_since(world: World, mark: int = 0) -> list[str]:
 # -- reconciliation ---------------------------------------------------------------------------------------------
 
 
-async def test_a_new_order_is_provided_in_its_admission(serve: Serve) -> None:
+async def test_a_new_order_runs_every_step_within_forty_events(serve: Serve) -> None:
     world = ServiceWorld("new")
     world.generation = 3
     world.order(finalized=False)
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
-        assert steps_since(world) == ["admit"]
+        assert sorted(world.calls) == ["admit", "provision_account", "provision_catalog", "publish_account", "report"]
+        assert len(await flow.events()) <= 40
         assert world.reasons == (reasons.CATALOG_REGISTERED, reasons.ACCOUNT_PROVISIONED)
-        assert (await rotate(flow)).generation == 4, "it knows of the password all the same"
+        assert (await rotate(flow)).generation == 4
 
 
 @pytest.mark.row("S20")

@@ -19,7 +19,7 @@ async def test_a_very_long_message_of_korc_is_cut_and_holds_nothing_up(product: 
     await world.korc.absent(world.probe_of(ref))
     await world.korc.let_go(world.probe_of(ref))
     await world.korc.there(world.project_of(ref), 30)
-    words = "invalid configuration creating resource: " + letter * 32_000
+    words = "invalid configuration creating resource: expected 201, but got 400: " + letter * 32_000
     await world.korc.terminal(world.project_of(ref), words)
     live = await product.reads(ref, reasons.FAILED)
     message = next(c["message"] for c in live["status"]["conditions"] if c["type"] == "ProjectReady")

@@ -159,7 +159,9 @@ async def test_every_wait_converges_by_its_own_look(product: Product) -> None:
         await world.korc.let_go(world.probe_of(ref))
         await world.korc.there(world.project_of(ref), 40)
         await world.korc.let_go(world.probe_of(ref))
-        await world.korc.terminal(world.project_of(ref), "invalid configuration creating resource: no such domain")
+        await world.korc.terminal(
+            world.project_of(ref), "invalid configuration creating resource: expected 201, but got 400: no such domain"
+        )
         await comes(reasons.FAILED, 40)
         await world.korc.available(world.project_of(ref))
         await comes(reasons.PROVISIONED, 40)
