@@ -14,6 +14,7 @@ import random
 import time
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from activities.cluster import Cluster, Object
@@ -104,20 +105,27 @@ class Engine:
         ]
 
     def snapshot(self) -> Snapshot:
+        """`status`, and the counts that go through all orders and children."""
+        statistics = self.index.statistics
+        return replace(
+            self.status(),
+            orders=statistics.counts(),
+            unready=statistics.oldest_unready(),
+            deletions=statistics.oldest_deletion(),
+            orphans=self._orphans(),
+        )
+
+    def status(self) -> Snapshot:
+        """Streams, clusters and work queue. It is cheap enough for every readiness probe."""
         ages: dict[tuple[str, str], float] = {}
         for stream in self.streams:
             key = (stream.cluster.name, stream.kind.kind)
             if stream.served is not False:
                 ages[key] = max(ages.get(key, 0.0), stream.age)
-        statistics = self.index.statistics
         return Snapshot(
             stream_ages=ages,
             clusters=dict(self.engaged),
             doubles=self.index.names.doubles(),
-            orders=statistics.counts(),
-            unready=statistics.oldest_unready(),
-            deletions=statistics.oldest_deletion(),
-            orphans=self._orphans(),
             pending=self.queue.pending,
             backlog=self.queue.backlog,
             oldest_pending=self.queue.oldest,

@@ -93,7 +93,10 @@ class EventHandler:
 
     def orphans(self, listed: Callable[[OrderRef], bool]) -> int:
         """Counts the objects whose orders are all gone. An order counts as gone only if `listed` is true for it."""
-        named = (self._concerned(key, snapshot.orders) for key, snapshot in self._known.items())
+        suspects = (
+            (key, each) for key, each in self._known.items() if any(ref not in self._index for ref in each.orders)
+        )
+        named = (self._concerned(key, each.orders) for key, each in suspects)
         return sum(bool(orders) and all(listed(ref) and ref not in self._index for ref in orders) for orders in named)
 
     def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:

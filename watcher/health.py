@@ -52,7 +52,7 @@ async def serve(bind: tuple[str | None, int], health: Health, metrics: Metrics) 
 
     async def readyz(_: web.Request) -> web.Response:
         why = health.why_not_ready()
-        snapshot = health.snapshot()
+        snapshot = health.engine.status() if health.engine else Snapshot()
         body = {
             "ready": not why,
             "why": why,

@@ -70,7 +70,8 @@ def _snapshot() -> Snapshot:
     """One snapshot serves all gauges of a scrape, because it may count thousands of objects."""
     global _seen
     if time.monotonic() - _seen[0] > _ONE_SCRAPE_SECONDS:
-        _seen = (time.monotonic(), _observe())
+        snapshot = _observe()
+        _seen = (time.monotonic(), snapshot)  # the time after counting, which may take longer than the limit
     return _seen[1]
 
 
