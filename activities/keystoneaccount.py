@@ -20,7 +20,7 @@ from activities.projection import Projection
 from workflows.api.kinds import EVENT, KEYSTONE_SERVICE, KORC_USER, SECRET, SECRET_STORE, STORE_KINDS
 from workflows.api.korc import KorcObject
 from workflows.api.meta import find, is_true
-from workflows.keystoneservice import delivery, manifests, reasons, sweep
+from workflows.keystoneservice import delivery, manifests, preflight, reasons, sweep
 from workflows.keystoneservice.account import decide_account, generation_of, refusal
 from workflows.keystoneservice.publish import Content, decide_publish
 from workflows.reconcile.child import Body, fingerprint, key
@@ -77,6 +77,10 @@ async def provision_account(shared: StepContext) -> Decision:
         finally:
             await _record_deferred(ctx, projection)
         await ctx.release_former_claims(block, projection, decision)
+    unchanged = (decision.fields.get("account") or {}).get("passwordGeneration") == ctx.status.password_generation
+    if ctx.guard is not None and unchanged and preflight.failed(ctx.reg, projection.seen) and ctx.spec.account:
+        # A waiting rotation blocks the next step, but the fetch may need that step's repairs.
+        await publish_account(shared)
     return decision
 
 
@@ -161,6 +165,8 @@ async def _read(ctx: RegistrationContext, projection: Projection) -> tuple[Decid
         live = projection.seen.of(user)
         current = delivery.password_secret(reg, generation_of(live) if live else 1)
         await projection.get(*([] if projection.seen.of(current) else [current]))
+        if live is not None and live.metadata.annotations.get(manifests.GENERATION) == "":
+            await projection.get(*preflight.objects(reg, generation_of(live)))
     removal, status = ctx.removal(_UNDECLARED if account is None else _SWEPT, block, lost), ctx.status
     return lambda seen: decide_account(reg, account, status, seen, removal(seen), block.replaced(seen).was), block
 

@@ -442,6 +442,8 @@ async def test_a_password_is_made_once_and_a_nudge_makes_one_new(registered: Reg
     assert await password(registered, ref) == first
     await nudge(registered, ref)
     assert await registered.moved(ref)
+    await registered.reconcile(ref)
+    await registered.eso.fetch(delivery.consumer_name(ref))
     # Before K-ORC acts: one new Secret, one new reference, and the old password stays.
     for _ in range(2):
         await registered.reconcile(ref)

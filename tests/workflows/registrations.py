@@ -8,6 +8,7 @@ from tests.workflows.test_registration import registration
 from tests.workflows.things import NOW, SUCCESS, condition, korc
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
+from workflows.keystoneservice.delivery import consumer_name
 from workflows.keystoneservice.manifests import Registration
 from workflows.reconcile.child import Body, ChildState, Phase, Seen, key
 from workflows.reconcile.removal import Removing
@@ -62,8 +63,14 @@ class Live:
 
     @property
     def seen(self) -> Seen:
+        fetch = key("ExternalSecret", self.reg.order.namespace, consumer_name(self.reg.order))
         return Seen(
-            children=dict(self.children), claims=dict(self.claims), unserved=self.unserved, ids=self.ids, now=NOW
+            children=dict(self.children),
+            absent=frozenset({fetch} - self.children.keys()),
+            claims=dict(self.claims),
+            unserved=self.unserved,
+            ids=self.ids,
+            now=NOW,
         )
 
 

@@ -15,6 +15,7 @@ from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.blocks import applies, blocking, held, left_out, replaced, said, writes
 from workflows.keystoneservice.identity import bound_to, resource_of
 from workflows.keystoneservice.manifests import Registration
+from workflows.keystoneservice.preflight import decide_preflight
 from workflows.keystoneservice.roles import decide_roles
 from workflows.reconcile import gated, korc, resource
 from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child, key, the, write
@@ -43,6 +44,7 @@ class Password(Model):
     generation: int
     mark: str
     delayed: bool = False
+    preflight: Decision | None = None
 
 
 def refusal(reg: Registration, account: Account, user: KorcObject | None, *, unknown: bool) -> Decision | None:
@@ -131,9 +133,11 @@ def decide_account(
     decision = (
         _blocked(reg, states, wanted, seen.now)
         or held(swept, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT)
+        or wanted.preflight
         or _provisioned(reg, account)
     )
     do = (*writes([domain, states.secret, states.project, states.user, *states.roles]), *swept.do)
+    do += wanted.preflight.do if wanted.preflight else ()
     if states.applied.ready or seen.of(manifests.user(reg, account, 1, None)) is None:
         do = (*do, *_superseded(reg, wanted, seen))
     return decision.model_copy(update={"do": do, "fields": {"account": _status(reg, account, wanted, live, seen)}})
@@ -173,10 +177,13 @@ def _wanted_password(reg: Registration, account: Account, seen: Seen, *, sweepin
     """A rotation waits while the account is blocked, because the new password could not be delivered."""
     user = _own_user(reg, account, seen)
     wanted = password(user, seen, reg)
-    rotates = user is not None and wanted.generation > generation_of(user)
-    if rotates and (sweeping or blocking(decide_roles(reg, account, seen))):
-        return password(user, seen, reg, held=True).model_copy(update={"delayed": True})
-    return wanted
+    if user is None or wanted.generation == generation_of(user):
+        return wanted
+    kept = password(user, seen, reg, held=True).model_copy(update={"delayed": True})
+    if sweeping or blocking(decide_roles(reg, account, seen)):
+        return kept
+    preflight = decide_preflight(reg, user, kept.generation, seen)
+    return kept.model_copy(update={"preflight": preflight}) if preflight else wanted
 
 
 def _claims_after(project: ChildState, user: ChildState) -> ChildState:

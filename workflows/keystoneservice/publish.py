@@ -71,12 +71,12 @@ def _push(reg: Registration, content: Content, seen: Seen) -> Decision | None:
     if _source_deleted(pushed):
         # This PushSecret never reads its source again. Deleting it is safe, because it has nothing left in OpenBao.
         message = (
-            f"{the(push)} is deleted and made anew, for its source Secret was gone for a time{_ready_detail(pushed)}"
+            f"{the(push)} is deleted and made anew, for its source Secret was gone for a time{ready_detail(pushed)}"
         )
         return _wait(message).model_copy(update={"do": (write(Act.DELETE, push, exact=True),)})
     before = external.metadata.annotations.get(delivery.FORCE_SYNC, "") if external else ""
     if not _fresh(pushed, before, content.digest):
-        return _wait(f"{the(push)} has not brought the password to OpenBao yet{_ready_detail(pushed)}")
+        return _wait(f"{the(push)} has not brought the password to OpenBao yet{ready_detail(pushed)}")
     return None
 
 
@@ -105,7 +105,7 @@ def _fetch(reg: Registration, content: Content, seen: Seen) -> Decision | None:
         return decision
     if not current:
         state = "does not hold the current password yet" if consumer else "does not exist yet"
-        detail = _ready_detail(seen.of(fetch))
+        detail = ready_detail(seen.of(fetch))
         waiting = _wait(f"{the(delivery.consumer(reg.order))} {state}: {the(fetch)}{detail}")
         return waiting.model_copy(update={"do": _push_again(push, external, consumer, seen)})
     return None
@@ -207,7 +207,7 @@ def _source_deleted(pushed: KorcObject) -> bool:
     return ready is not None and ready.status == "False" and ready.reason == SOURCE_DELETED
 
 
-def _ready_detail(child: KorcObject | None) -> str:
+def ready_detail(child: KorcObject | None) -> str:
     """The object's `Ready` condition, as a suffix for a message."""
     ready = find(child.status.conditions, "Ready") if child else None
     if ready is None:
