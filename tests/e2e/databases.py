@@ -196,6 +196,14 @@ class Database(Placed):
         leases = await self.estate.items("leases.coordination.k8s.io")
         return [one for one in leases if one["spec"].get("holderIdentity") == self.workflow_id]
 
+    async def left_nothing(self) -> None:
+        """No child, Secret, role, lease, user, schema or run is left of a deleted order with the policy Delete."""
+        await until(self.children, lambda found: not found)
+        assert await self.secret() is None
+        assert (await self.estate.role(self.role), await self.estate.leases(self.role)) == (None, [])
+        assert (await self.users(), await self.has_schema()) == (set(), False)
+        await until(self.open_runs, lambda runs: not runs, 30)
+
     # -- MariaDB itself -------------------------------------------------------------------------------------------
 
     async def sql(self, data: dict[str, str], *statements: str) -> list[Any]:
@@ -204,8 +212,10 @@ class Database(Placed):
         def work() -> list[Any]:
             port = self.stage.stack.ports["mariadb"]
             user, password = data["username"], data["password"]
-            with (
-                pymysql.connect(host="127.0.0.1", port=port, user=user, password=password, autocommit=True) as one,
+            with (  # a TLS context would cost more than the login
+                pymysql.connect(
+                    host="127.0.0.1", port=port, user=user, password=password, autocommit=True, ssl_disabled=True
+                ) as one,
                 one.cursor() as cursor,
             ):
                 for statement in statements:

@@ -1,0 +1,173 @@
+"""From the last release to this checkout and back, with Ready, waiting and deleting orders of every kind.
+
+The release is taken from the git history: its worker, watcher, definitions, rights and OpenBao policies.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import subprocess
+import sys
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import NamedTuple
+from unittest import mock
+
+import psutil
+import pytest
+import pytest_asyncio
+
+from deploy.local import kube, processes
+from deploy.local.parts import keystone, openbao, operator, product
+from deploy.local.parts.crds import load
+from tests.audit import OPERATOR, WRITES, Audit
+from tests.e2e.databases import Database, Estate, estate
+from tests.e2e.services import Service, account, catalog
+from tests.e2e.stage import CP, LEASES, Order, Placed, Plane, Stage, condition, unique, until
+from tests.prove.client import logging_in, refreshed, replica_down, rotated
+
+pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(1800)]
+
+RELEASE = "f554969"
+CHECKOUT = product.REPOSITORY
+
+
+class Orders(NamedTuple):
+    """One order of each kind."""
+
+    project: Order
+    service: Service
+    database: Database
+
+
+async def served(orders: Iterable[Placed]) -> None:
+    """Waits until the running worker has reconciled each order, and it is Ready."""
+    for order in orders:
+        await order.is_ready()
+        assert (await order.handle.execute_update("resync_now"))["ready"]
+
+
+async def placed(databases: Estate, stem: str, cluster: str = "management", plane: Plane = CP) -> Orders:
+    stage, name = databases.stage, unique(stem)
+    return Orders(
+        await stage.order(unique(stem), cluster=cluster).place(),
+        await Service(stage, name, "team-b", plane, catalog("public"), account(name, "reader")).place(),
+        await databases.database(unique(stem), cluster=cluster, policy="Delete").place(),
+    )
+
+
+async def install(stage: Stage, tree: Path, *, definitions: bool = True) -> None:
+    """Installs a source tree in the order of the page on upgrades."""
+    here = stage.stack
+    for cluster in ("target", "management"):
+        with mock.patch.object(operator, "DEPLOY", tree / "deploy"):
+            files = [file for file in operator.manifests(cluster) if definitions or file.parent.name != "crds"]
+        await kube.apply(here, cluster, load(*files))
+    bao, pair = openbao.connection(here), openbao.client_pair(here)
+    command = [
+        sys.executable, "-m", "deploy.openbao", "setup-policies", f"--url={bao.url}", "--token-file=-",
+        f"--cert={pair.certificate}", f"--key={pair.key}", f"--ca={openbao.authority_pair(here).certificate}",
+    ]  # fmt: skip
+    await asyncio.to_thread(subprocess.run, command, cwd=tree, input=bao.token.encode(), check=True)
+    for program in ("worker", "watcher"):
+        with mock.patch.object(product, "REPOSITORY", tree):
+            await stage.start(program)
+        note = processes.running(here, program)
+        assert note is not None
+        assert Path(psutil.Process(note.pid).cwd()) == tree
+
+
+@pytest_asyncio.fixture
+async def release(real_stack: Stage, tmp_path: Path) -> AsyncIterator[Path]:
+    archive = await asyncio.to_thread(subprocess.check_output, ["git", "archive", RELEASE], cwd=CHECKOUT)
+    await asyncio.to_thread(subprocess.run, ["tar", "x"], cwd=tmp_path, input=archive, check=True)
+    yield tmp_path
+    await install(real_stack, CHECKOUT)
+
+
+@pytest_asyncio.fixture
+async def estates(real_stack: Stage) -> AsyncIterator[tuple[Estate, Estate]]:
+    async with estate(real_stack) as steady, estate(real_stack) as troubled:
+        yield steady, troubled
+
+
+@asynccontextmanager
+async def unfinished(databases: Estate) -> AsyncIterator[tuple[Orders, Orders]]:
+    """Yields orders that wait and orders whose deletion waits. After the block they must become Ready, or go."""
+    deleting = await placed(databases, "deleting")
+    await served(deleting)
+    async with databases.stage.without("korc"), replica_down(databases):
+        waiting = await placed(databases, "waiting")
+        await asyncio.gather(*(order.delete() for order in deleting))
+        for order in waiting:
+            await until(order.live, lambda live: condition(live, "Ready").get("reason") == "NotAllReady")
+        for order in deleting:
+            await until(order.live, lambda live: "Deletion waits" in condition(live, "Ready")["message"])
+        yield waiting, deleting
+    for order in deleting:
+        await order.gone()
+        await order.left_nothing()
+    await served(waiting)
+
+
+async def secrets(orders: Orders) -> tuple[dict[str, str], dict[str, str]]:
+    return await orders.service.credentials(), await orders.database.delivered()
+
+
+def rewritten(orders: Orders) -> list[str]:
+    """The objects that an upgrade writes, once each: for owner references that block no deletion, and for `cacert`."""
+    _, service, database = orders
+    return [
+        f"secrets/{service.prefix}source",
+        f"pushsecrets/{service.prefix}backup",
+        f"externalsecrets/{service.name}-credentials",
+        f"secrets/{database.name}-credentials",
+    ]
+
+
+async def test_orders_are_carried_on_by_an_upgrade_and_by_a_return(
+    real_stack: Stage, estates: tuple[Estate, Estate], release: Path
+) -> None:
+    stage, (steady, troubled) = real_stack, estates
+    await install(stage, release)
+    near, far = await placed(steady, "ready"), await placed(steady, "ready", "target", Plane("cp-ext", "openstack-ext"))
+    ready = (*near, *far)
+    await served(ready)
+
+    async with logging_in("upgrade", near.service, near.database) as logins:
+        async with unfinished(troubled) as (waiting, deleting):
+            before = [await secrets(near), await secrets(far)]
+            stored = [await order.live() for order in ready]
+            leases = await kube.items(stage.stack, "management", LEASES)
+            logs = [(log := Audit(stage.stack, cluster), log.mark()) for cluster in ("management", "target")]
+            await install(stage, CHECKOUT)
+        await served(ready)
+    assert [each.failures for each in logins] == [[], []]
+    for order in (*ready, *waiting, *deleting):
+        assert [run for run in await order.runs() if run.status and run.status.name == "FAILED"] == []
+
+    names = [order.name for order in ready]
+    names += [lease["metadata"]["name"] for lease in leases if any(name in str(lease) for name in names)]
+    writes = [each for log, mark in logs for each in log.since(mark, OPERATOR) if each.verb in WRITES]
+    written = [f"{each.resource}/{each.name}" for each in writes if any(name in each.name + each.uri for name in names)]
+    assert sorted(written) == sorted(rewritten(near) + rewritten(far))
+    assert [await order.live() for order in ready] == stored
+    authority = {"cacert": keystone.authority_pair(stage.stack).certificate.read_text()}
+    assert [await secrets(near), await secrets(far)] == [
+        (service | authority, database) for service, database in before
+    ]
+
+    async with logging_in("return", near.service, near.database) as logins:
+        async with unfinished(troubled) as (later, _):
+            await install(stage, release, definitions=False)
+        await served((*ready, *waiting))
+    assert [each.failures for each in logins] == [[], []]
+    for orders in (near, far, waiting, later):
+        await asyncio.gather(rotated(orders.service), refreshed(orders.database))
+        assert await orders.service.logs_in()
+        assert await orders.database.logs_in(await orders.database.delivered())
+        await asyncio.gather(*(order.delete() for order in orders))
+    for order in (*ready, *waiting, *later):
+        await order.gone()
+        await order.left_nothing()
