@@ -54,7 +54,7 @@ class Logins:
             began = time.monotonic()
             try:
                 failure = "" if await self.log_in(self._secret) else "refused"
-            except (KeyError, OSError, aiohttp.ClientError, KeystoneError, pymysql.Error) as error:
+            except (KeyError, ValueError, OSError, aiohttp.ClientError, KeystoneError, pymysql.Error) as error:
                 failure = repr(error)
             if failure:
                 self.failures.append(failure)

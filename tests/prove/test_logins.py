@@ -107,11 +107,12 @@ async def test_through_a_rotation_in_an_outage(
     real_stack: Stage, service: Service, database: Database, part: str
 ) -> None:
     before = await service.credentials()
-    async with logging_in(f"rotation without {part}", service, database) as (_, mariadb):
+    async with logging_in(f"rotation without {part}", service, database) as (keystone, mariadb):
         async with real_stack.without(part):
             await service.nudge()
             await database.refresh()
             await asyncio.sleep(OUTAGE)
+            assert keystone.failures == []
         await until(service.credentials, lambda data: data["password"] != before["password"])
     assert mariadb.failures == []
 
