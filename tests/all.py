@@ -1,10 +1,9 @@
-"""`make test`: lint, format and imports, then types and every test but the long runs, in two halves side by side.
+"""`make test`: lint, format and imports, then types and every test except the long runs, in three parallel groups.
 
-Tests mostly wait for somebody, so several processes run each half, on a stack of its own each (10 GB of memory in all).
-What looks back at the whole run comes last. Arguments go to pytest, as in `make test ARGS="-k teardown"`, or
-`ARGS="-n 1"` for one process and stack each. A run begins on new stacks: what an earlier one left, perhaps because it
-was killed, is forgotten first (programs stay built). With --again what failed is run once more by itself, and counts as
-failed only if it fails again: on two shared cores a real API server may stall for a minute.
+Tests mostly wait, so several processes run each group, each on its own stack. Tests that check the whole run come last.
+Arguments go to pytest, as in `make test ARGS="-k teardown"`, or `ARGS="-n 1"` for one process per group. A run first
+deletes the stacks of earlier runs; built programs stay. With --again a failed test is run once more, and counts as
+failed only if it fails again, because a real API server may stall for a minute on two shared cores.
 """
 
 from __future__ import annotations
@@ -25,20 +24,21 @@ from tests.e2e.fixtures import instances
 
 CACHE = Path(".pytest_cache")
 ON_THE_STACK = "on the stack"
-HALVES = {
-    "without the stack": ("-m", "not prove and not real and not last", "-n", "2", "--dist", "loadfile"),
+GROUPS = {
+    "without a cluster": ("-m", "not prove and not real and not api and not last", "-n", "2", "--dist", "loadfile"),
+    "on API servers": ("-m", "api and not prove and not real and not last", "-n", "2", "--dist", "loadfile"),
     ON_THE_STACK: ("-m", "real and not prove and not last", "-n", "3", "--dist", "loadfile"),
 }
 LAST = {"looking back": ("-m", "last")}
 WHOLE = "TESTS_WHOLE"
 """Set by this program alone: without it, tests that look back at the whole run are skipped."""
 _ONLY_FAILED = ("--last-failed", "--last-failed-no-failures=none")
-NO_TESTS = 5  # pytest's exit code where a half has nothing that was asked for
+NO_TESTS = 5  # pytest's exit code where a group has nothing that was asked for
 
 
 @dataclass(frozen=True)
 class Ran:
-    """How a half ended."""
+    """How a group ended."""
 
     code: int
     passed: int = 0
@@ -46,22 +46,22 @@ class Ran:
     skipped: int = 0
 
 
-async def run(half: str, arguments: list[str]) -> Ran:
-    """Runs one half; what pytest says comes in one piece when it has ended."""
-    folder = CACHE / half.replace(" ", "-")
+async def run(group: str, arguments: list[str]) -> Ran:
+    """Runs one group; its output is printed when it has ended."""
+    folder = CACHE / group.replace(" ", "-")
     folder.mkdir(parents=True, exist_ok=True)
     report = folder / "report.xml"
     report.unlink(missing_ok=True)
     began = time.monotonic()
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "pytest", *(HALVES | LAST)[half], "-o", f"cache_dir={folder}", f"--junitxml={report}",
+        sys.executable, "-m", "pytest", *(GROUPS | LAST)[group], "-o", f"cache_dir={folder}", f"--junitxml={report}",
         "--durations=8", *arguments,
         stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT, env={**os.environ, WHOLE: "1"},
     )  # fmt: skip
     output, _ = await process.communicate()
-    if half == ON_THE_STACK:  # an idle stack takes its share of the machine all the same
+    if group == ON_THE_STACK:  # an idle stack takes its share of the machine all the same
         await asyncio.gather(*(stack.down(name) for name in instances()))
-    print(f"\n== {half}: {time.monotonic() - began:.0f} s\n{output.decode(errors='replace')}", flush=True)
+    print(f"\n== {group}: {time.monotonic() - began:.0f} s\n{output.decode(errors='replace')}", flush=True)
     return _read(process.returncode or 0, report)
 
 
@@ -89,16 +89,16 @@ async def _forget_earlier() -> None:
 async def _all(arguments: list[str], *, again: bool) -> int:
     await _forget_earlier()
     types = asyncio.create_task(asyncio.to_thread(check.run, "types"))
-    ran = dict(zip(HALVES, await asyncio.gather(*(run(half, arguments) for half in HALVES)), strict=True))
+    ran = dict(zip(GROUPS, await asyncio.gather(*(run(group, arguments) for group in GROUPS)), strict=True))
     if again:
-        for half, first in ran.items():
+        for group, first in ran.items():
             if first.code:
-                print(f"\n{first.failed} failed {half}; once more, only what failed:", flush=True)
-                second = await run(half, [*_ONLY_FAILED, *arguments])
+                print(f"\n{first.failed} failed {group}; once more, only what failed:", flush=True)
+                second = await run(group, [*_ONLY_FAILED, *arguments])
                 mended = max(0, first.failed - second.failed)
-                ran[half] = Ran(second.code, first.passed + mended, second.failed, first.skipped)
+                ran[group] = Ran(second.code, first.passed + mended, second.failed, first.skipped)
     if not arguments:
-        ran |= {half: await run(half, arguments) for half in LAST}
+        ran |= {group: await run(group, arguments) for group in LAST}
     passed, failed, skipped = (
         sum(getattr(each, what) for each in ran.values()) for what in ("passed", "failed", "skipped")
     )

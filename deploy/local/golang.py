@@ -1,4 +1,4 @@
-"""Go: found on the machine or installed into the home, and run with its progress told."""
+"""Go: found on the machine or installed into the home, and run with progress reports."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ SETTINGS = {"CGO_ENABLED": "0", "GOFLAGS": "", "GOWORK": "off", "GOTOOLCHAIN": "
 MEMORY = {"GOGC": "400"}
 
 Compiled = Callable[[int, float], None]
-"""Told after each package: how many were compiled, and in how many seconds."""
+"""Called after each package: how many were compiled, and in how many seconds."""
 
 
 async def go(home: Path) -> Path:
@@ -66,7 +66,7 @@ async def _version(program: str) -> tuple[int, ...]:
 async def run_go(
     home: Path, folder: Path, *arguments: str, what: str, lock: int | None = None, compiled: Compiled | None = None
 ) -> str:
-    """Runs Go in a module's folder and tells how far it is; an interrupted one is ended."""
+    """Runs Go in a module's folder and reports its progress; an interrupted one is ended."""
     process = await asyncio.create_subprocess_exec(
         str(await go(home)),
         *arguments,

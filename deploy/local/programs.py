@@ -1,6 +1,6 @@
 """The programs of the stack: taken from the machine, fetched or built, and kept in the home that all instances share.
 
-A program that is not there yet is looked for in this order: on the machine's PATH, in a version that does; among
+A program that is not there yet is looked for in this order: on the machine's PATH, in a suitable version; among
 conda-forge's packages (`deploy.local.published`); and as source of pinned Go modules, which is built. Its file's name
 holds a digest of everything that decides what it is, and it appears by a rename, so it is whole or absent.
 
@@ -27,7 +27,10 @@ from deploy.local.part import PartError, say
 from deploy.local.published import Published, fetch
 
 MODULES = Path(__file__).parent / "programs"
-FLAGS = ("-buildvcs=false", "-mod=readonly")
+FLAGS = ("-buildvcs=false", "-mod=readonly", "-gcflags=all=-dwarf=false")
+# Inlining and optimization are much of the compile time, and the operators mostly wait. The standard library keeps
+# both. Of several patterns that match a package, the last one counts.
+UNOPTIMIZED = ("-gcflags=all=-dwarf=false -l", "-gcflags=k8s.io/...=-dwarf=false -l -N", "-gcflags=std=-dwarf=false")
 VERSION = "k8s.io/component-base/version"
 # Without a cluster to ask, Helm takes charts to be for the version of Kubernetes that it was built for.
 HELM_KUBERNETES = " ".join(
@@ -45,7 +48,7 @@ KUBERNETES = "kubernetes-server=1.34.3=h6950dcc_0"
 
 @dataclass(frozen=True)
 class Installed:
-    """A program that the machine may have: how to ask for its version, and which versions do (from, up to before)."""
+    """A program that the machine may have: how to ask for its version, and the range of suitable versions."""
 
     version: str
     least: tuple[int, int]
@@ -71,6 +74,11 @@ class Program:
     installed: Installed | None = None
     patched: str = ""
     patches: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def flags(self) -> tuple[str, ...]:
+        """Kubernetes stays optimized, because the API server is the busiest program of the stack."""
+        return FLAGS if self.module == "kubernetes" else (*FLAGS, *UNOPTIMIZED)
 
 
 # In the order of need.
@@ -139,7 +147,13 @@ PROGRAMS = {
 def key(program: Program, modules: Path = MODULES) -> str:
     """The digest that names a program: the same text built with the same flags is the same program."""
     folder = modules / program.module
-    decides = [program.package, program.ldflags, FLAGS, sorted(SETTINGS.items()), sorted(program.patches.items())]
+    decides = [
+        program.package,
+        program.ldflags,
+        program.flags,
+        sorted(SETTINGS.items()),
+        sorted(program.patches.items()),
+    ]
     if program.published:
         decides.append(program.published.sha256)
     sum_ = hashlib.sha256(json.dumps(decides).encode())
@@ -212,7 +226,7 @@ async def _build(home: Path, name: str, queue: _Queue, lock: int) -> None:
         queue.left = max(0, program.packages - packages)
         say(f"building: package {packages} of at most {program.packages}, {queue.forecast(queue.left)}")
 
-    flags = (*FLAGS, *(await _patched(home, program) if program.patches else ()))
+    flags = (*program.flags, *(await _patched(home, program) if program.patches else ()))
     arguments = ("build", "-v", *flags, "-ldflags", program.ldflags, "-o", str(half), program.package)
     await run_go(home, MODULES / program.module, *arguments, what=f"building {name}", lock=lock, compiled=compiled)
     half.replace(target)
@@ -244,7 +258,7 @@ async def module_folder(home: Path, module: str, path_: str) -> Path:
 
 @dataclass
 class _Queue:
-    """The builds of this process: who waits, who builds, how many packages it has left, and the seconds for each."""
+    """The builds of this process: those that wait, the running one, its remaining packages, seconds per package."""
 
     waiting: list[str] = field(default_factory=list)
     building: str = ""
@@ -260,7 +274,7 @@ class _Queue:
         return f"about {seconds / 60:.0f} min" if seconds > 90 else f"about {max(5, seconds):.0f} s"
 
     def ahead(self, name: str) -> str:
-        """What is built before this one, and until when."""
+        """The builds before this one, and the time until this one ends."""
         order = list(PROGRAMS)
         before = [each for each in order[: order.index(name)] if each in self.waiting]
         words = ", ".join(filter(None, (self.building, *before)))
