@@ -32,8 +32,7 @@ async def demonstrate(instance: str, *, once: bool) -> None:
     console = Console() if sys.stdout.isatty() else Console(width=160)
     began = time.monotonic()
     with shown() as progress:
-        here = await stack.up(instance, progress=progress)
-        await asyncio.gather(*(stack.start_part(here, name, progress) for name in ("worker", "watcher")))
+        here = await stack.up(instance, progress=progress, also=("worker", "watcher"))
         progress.note(f"the stack, the worker and the watcher are up after {time.monotonic() - began:.0f} s")
     console.print("\nThree projects: one ordered here, one on the target cluster, one that must be refused.\n")
     await _order(console, here, PROJECTS)

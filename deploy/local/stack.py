@@ -113,11 +113,15 @@ def _silent(_part: str, _state: str, _detail: str) -> None:
     return
 
 
-async def up(instance: str = DEFAULT, parts: Iterable[str] | None = None, progress: Progress = _silent) -> Stack:
-    """Brings the parts up; returns when the core is. The rest goes on in the background: see `later`."""
+async def up(
+    instance: str = DEFAULT, parts: Iterable[str] | None = None, progress: Progress = _silent, also: Iterable[str] = ()
+) -> Stack:
+    """Starts the parts and returns when the core and `also` are up. `later` waits for the rest."""
     stack = open_stack(instance)
     wanted = chosen(parts)
     soon = core(wanted) if parts is None else {part.name for part in wanted}
+    soon = {*soon, *also}
+    wanted = chosen([*(part.name for part in wanted), *soon])
     (stack.folder / "run" / "up").touch()
     tasks: dict[str, asyncio.Task[None]] = {}
     for part in wanted:
