@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Hashable, Iterable
 
 from activities import references
+from activities.cluster import Object
 from activities.context import StepContext
 from activities.projection import Projection
 from workflows.reconcile.child import Body, Seen, the
@@ -12,7 +13,7 @@ from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.kind import Beside, Children
 from workflows.reconcile.removal import decide_removal
 from workflows.reconcile.steps import StepInput
-from workflows.reconcile.verdict import Decision
+from workflows.reconcile.verdict import WAIT_SECONDS, Decision
 
 Reads = Callable[[StepInput, Seen], Iterable[Body | Children]]
 
@@ -26,15 +27,22 @@ async def run(ctx: StepContext, reads: Reads, decide: Callable[[StepInput, Seen]
 
         def with_sweep(seen: Seen) -> Decision:
             decision = decide(inputs, seen)
-            if keeps is None:
+            if keeps is None or not decision.verdict.status:  # a replacement has to work first
                 return decision
             undeclared = decide_removal(listed, ctx.marks, inputs.plane, seen, keeps(inputs, seen))
-            return decision.model_copy(update={"do": (*decision.do, *undeclared.do)})
+            if not undeclared.left:
+                return decision
+            message = f"{decision.verdict.message} A child that is no longer declared remains: {undeclared.left[0]}"
+            verdict = decision.verdict.model_copy(update={"message": message, "requeue_after": WAIT_SECONDS})
+            do = (*decision.do, *undeclared.do)
+            return decision.model_copy(update={"verdict": verdict, "do": do, "stays": undeclared.stays})
 
         return await projection.drive(with_sweep)
 
 
-async def projection_of(ctx: StepContext, may_lack: Collection[str] = ()) -> Projection:
+async def projection_of(
+    ctx: StepContext, may_lack: Collection[str] = (), fill: Callable[[Object], Object] = lambda body: body
+) -> Projection:
     """A projection that reaches each declared child on its own cluster."""
     ref, plane = ctx.inputs.ref, ctx.inputs.plane
     clusters = {Beside.ORDER: ref.cluster, Beside.KEYSTONE: plane.keystone_cluster if plane else ""}
@@ -43,7 +51,7 @@ async def projection_of(ctx: StepContext, may_lack: Collection[str] = ()) -> Pro
         for each in ctx.kind.children
         if (cluster := clusters.get(each.beside))
     }
-    return ctx.projection(elsewhere, may_lack=may_lack)
+    return ctx.projection(elsewhere, fill=fill, may_lack=may_lack)
 
 
 async def read(ctx: StepContext, projection: Projection, reads: Reads) -> list[Children]:

@@ -41,6 +41,7 @@ class WriteGuard:
         *,
         deleting: bool,
         gone: bool = False,
+        generation: int = 0,
         begun: float,
         planes: Cluster | None = None,
         plane: str = "",
@@ -52,6 +53,7 @@ class WriteGuard:
         self._uid = uid
         self._deleting = deleting
         self._gone = gone
+        self._generation = generation
         self._verified = False
         self._planes = planes
         self._plane = plane
@@ -87,6 +89,8 @@ class WriteGuard:
             return
         if meta.get("uid") != self._uid:
             raise Moved(f"{self._ref.key} is gone")
+        if not meta.get("deletionTimestamp") and 0 < self._generation < meta.get("generation", 0):
+            raise Moved(f"the spec of {self._ref.key} has changed")
         if bool(meta.get("deletionTimestamp")) != self._deleting:
             raise Moved(f"{self._ref.key} is {'not ' if self._deleting else ''}being deleted")
 

@@ -162,12 +162,14 @@ class Projection:
 
     async def follow(self, kind: str, namespace: str, name: str = "") -> None:
         """Reads the order's objects of a kind, or the one with this name. A step that writes also watches them."""
-        if self._guard is None:
+        if self._guard is None or (name and kind == "Secret"):  # a watch returns no data of Secrets
             await (self._get(kind, namespace, name) if name else self.list(namespace, (kind,)))
             return
         ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._watch(kind, namespace, self._stream(kind, namespace, ready, name))
         await ready
+        if name and key(kind, namespace, name) not in self._children:
+            self._absent.add(key(kind, namespace, name))
 
     def follow_secret(self, namespace: str, name: str) -> None:
         """In a step that writes, reads a Secret again whenever it changes. It need not carry the order's labels."""

@@ -25,11 +25,14 @@ async def targets(ctx: StepContext) -> dict[str, list[Object]]:
 async def holds(ctx: StepContext, registry: Registry) -> tuple[Verdict, ...]:
     """The verdict for the first kind of order that still refers to this one."""
     ref = ctx.inputs.ref
+    here = registry.definitions(on_target=bool(ref.cluster))
     for reference in registry.references:
-        if reference.target != ctx.kind.resource:
+        if reference.target != ctx.kind.resource or reference.source not in here:
             continue
         key = reference.target_key(ref.name, ctx.inputs.order.spec)
-        orders = await _orders(ctx, reference.source)
+        orders = [
+            each for each in await _orders(ctx, reference.source) if each["metadata"]["uid"] != ctx.inputs.order.uid
+        ]
         names = sorted(
             each["metadata"]["name"] for each in orders if reference.source_key(each.get("spec") or {}) == key
         )

@@ -119,6 +119,7 @@ class StepRunner:
             inputs.order.uid,
             deleting=deleting,
             gone=inputs.gone,
+            generation=inputs.order.generation,
             begun=begun,
             planes=ctx.management,
             plane=key if rereads else "",

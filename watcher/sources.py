@@ -66,11 +66,15 @@ def _children(registry: Registry, resource: Kind) -> Source:
     default = (changes.child, changes.healthy) if resource.group == GROUP else (changes.served, changes.delivered)
     facts, healthy = _SPECIAL.get(resource, default)
     keystone = any(each.beside is Beside.KEYSTONE for _, each in declared)
+    places = {
+        mapping.beside_keystone if each.beside is Beside.KEYSTONE else mapping.beside_plane_or_order
+        for _, each in declared
+    }
     source = Source(
         resource,
         facts,
         mapping.either(*(one for kind, each in declared for one in _mappings(kind, each))),
-        near=mapping.beside_keystone if keystone else mapping.beside_plane_or_order,
+        near=lambda *where: any(near(*where) for near in places),
         on_targets=keystone or any(kind.on_targets and each.beside is Beside.ORDER for kind, each in declared),
         ignores_creation=True,
         is_child=True,

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from functools import partial
 from types import SimpleNamespace
 from typing import Any, cast
 from unittest.mock import AsyncMock
@@ -19,7 +21,7 @@ from activities.guard import WriteGuard
 from activities.openbao import OpenBao
 from tests.runner import Runner
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE, Kind
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, Kind
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.steps import STEP_DEADLINE, OrderSeen, StepInput
 
@@ -133,3 +135,14 @@ async def test_a_guard_writes_nothing_once_the_plane_consents_no_more_but_for_a_
     with pytest.raises(Moved, match="not served any more"):
         await lifted(made, now)
     await lifted(made, now, deleting=True)
+
+
+async def test_nothing_is_written_for_a_spec_that_was_edited_while_the_step_waited() -> None:
+    cluster = OrderAndPlane(None, deleting=False)
+    cast(Any, cluster._order["metadata"])["generation"] = 2
+    guard = partial(
+        WriteGuard, cast(Cluster, cluster), KEYSTONE_SERVICE, inputs("KeystoneService").ref, "u", deleting=False
+    )
+    await guard(generation=2, begun=time.monotonic()).check()
+    with pytest.raises(Moved, match="has changed"):
+        await guard(generation=1, begun=time.monotonic()).check()

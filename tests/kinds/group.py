@@ -1,4 +1,4 @@
-"""ExampleGroup: a Keystone group, whose id is delivered in a Secret. docs/adding-a-kind.md walks through this file.
+"""ExampleGroup: a Keystone group, whose id is delivered in a Secret. docs/adding-a-kind.md uses it as its example.
 
 The group has the name of its K-ORC object, which carries the order's hash, so it needs no probe and no claim.
 """

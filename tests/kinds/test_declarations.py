@@ -8,8 +8,9 @@ import pytest
 
 from tests.kinds.group import DELIVER, DELIVERY_READY, KIND, PROVISION
 from watcher.references import References
-from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT
-from workflows.reconcile.kind import Reference, Step
+from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, SECRET
+from workflows.api.meta import Meta
+from workflows.reconcile.kind import Beside, Children, Reference, Step
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.sequence import run_steps
 from workflows.reconcile.steps import OrderSeen, StepInput
@@ -48,3 +49,16 @@ def test_shared_fields_link_orders_in_one_namespace_of_one_cluster() -> None:
     assert links.update(role, {**pair, "status": {"roleID": "1"}}) == {credential}
     assert links.update(credential, {**pair, "status": {"credentialID": "1"}}) == set()
     assert links.update(credential, None) == {role}
+
+
+def test_children_of_one_kind_on_two_clusters_need_a_name() -> None:
+    children = (Children(SECRET), Children(SECRET, Beside.ORDER))
+    assert replace(KIND, children=children, on_targets=False).delivers
+    with pytest.raises(ValueError, match="needs a `name`"):
+        replace(KIND, children=children)
+
+
+def test_an_orphaned_secret_of_another_kind_is_foreign() -> None:
+    labels = {"c5c3.io/mariadbdatabase-name": "b", "c5c3.io/mariadbdatabase-namespace": "a"}
+    meta = Meta(name="b-credentials", labels=labels, owner_references=({"kind": "Namespace"},))
+    assert not KIND.marks(OrderRef.parse("ExampleGroup:a/b"), "uid").own(meta)

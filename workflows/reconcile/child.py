@@ -284,7 +284,9 @@ def undeclared(child: KorcObject, wanted: Body) -> str:
     if not all(any(includes(live, owner) for live in meta.owner_references) for owner in _owners(wanted)):
         return "metadata.ownerReferences"
     live = {"metadata": live_meta, "spec": child.spec, "data": child.data}
-    data = {name: fingerprint(b64decode(value)) for name, value in (wanted.get("data") or {}).items()}
+    data = wanted.get("data") or {}
+    if data and wanted["kind"] == "Secret":
+        data = {name: fingerprint(b64decode(value)) for name, value in data.items()}
     return difference(live, {"metadata": declared, "spec": wanted.get("spec") or {}, "data": data})
 
 

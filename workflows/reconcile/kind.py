@@ -174,6 +174,14 @@ class OrderKind:
     stages: tuple[Delete | Call, ...]
     rotation: str = ""
 
+    def __post_init__(self) -> None:
+        """Children without a name reach their cluster by their kind, so that kind can be on one cluster only."""
+        for each in self.children:
+            remote = each.beside is Beside.KEYSTONE or (each.beside is Beside.ORDER and self.on_targets)
+            twice = any(other.resource == each.resource and other.beside is not each.beside for other in self.children)
+            if remote and twice and each.name is None:
+                raise ValueError(f"{self.name}: the {each.resource.kind} in {each.beside.value} needs a `name`")
+
     @property
     def name(self) -> str:
         """The kind, which is also the type of its workflow."""

@@ -42,7 +42,7 @@ class Marks(Model):
 
         Children from the reference operator have no labels that could identify them then.
         """
-        bare = not any(key in meta.labels for key in self.labels)
+        bare = not any(key.startswith("c5c3.io/") for key in meta.labels)
         return bare and not _controlled(meta) and any(each.get("kind") == "Namespace" for each in meta.owner_references)
 
     def controls(self, meta: Meta) -> bool:

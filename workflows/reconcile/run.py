@@ -236,7 +236,7 @@ class Run:
             workflow.now(),
         )
         if patch is None:
-            self.orphaned = None  # the admission has written this status
+            self.orphaned = None  # an order that has this status already is not new
             return
         report = steps.Report(
             ref=self.ref, uid=self.order.uid, resource_version=self.order.resource_version, status=patch
