@@ -22,7 +22,7 @@ from kubernetes.aio.client import ApiClient
 from opentelemetry import trace
 
 from activities import slots
-from activities.errors import ClusterError, Conflict, NotServed
+from activities.errors import ClusterError, Conflict, NotServed, Outage
 from activities.watches import Watches
 from workflows.api.kinds import Kind
 from workflows.reconcile import naming
@@ -86,6 +86,7 @@ class Cluster:
         self._lists_first = False
         self._silences = 0
         self._silent_until = 0.0
+        self._silent_since = 0.0
         self.watches = Watches(self.watch)
         self.paging = asyncio.Semaphore(2)
 
@@ -331,6 +332,7 @@ class Cluster:
                     if response.status != 401 or not await self._renew_login():
                         break
             except (TimeoutError, aiohttp.ClientError, OSError) as error:
+                self._silent_since = self._silent_since if self._silences else time.monotonic()
                 self._silences += 1
                 raise ClusterError(doing, 0, type(error).__name__, str(error)) from None
             self._silences, self._silent_until = 0, 0.0
@@ -366,9 +368,8 @@ class Cluster:
             return
         now = time.monotonic()
         if now < self._silent_until:
-            raise ClusterError(
-                doing, 0, "NoAnswer", "the cluster has not answered lately; it is asked every few seconds"
-            )
+            error = Outage if now - self._silent_since > SILENT_SECONDS else ClusterError
+            raise error(doing, 0, "NoAnswer", "the cluster has not answered lately; it is asked every few seconds")
         self._silent_until = now + SILENT_SECONDS
 
     async def _send(

@@ -51,6 +51,13 @@ class ClusterError(Failure):
         return self.status == 0 or self.status in _PASSING
 
 
+class Outage(ClusterError):
+    """A target cluster has been silent for a while.
+
+    The workflow's back-off replaces the activity's quick retries, which would load the worker for each of its orders.
+    """
+
+
 class Conflict(ClusterError):
     """409: the object was changed or created since it was read."""
 
@@ -150,9 +157,8 @@ def at_boundary() -> Iterator[None]:
     except ChangedBack as error:
         raise ApplicationError(str(error), *_details(error), type="ChangedBack", non_retryable=True) from None
     except ClusterError as error:
-        raise ApplicationError(
-            str(error), *_details(error), type=error.reason, non_retryable=not error.passing
-        ) from None
+        final = isinstance(error, Outage) or not error.passing
+        raise ApplicationError(str(error), *_details(error), type=error.reason, non_retryable=final) from None
     except OpenBaoError as error:
         raise ApplicationError(str(error), *_details(error), type=OPENBAO, non_retryable=not error.passing) from None
 

@@ -12,11 +12,12 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
+from temporalio.exceptions import ApplicationError
 
 from activities import cluster as requests
 from activities.cluster import INITIAL_EVENTS_END, Object
 from activities.clusters import connect_management
-from activities.errors import ClusterError
+from activities.errors import ClusterError, at_boundary
 from tests.watcher.objects import order
 from tests.watcher.server import Watching, client, serving
 from workflows.api.kinds import KEYSTONE_PROJECT
@@ -144,4 +145,20 @@ async def test_a_login_that_has_ended_is_read_anew(tmp_path: Path) -> None:
         with pytest.raises(ClusterError):
             await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
         assert "does not accept our login" in cluster.refused
+        await cluster.close()
+
+
+async def test_an_activity_is_not_retried_during_a_long_silence(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(requests, "REQUEST_SECONDS", 0.05)
+    async with mute() as (_, url):
+        cluster = client(url, "edge-1")
+
+        async def retried() -> bool:
+            with pytest.raises(ApplicationError) as failed, at_boundary():
+                await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
+            return not failed.value.non_retryable
+
+        assert all([await retried() for _ in range(requests.SILENCES + 2)])
+        monkeypatch.setattr(requests, "SILENT_SECONDS", 0.01)
+        assert not await retried()
         await cluster.close()
