@@ -18,7 +18,8 @@ from pathlib import Path
 
 import psutil
 
-from deploy.local import stack
+from deploy.local import programs, stack
+from deploy.local.part import PartError
 from tests import check
 from tests.e2e.fixtures import instances
 
@@ -86,8 +87,18 @@ async def _forget_earlier() -> None:
         await stack.down(name, forget=True)
 
 
+async def _provide_programs() -> None:
+    """Beside running tests a build gets a small share of the processor, while the stacks that wait for it stay idle."""
+    for name in programs.PROGRAMS:
+        if not programs.path(stack.home(), name).exists():
+            print(f"fetching or building {name}", flush=True)
+            await programs.provide(stack.home(), name)
+
+
 async def _all(arguments: list[str], *, again: bool) -> int:
     await _forget_earlier()
+    if not arguments:
+        await _provide_programs()
     types = asyncio.create_task(asyncio.to_thread(check.run, "types"))
     ran = dict(zip(GROUPS, await asyncio.gather(*(run(group, arguments) for group in GROUPS)), strict=True))
     if again:
@@ -112,7 +123,11 @@ def main() -> int:
     again = "--again" in arguments
     if check.run("lint", "format", "imports"):
         return 1
-    return asyncio.run(_all([each for each in arguments if each != "--again"], again=again))
+    try:
+        return asyncio.run(_all([each for each in arguments if each != "--again"], again=again))
+    except PartError as error:
+        print(f"error: {error}", file=sys.stderr)
+        return 1
 
 
 if __name__ == "__main__":

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+from functools import cache
 from pathlib import Path
 
 from temporalio.worker.workflow_sandbox import SandboxedWorkflowRunner, SandboxRestrictions
@@ -22,6 +23,7 @@ def sandbox() -> SandboxedWorkflowRunner:
     return SandboxedWorkflowRunner(SandboxRestrictions.default.with_passthrough_modules(*pure))
 
 
+@cache
 def modules() -> dict[str, bool]:
     """Every module under `workflows`, and whether workflow code is in it: whether it uses `temporalio.workflow`."""
     found = {}

@@ -61,7 +61,7 @@ class Helm:
     def render(self, chart: Path, values: Object, *words: str, namespace: str = NAMESPACE) -> list[Object]:
         """The objects that a release would hold, hooks included."""
         text = self.run("template", "c5c3-orders", chart, "--namespace", namespace, *words, values=values)
-        return [one for one in yaml.safe_load_all(text) if one]
+        return [one for one in yaml.load_all(text, yaml.CSafeLoader) if one]
 
 
 async def built(folder: Path) -> Helm:

@@ -10,6 +10,7 @@ import ast
 import importlib
 import re
 from collections.abc import Iterator
+from functools import cache
 from types import ModuleType
 
 from tests.docs.pages import ROOT, rows
@@ -71,6 +72,7 @@ def _named(node: ast.AST, of_the_kind: dict[str, str]) -> set[str]:
     }
 
 
+@cache
 def written() -> Reasons:
     said: Reasons = set()
     answers = _gates()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+from functools import cache
 
 import pytest
 
@@ -13,6 +14,7 @@ IDS = re.findall(r"^- \*\*(\w+)\*\* \S", (ROOT / "tests" / "rows.md").read_text(
 
 
 @pytest.fixture(scope="module")
+@cache
 def marked() -> dict[str, str]:
     """Each id in a mark, with one place where it is used."""
     return {
