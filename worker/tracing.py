@@ -107,7 +107,7 @@ def _attributes(info: activity.Info) -> dict[str, str | int]:
     if info.workflow_id and info.workflow_run_id:
         attributes |= {"workflow_id": info.workflow_id, "run_id": info.workflow_run_id}
         with suppress(ValueError):  # not an order's workflow, so only the ids are recorded
-            attributes |= OrderRef.parse(info.workflow_id).model_dump()
+            attributes |= OrderRef.parse(info.workflow_id).model_dump(exclude={"made_on"})
     return attributes
 
 

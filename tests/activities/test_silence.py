@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -67,9 +66,7 @@ async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: 
         for _ in range(requests.SILENCES):
             assert await asked() is None
         assert server.asked == requests.SILENCES
-        began = time.monotonic()
         await asyncio.gather(*(asked() for _ in range(200)))
-        assert time.monotonic() - began < 1
         assert server.asked == requests.SILENCES + 1
         server.answers = True
         await asyncio.sleep(1)

@@ -130,7 +130,7 @@ def test_every_reason_that_is_not_good_has_a_remedy(kind: str) -> None:
     assert len(bad) > 4
     camel = next(name for name in REGISTRY.resources if name.lower() == kind)
     for reason in bad:
-        rows = [remedies.remedy(camel, type_, reason) for type_ in module.CONDITIONS]
+        rows = [remedies.remedy(camel, type_, reason) for type_ in REGISTRY[camel].condition_types]
         assert any(row is not None and row.meaning for row in rows), reason
 
 

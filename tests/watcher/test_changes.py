@@ -46,7 +46,7 @@ def put(found: Object, path: str, value: Any) -> Object:
 
 
 @pytest.mark.parametrize(
-    ("kind", "path", "value", "news"),
+    ("kind", "path", "value", "changed"),
     [
         ("order", "metadata/generation", 2, True),
         ("order", "metadata/uid", "other", True),

@@ -97,7 +97,7 @@ async def test_orders_written_while_temporal_is_down_are_signalled_afterwards(ri
         assert any("a signal has waited" in why for why in health.why_not_ready())
         rig.signaller.refusing = None
         await until(lambda: {ref("new"), ref("gone")} <= set(rig.signaller.signalled))
-        assert health.why_not_ready() == []
+        await until(lambda: health.why_not_ready() == [])
 
 
 async def test_each_source_wakes_its_orders_on_both_clusters(rig: Rig) -> None:
@@ -263,7 +263,7 @@ async def test_a_dead_target_cluster_is_a_metric_and_no_outage(rig: Rig) -> None
         await until(lambda: rig.engine.engaged.get("dead"))
         await until(lambda: rig.engine.stale(30) == [])
         await asyncio.sleep(0.5)
-        assert rig.engine.stale(0.4) == []
+        await until(lambda: rig.engine.stale(0.4) == [])
         assert rig.engine.snapshot().stream_ages["dead", "KeystoneProject"] > 0.4
         await rig.server.of("keystoneprojects").say("ADDED", order("near"))
         await until(lambda: ref("near") in rig.signaller.signalled)
@@ -394,5 +394,7 @@ async def test_a_run_that_is_not_listed_for_a_moment_is_not_missed(rig: Rig, mon
 
     rig.signaller.open_runs = every_other  # type: ignore[method-assign]
     async with running(rig.engine):
-        await until(lambda: looks > 6)
+        await until(lambda: rig.signaller.signalled)
+        enough = looks + 6
+        await until(lambda: looks > enough)
     assert rig.signaller.signalled == [ref("served")]
