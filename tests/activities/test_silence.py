@@ -53,7 +53,7 @@ async def mute() -> AsyncIterator[tuple[Mute, str]]:
 async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
     """Two hundred orders on that cluster do not delay others, and one request detects its recovery."""
     monkeypatch.setattr(requests, "REQUEST_SECONDS", 0.3)
-    monkeypatch.setattr(requests, "SILENT_SECONDS", 1.0)
+    monkeypatch.setattr(requests, "SILENT_SECONDS", 600.0)
     async with mute() as (server, url):
         cluster = client(url, "edge-1")
 
@@ -66,10 +66,11 @@ async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: 
         for _ in range(requests.SILENCES):
             assert await asked() is None
         assert server.asked == requests.SILENCES
+        assert await asked() is None
         await asyncio.gather(*(asked() for _ in range(200)))
         assert server.asked == requests.SILENCES + 1
         server.answers = True
-        await asyncio.sleep(1)
+        cluster._silent_until -= requests.SILENT_SECONDS
         assert await asked()
         assert all(await asyncio.gather(*(asked() for _ in range(5))))
         await cluster.close()
