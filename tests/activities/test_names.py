@@ -12,11 +12,12 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
+from activities.clusters import REGISTRATION_LABEL
 from activities.errors import ClusterError
 from deploy.local import kube
 from tests.audit import Audit, writes
 from tests.lawless import an_order, without_rules
-from tests.world import REGISTRATIONS, TARGET, World, run
+from tests.world import TARGET, World, run
 from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
@@ -72,33 +73,34 @@ async def test_a_cluster_name_too_long_is_said_never_looked_at_again_and_holds_n
     await world.plane()
     long, fits = "c" * 64, "d" * 63
     kubeconfig = await asyncio.to_thread(kube.kubeconfig(world.stack, "target", "operator").read_bytes)
-    for name in (long, fits):
-        meta = {"name": name, "namespace": REGISTRATIONS, "labels": {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}}  # fmt: skip  # noqa: E501
-        data = {"kubeconfig": base64.b64encode(kubeconfig).decode()}
-        await world.admin.create(SECRET, {"metadata": meta, "data": data})
-    try:
-        await world.assign(long, fits)
-        audit = Audit(world.stack)
-        ref = (await world.order(cluster=long)).model_copy(update={"cluster": long})
-        admitted = await world.reconcile(ref)
-        (verdict,) = admitted.refused
-        assert (verdict.reason, verdict.requeue_after) == ("ClusterNameTooLong", None)
-        assert long in verdict.message
-        assert await world.reason(ref) == "ClusterNameTooLong"
-        assert not (await world.live(ref))["metadata"].get("finalizers")
-        assert await audit.asked(world.plane_ns) == []
-        body = {"metadata": {"finalizers": [KIND.finalizer]}}
-        await world.target.patch(KEYSTONE_PROJECT, world.order_ns, ref.name, body)
-        await world.delete(ref)
-        assert (await world.torn_down(ref)).left == ()
-        assert (await run(world.orders.examine, ref)).state is State.GONE
-        # The longest valid name is served and appears in the label.
-        served = await world.ready("edge", cluster=fits)
-        (project,) = await world.children()
-        assert project["metadata"]["labels"]["c5c3.io/keystoneproject-cluster"] == fits
-        await world.removed(served)
-    finally:
-        for name in (long, fits):
-            live = await world.admin.get(SECRET, REGISTRATIONS, name)
-            if live is not None:
-                await world.admin.delete(SECRET, REGISTRATIONS, name, live["metadata"]["uid"])
+    world.clusters._namespace = world.order_ns  # a cluster is served under its oldest name, so it gets no other
+
+    async def register_only(name: str) -> None:
+        await world.admin.delete_all(SECRET, world.order_ns, REGISTRATION_LABEL)
+        meta = {"name": name, "namespace": world.order_ns, "labels": REGISTRATION_LABEL}
+        await world.admin.create(
+            SECRET, {"metadata": meta, "data": {"kubeconfig": base64.b64encode(kubeconfig).decode()}}
+        )
+
+    await register_only(long)
+    await world.assign(long, fits)
+    audit = Audit(world.stack)
+    ref = (await world.order(cluster=long)).model_copy(update={"cluster": long})
+    admitted = await world.reconcile(ref)
+    (verdict,) = admitted.refused
+    assert (verdict.reason, verdict.requeue_after) == ("ClusterNameTooLong", None)
+    assert long in verdict.message
+    assert await world.reason(ref) == "ClusterNameTooLong"
+    assert not (await world.live(ref))["metadata"].get("finalizers")
+    assert await audit.asked(world.plane_ns) == []
+    body = {"metadata": {"finalizers": [KIND.finalizer]}}
+    await world.target.patch(KEYSTONE_PROJECT, world.order_ns, ref.name, body)
+    await world.delete(ref)
+    assert (await world.torn_down(ref)).left == ()
+    assert (await run(world.orders.examine, ref)).state is State.GONE
+    # The longest valid name is served and appears in the label.
+    await register_only(fits)
+    served = await world.ready("edge", cluster=fits)
+    (project,) = await world.children()
+    assert project["metadata"]["labels"]["c5c3.io/keystoneproject-cluster"] == fits
+    await world.removed(served)

@@ -10,6 +10,7 @@ from tests.audit import Audit, writes
 from tests.lawless import an_order, without_rules
 from tests.product import Product
 from tests.world import TARGET, until
+from watcher.signals import LONGEST_ID
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons
 from workflows.reconcile.order import OrderRef
@@ -23,7 +24,8 @@ async def test_where_no_rule_refuses_it_a_long_name_reads_its_reason_and_goes_at
     await world.plane()
     audit = Audit(world.stack)
     async with without_rules(world):
-        for name in ("x" * 64, "with.dots." + "y" * 243):
+        longest = LONGEST_ID - len(f"KeystoneProject:{world.order_ns}/@{TARGET}")  # Temporal stores no longer id
+        for name in ("x" * 64, "with.dots.".ljust(longest, "y")):
             await world.target.create(KEYSTONE_PROJECT, an_order(world, name))
             ref = OrderRef(kind="KeystoneProject", cluster=TARGET, namespace=world.order_ns, name=name)
             live = await product.reads(ref, reasons.ERROR)

@@ -87,7 +87,7 @@ async def task_failures(rollout: Rollout, *refs: OrderRef) -> int:
     return sum(event.HasField("workflow_task_failed_event_attributes") for each in histories for event in each)
 
 
-PROJECT, WORDS = "undertaking", "the quota of that domain is used up"
+PROJECT, WORDS = "undertaking", "but got 403: the quota of that domain is used up"
 PLAIN = (PROJECT, WORDS, "json/plain", "admit orders-", "KeystoneProject orders-", "ProjectFailed")
 
 
