@@ -82,9 +82,7 @@ async def test_an_outage_heals_by_itself_and_never_onto_a_stranger(real_stack: S
 
         said = await collides.reads("ProjectCollision", seconds=120)
         assert "delete that project in Keystone" in said["message"]
-        stays = await collides.managed()
-        assert stays is not None
-        assert condition(stays, "Progressing")["reason"] == "InvalidConfiguration", "it must stay latched"
+        await until(collides.managed, lambda child: child is None)  # Keystone refused the name, so the child goes
         await collides.delete()
         await collides.gone(90)
         assert [row["id"] for row in await collides.rows()] == [strangers[collides.name]]

@@ -96,6 +96,8 @@ def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Bod
         return _too_early(wanted, seen, joins) or state
     if not state.ready or state.child is None:
         return state
+    if stalled := refreshed(state.child, wanted, seen.now):
+        return stalled
     if korc.transport_latched(state.child):
         return cleared(state.child, wanted, seen.now)
     reported = state_of(state.child, wanted)
@@ -239,6 +241,14 @@ def _outlived(
             )
             return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, wanted),), child=child)
     return None
+
+
+def refreshed(child: KorcObject, wanted: Body, now: datetime) -> ChildState | None:
+    """Wakes K-ORC if it has missed the refresh that follows an update."""
+    if not (korc.refresh_overdue(child, now) and korc.unlatch_due(child, now)):
+        return None
+    message = f"{the(wanted)} was updated, and K-ORC has yet to read it again."
+    return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.UNLATCH, wanted),), child=child)
 
 
 def cleared(child: KorcObject, wanted: Body, now: datetime) -> ChildState:

@@ -25,6 +25,7 @@ from workflows.reconcile.child import (
     credited,
     going,
     let_go,
+    refreshed,
     state_before_spec,
     state_of,
     the,
@@ -109,6 +110,8 @@ def _outdated(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Chil
 
 def _stopped(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> ChildState | None:
     """K-ORC has stopped although another attempt can succeed."""
+    if stalled := refreshed(child, wanted, seen.now):
+        return _if_ours(gated, child, seen, stalled)
     if korc.transport_latched(child) or (gated.adopt and korc.conflicts(child) and not child.status.id):
         clear = cleared(child, wanted, seen.now)
         return _if_ours(gated, child, seen, clear) if clear.do else clear

@@ -14,6 +14,7 @@ from workflows.api.meta import find
 
 PENDING_EXTERNAL = "Waiting for OpenStack resource to be created externally"
 AMBIGUOUS = "found more than one matching OpenStack resource during import"
+REFRESHING = "Resource status will be refreshed"
 VANISHED = "resource has been deleted from OpenStack"
 ASSIGNED_UNSEEN = "role assignment succeeded but could not be found in OpenStack"
 """Reported on a RoleAssignment if the list after the PUT failed. K-ORC treats a failed list as empty."""
@@ -96,6 +97,17 @@ def idle(child: KorcObject) -> bool:
         and progressing.status == "False"
         and progressing.observed_generation == child.metadata.generation
     )
+
+
+def refresh_overdue(child: KorcObject, now: datetime) -> bool:
+    """True if K-ORC has announced a refresh and has not made it.
+
+    After an update K-ORC relies on its own status write to reconcile again. If Keystone's cache returns the old
+    resource once, the second status equals the first and causes no event.
+    """
+    progressing, since = find(child.status.conditions, "Progressing"), latched_since(child)
+    announced = progressing is not None and progressing.status == "True" and progressing.message == REFRESHING
+    return announced and since is not None and now - since > JUST
 
 
 def just_fetched(child: KorcObject, now: datetime) -> bool:
