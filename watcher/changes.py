@@ -14,6 +14,7 @@ from activities.cluster import Object
 from workflows.keystoneservice.manifests import GENERATION
 from workflows.reconcile import korc
 from workflows.reconcile.kind import Reference
+from workflows.reconcile.resource import KEYSTONE_ID
 from workflows.reconcile.times import seconds
 
 PLANE_GATES = ("AdminCredentialReady", "DBCredentialsReady")
@@ -78,6 +79,17 @@ def ids(found: Object) -> tuple[str, ...]:
     resource = reported.get("resource")
     joins = resource if isinstance(resource, dict) else {}
     return tuple(str(each or "") for each in (reported.get("id"), *(joins.get(field) for field in JOINS)))
+
+
+def unnamed(found: Object) -> bool:
+    """True for a K-ORC child that was created without a name. The write that names it is part of its creation."""
+    spec = found.get("spec")
+    resource = spec.get("resource") if isinstance(spec, dict) else None
+    return (
+        isinstance(resource, dict)
+        and "name" not in resource
+        and KEYSTONE_ID not in (_meta(found).get("annotations") or {})
+    )
 
 
 def user(found: Object) -> object:

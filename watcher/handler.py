@@ -17,6 +17,7 @@ from watcher.mapping import Source, keystone_of, references_of, wants_us
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.reconcile.kind import Keeps
 from workflows.reconcile.order import OrderRef, plane_of
+from workflows.reconcile.resource import KEYSTONE_ID
 
 _log = logging.getLogger(__name__)
 
@@ -47,6 +48,7 @@ class _Snapshot(NamedTuple):
     ids      its Keystone ids
     orders   the orders that it names
     ours     for an order, whether it has our finalizer and conditions
+    unnamed  a User or Service that has yet to get its name
     """
 
     facts: bytes
@@ -54,6 +56,7 @@ class _Snapshot(NamedTuple):
     ids: tuple[str, ...]
     orders: frozenset[OrderRef]
     ours: tuple[bool, ...] = ()
+    unnamed: bool = False
 
     def lost_ours(self, before: _Snapshot) -> bool:
         """True if our finalizer or the conditions were removed."""
@@ -151,7 +154,8 @@ class EventHandler:
             return False
         if any(was and was != is_ for was, is_ in zip(before.ids, now.ids, strict=True)):
             return False
-        return now.written == before.written or not changes.not_deleted(found)
+        named_by_us = before.unnamed and KEYSTONE_ID in (found["metadata"].get("annotations") or {})
+        return now.written == before.written or named_by_us or not changes.not_deleted(found)
 
     def _seen(self, found: Object) -> set[OrderRef]:
         """Records the object and returns the affected orders. An unreadable object is logged and skipped."""
@@ -173,7 +177,9 @@ class EventHandler:
             return self._count("news" if before else "foreign", self._concerned(key, before.orders) if before else ())
         facts, written = self._source.facts(found), changes.written(found)
         ours = changes.ours(found) if self._source.is_order and changes.not_deleted(found) else ()
-        now = _Snapshot(changes.digest(facts), changes.digest(written), changes.ids(found), named, ours)
+        now = _Snapshot(
+            changes.digest(facts), changes.digest(written), changes.ids(found), named, ours, changes.unnamed(found)
+        )
         self._known[key] = now
         if self._source.is_order:
             self._update_index(found, named)

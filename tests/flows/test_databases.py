@@ -151,9 +151,11 @@ async def test_an_order_at_rest_is_reconciled_when_a_condition_expires(serve: Se
         world.database = there().model_copy(update={"until": datetime.now(UTC) + timedelta(hours=3)})
         await flow.send_signal()
         await flow.idle(1)
+        await flow.send_signal()
+        await flow.idle(2)
         assert sum(event.HasField("timer_started_event_attributes") for event in await flow.events()) == 1
         await flow.pass_time(minutes=170)
-        assert world.count("admit") == 1
+        assert world.count("admit") == 2
         world.database = waits(reasons.REFRESH_OVERDUE)
         await flow.pass_time(minutes=11)
         await until(lambda: world.reasons[0] == reasons.REFRESH_OVERDUE)

@@ -72,6 +72,7 @@ class Run:
         self._note = ""
         self._requeue_after: float | None = None
         self._due_at: datetime | None = None
+        self._timer: tuple[datetime, asyncio.Task[None]] | None = None
         self._signalled = False
         self._signals = 0
         self._reconciles_begun = 0
@@ -161,6 +162,7 @@ class Run:
             self._show()
             if self._should_continue_as_new():
                 await self.hand_over(workflow.info().workflow_type)
+            self._set_timer()
             await self._wait(wait)
 
     async def _attempt(self) -> float | None:
@@ -355,19 +357,25 @@ class Run:
         if self._signalled:
             return
         if self._requeue_after is None:
-            await self._signal_or_date()
+            await workflow.wait_condition(lambda: self._signalled)
             return
         blind = pause is not None or any(verdict.trouble for verdict in self._verdicts)
         await self._poll(self._requeue_after, self._refresh(), blind)
 
-    async def _signal_or_date(self) -> None:
-        """Waits for a signal. If a step has returned a date, one durable timer ends the wait then."""
-        left = None
-        if self._due_at is not None:
-            left = (self._due_at - workflow.now()).total_seconds()
-            left = left if left > 0 else FIRST_PAUSE  # a worker whose clock is slow returns the same date again
-        with contextlib.suppress(TimeoutError):
-            await workflow.wait_condition(lambda: self._signalled, timeout=left, timeout_summary="until the next date")
+    def _set_timer(self) -> None:
+        """Keeps one durable timer for the nearest date. An unchanged date adds no events to the history."""
+        if self._timer is not None:
+            date, timer = self._timer
+            if date == self._due_at and not timer.done():
+                return
+            timer.cancel()
+        self._timer = (self._due_at, asyncio.create_task(self._wake_at(self._due_at))) if self._due_at else None
+
+    async def _wake_at(self, date: datetime) -> None:
+        left = (date - workflow.now()).total_seconds()
+        # A worker whose clock is slow returns a date that has passed.
+        await workflow.sleep(left if left > 0 else FIRST_PAUSE, summary=f"until {date:%Y-%m-%dT%H:%M:%SZ}")
+        self._request_reconcile()
 
     def _refresh(self) -> float | None:
         """Seconds until an unconditional reconciliation; None if not needed, or for a refusal without a requeue.
@@ -404,13 +412,12 @@ class Run:
             summary=shortened(wait.words),
             priority=self._fair(),
         )
-        wakeup = asyncio.create_task(self._signal_or_date())
+        wakeup = asyncio.create_task(workflow.wait_condition(lambda: self._signalled))
         await workflow.wait([polling, wakeup], return_when=asyncio.FIRST_COMPLETED)
-        due = wakeup.done()
         for task in (polling, wakeup):
             task.cancel()
         result, _ = await asyncio.gather(polling, wakeup, return_exceptions=True)
-        if isinstance(result, ActivityError) and not (self._signalled or due):
+        if isinstance(result, ActivityError) and not self._signalled:
             # Polls are retried forever. A permanent failure must not cause a busy loop of reconciliations.
             workflow.logger.warning("polling failed permanently: %s", result.cause or result)
             with contextlib.suppress(asyncio.TimeoutError):
