@@ -22,7 +22,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KINDS, KORC_PROJECT, LEASE, Kind
 from workflows.api.korc import KorcObject
 from workflows.keystoneproject import manifests
-from workflows.reconcile import korc
+from workflows.reconcile import korc, resource
 from workflows.reconcile.order import OrderRef
 
 USER = "bench"
@@ -184,7 +184,17 @@ class Desk:
         meta = seen["metadata"]
         async with self._writing:
             await self.cluster.delete(KINDS[probe["kind"]], meta["namespace"], meta["name"], meta["uid"])
-        return await self.wrote(child, labels, sights, available)
+        first = resource.declared(child, None, "by-hand", adopt=False)
+        made = await self.wrote(first, labels, sights, available)
+        if "name" in first["spec"]["resource"]:
+            return made
+        # As for an order, a user or service gets its name once it exists. Otherwise K-ORC could adopt a foreign one.
+        name = made["metadata"]["name"]
+        async with self._writing:
+            await self.cluster.patch(KINDS[child["kind"]], meta["namespace"], name, {"spec": child["spec"]})
+        return await sights[child["kind"]].until(
+            name, lambda live: live["metadata"]["generation"] > 1 and available(live)
+        )
 
     async def wrote(
         self, body: Object, labels: Mapping[str, str], sights: Mapping[str, Snapshot], holds: Callable[[Object], bool]
