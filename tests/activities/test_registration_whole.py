@@ -304,7 +304,7 @@ async def test_every_wait_ends_by_its_own_look_and_no_look_calls_for_a_reconcili
         absent = ("service-probe", "project-probe", "user-probe")
         # K-ORC processes Service and User twice, because they get their names after creation.
         for suffixes in (absent, ("service",), ("service-probe", "project"),
-                         ("service", "endpoint-public", "endpoint-internal"), ("user",), ("user",),
+                         ("service",), ("endpoint-public", "endpoint-internal"), ("user",), ("user",),
                          (f"role-{slug}",), (f"assign-{slug}",)):  # fmt: skip
             await walk()
             assert not await registered.moved(ref), suffixes

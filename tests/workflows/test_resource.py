@@ -168,7 +168,7 @@ def test_a_service_gets_its_name_once_it_exists_and_the_name_is_known_to_be_free
     assert does(catalog_of(live)) == [(Act.CREATE, *SERVICE_PROBE)], "no endpoint yet: clients find it by its type"
     live.put(manifests.service_probe(live.reg, CATALOG), *ABSENT, age=timedelta(0))
     decision = catalog_of(live)
-    assert does(decision) == [(Act.APPLY, *SERVICE), (Act.APPLY, "Endpoint", f"{P}endpoint-public")]
+    assert does(decision) == [(Act.APPLY, *SERVICE)], "endpoints follow once the rename is done"
     assert decision.do[0].body["spec"]["resource"]["name"] == "images"
     assert decision.do[0].body["metadata"]["annotations"] == {KEYSTONE_ID: "s-1"}
     live.put(manifests.service_probe(live.reg, CATALOG), *DONE, id_="theirs", age=timedelta(0))

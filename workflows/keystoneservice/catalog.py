@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from workflows.api.keystoneservice import Catalog, CatalogStatus, EndpointStatus
 from workflows.keystoneservice import manifests, reasons
-from workflows.keystoneservice.blocks import applies, blocking, held, left_out, replaced, said, writes
+from workflows.keystoneservice.blocks import blocking, held, left_out, replaced, said, writes
 from workflows.keystoneservice.manifests import Registration
 from workflows.reconcile import gated, resource
 from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child
@@ -36,7 +36,7 @@ def decide_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept
     live, marks = seen.of(manifests.service(reg, catalog)), manifests.marks(reg.order, reg.uid)
     ours = live is not None and service.phase is not Phase.REFUSED
     # Clients find a service by its type, so it gets endpoints only after its name has proved free.
-    named = live is not None and (not resource.only_ours("Service", live) or applies(service))
+    named = live is not None and not resource.only_ours("Service", live)
     wanted = catalog.endpoints if named and service.phase not in (Phase.REFUSED, Phase.COLLISION) else ()
     joins = {"serviceID": manifests.service(reg, catalog)}
     endpoints = [decide_child(manifests.endpoint(reg, each), marks, seen, joins) for each in wanted]

@@ -19,7 +19,7 @@ from workflows.api.korc import KorcObject
 from workflows.api.meta import Model
 from workflows.reconcile import korc
 from workflows.reconcile.ownership import Marks, difference, includes, refusal
-from workflows.reconcile.resource import deletable
+from workflows.reconcile.resource import BY_NAME, deletable, gets_name
 from workflows.reconcile.verdict import Act, Write
 
 Body = Mapping[str, Any]
@@ -196,7 +196,8 @@ def _too_early(wanted: Body, seen: Seen, joins: Mapping[str, Body]) -> ChildStat
     """
     for other in joins.values():
         live = seen.of(other)
-        if live is None or not korc.up_to_date(live):
+        # A request that reads the resource during its rename can leave the old name in Keystone's cache.
+        if live is None or not korc.up_to_date(live) or (other["kind"] in BY_NAME and gets_name(other["kind"], live)):
             message = f"{the(wanted)} has yet to be created, once {the(other)} is Available."
             return ChildState(phase=Phase.WAITING, message=message)
     return None
