@@ -48,6 +48,8 @@ async def test_new_orders_are_served_beside_a_silent_cluster(real_stack: Stage, 
         await sample("cluster silent", 30)
     finally:
         server.resume()
+    # The worker tries a silent cluster every ten seconds.
+    await until(lambda: remote[0].handle.execute_update("resync_now"), lambda answer: answer["ready"], 60)
     for order in remote:
         assert (await order.handle.execute_update("resync_now"))["ready"]
         await order.delete()
