@@ -1,9 +1,9 @@
-"""`python -m deploy.openbao STEP`: prepares an OpenBao for the product. Run any step again at any time: roles, policies
-and configuration that are there stay as they are, but for the product's own policies.
+"""Prepares an OpenBao for the product, and prints each object that it writes or keeps. Every step can be repeated.
+Existing roles, policies and configuration are kept, except for the product's own policies.
 
   setup-secret-engines                mounts: kv-v2, pki, database/mariadb, barbican
   setup-auth                          kubernetes and approle mounts, roles
-  setup-policies                      the policies beside this file (after setup-auth)
+  setup-policies                      policies (after setup-auth)
   all                                 the three, in this order
   setup-operator                      binds the product's role to another ServiceAccount, and nothing else
   setup-database-tenant NAMESPACE CP  the database connection of a ControlPlane
@@ -23,22 +23,24 @@ from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Revi
 from deploy.openbao.kubernetes import Cluster, tenant
 
 STEPS = ("setup-secret-engines", "setup-auth", "setup-policies", "all")
+PROGRAM = "python -m deploy.openbao"
 
 
-def parser() -> argparse.ArgumentParser:
+def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
     top = argparse.ArgumentParser(
-        prog="python -m deploy.openbao", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog=program, description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     steps = top.add_subparsers(dest="step", required=True, metavar="STEP")
     for name in (*STEPS, "setup-operator", "setup-database-tenant", "setup-eso-tenant"):
         step = steps.add_parser(name)
         step.add_argument("--url", required=True, help="OpenBao's address, https://openbao.shared-services.svc:8200")
+        step.add_argument("--namespace", dest="openbao_namespace", help="a namespace of OpenBao, not of Kubernetes")
         if name != "setup-eso-tenant":
             step.add_argument("--ca", required=True, help="file: the authority of OpenBao's certificate")
             step.add_argument("--cert", required=True, help="file: client certificate")
             step.add_argument("--key", required=True, help="file: key of the client certificate")
             step.add_argument("--token-file", required=True, help="file with the token, - for standard input")
-        if name in ("setup-auth", "setup-policies", "all"):
+        if name in ("setup-auth", "setup-policies", "all", "setup-database-tenant"):
             step.add_argument("--overwrite", action="store_true", help="also replace existing roles and policies")
         if name in ("setup-auth", "all"):
             step.add_argument("--kubernetes-host", default=Reviewer.host, help="the management cluster's API server")
@@ -60,11 +62,15 @@ def parser() -> argparse.ArgumentParser:
 def run(options: argparse.Namespace) -> None:
     if options.step == "setup-eso-tenant":
         cluster = Cluster(options.kubeconfig, options.kubectl)
-        cluster.apply(layout.tenant_store(options.namespace, options.url))
+        objects = layout.tenant_store(options.namespace, options.url, options.openbao_namespace)
+        cluster.apply(objects)
+        for each in objects:
+            print(f"wrote {each['kind']} {options.namespace}/{each['metadata']['name']}")
         return
+    reviewer = _reviewer(options) if options.step in ("setup-auth", "all") else None
     cert = (options.cert, options.key)
-    connection = Connection(options.url, options.ca, cert, _secret(options.token_file))
-    bootstrap = Bootstrap(connection, overwrite=getattr(options, "overwrite", False))
+    connection = Connection(options.url, options.ca, cert, _secret(options.token_file), options.openbao_namespace)
+    bootstrap = Bootstrap(connection, overwrite=getattr(options, "overwrite", False), report=print)
     if options.step == "setup-database-tenant":
         cluster = Cluster(options.kubeconfig, options.kubectl)
         bootstrap.database_tenant(*tenant(cluster, options.namespace, options.plane, options.address))
@@ -72,28 +78,37 @@ def run(options: argparse.Namespace) -> None:
         bootstrap.operator(options.operator_service_account, options.operator_namespace)
     if options.step in ("setup-secret-engines", "all"):
         bootstrap.secret_engines()
-    if options.step in ("setup-auth", "all"):
-        if bool(options.kubernetes_ca) != bool(options.reviewer_token_file):
-            raise BootstrapError("--kubernetes-ca and --reviewer-token-file are given together or not at all")
-        ca = Path(options.kubernetes_ca).read_text() if options.kubernetes_ca else None
-        jwt = _secret(options.reviewer_token_file) if options.reviewer_token_file else None
-        reviewer = Reviewer(options.kubernetes_host, ca, jwt)
+    if reviewer:
         bootstrap.auth(reviewer, options.operator_service_account, options.operator_namespace)
     if options.step in ("setup-policies", "all"):
         bootstrap.policies()
 
 
+def _reviewer(options: argparse.Namespace) -> Reviewer:
+    if bool(options.kubernetes_ca) != bool(options.reviewer_token_file):
+        raise BootstrapError("--kubernetes-ca and --reviewer-token-file are given together or not at all")
+    if not options.kubernetes_ca:
+        return Reviewer(options.kubernetes_host)
+    ca = Path(options.kubernetes_ca).read_text("utf-8-sig")
+    return Reviewer(options.kubernetes_host, ca, _secret(options.reviewer_token_file))
+
+
 def _secret(file: str) -> str:
-    text = (sys.stdin.read() if file == "-" else Path(file).read_text()).strip()
+    """Reads a token. Other content is refused here, because the HTTP client would quote it in its error."""
+    content = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
+    text = content.decode("utf-8-sig", errors="replace").strip()
+    source = "standard input" if file == "-" else file
     if not text:
-        raise BootstrapError(f"{'standard input' if file == '-' else file} is empty, expected a token")
+        raise BootstrapError(f"{source} is empty, expected a token")
+    if not (text.isascii() and text.isprintable()):
+        raise BootstrapError(f"{source} is not one line of ASCII text, expected a token")
     return text
 
 
-def main() -> int:
+def main(program: str = PROGRAM) -> int:
     """Runs one step and reports a failure in one sentence."""
     try:
-        run(parser().parse_args())
+        run(parser(program).parse_args())
     except (BootstrapError, ValueError, OSError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1

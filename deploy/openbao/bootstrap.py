@@ -6,6 +6,7 @@ is set. Addresses, tokens, proxies and certificate stores in the environment are
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -27,6 +28,7 @@ class Connection:
     verify: str
     cert: tuple[str, str]
     token: str
+    namespace: str | None = None
 
     def __repr__(self) -> str:
         return f"Connection({self.url})"
@@ -37,7 +39,13 @@ class Connection:
         session.trust_env = False
         session.verify, session.cert = self.verify, self.cert
         return hvac.Client(
-            url=self.url, token=self.token, cert=self.cert, verify=self.verify, timeout=30, session=session
+            url=self.url,
+            token=self.token,
+            cert=self.cert,
+            verify=self.verify,
+            timeout=30,
+            session=session,
+            namespace=self.namespace,
         )
 
 
@@ -64,27 +72,32 @@ class Bootstrap:
     """The steps. Blocking.
 
     overwrite  also replace existing roles and policies
+    report     receives one line for each object that is written or kept
     """
 
-    def __init__(self, connection: Connection, *, overwrite: bool = False) -> None:
+    def __init__(
+        self, connection: Connection, *, overwrite: bool = False, report: Callable[[str], None] = lambda _: None
+    ) -> None:
         self._client = connection.client()
         self._overwrite = overwrite
+        self._report = report
 
     def secret_engines(self) -> None:
-        """Creates missing mounts. An existing mount of another type is an error."""
+        """Creates missing mounts. An existing mount of another type or version is an error."""
         there = self._read("sys/mounts")
         for mount in layout.MOUNTS:
             body: dict[str, Any] = {"type": mount.type}
             body |= {"options": mount.options} if mount.options else {}
-            self._mount(there, "sys/mounts", mount.path, mount.type, body)
-            self._let_live(f"sys/mounts/{mount.path}", mount.lives)
+            body |= {"config": {"max_lease_ttl": f"{mount.lives}s"}} if mount.lives else {}
+            self._mount(there, "sys/mounts", mount.path, body)
+        self._let_live(f"sys/mounts/{layout.DATABASE}")
 
     def auth(self, reviewer: Reviewer, operator_account: str, operator_namespace: str) -> None:
         """Auth mounts, the management cluster's configuration, and the roles on it."""
         there = self._read("sys/auth")
         for path, kind in layout.AUTHS:
-            self._mount(there, "sys/auth", path, kind, {"type": kind})
-        self._let_live(f"sys/auth/{layout.MANAGEMENT}", layout.LONGEST)
+            self._mount(there, "sys/auth", path, {"type": kind})
+        self._let_live(f"sys/auth/{layout.MANAGEMENT}")
         self._reviewer(reviewer)
         for role in layout.roles(operator_account, operator_namespace):
             self._write_missing(f"auth/{layout.MANAGEMENT}/role/{role.name}", role.body())
@@ -99,39 +112,71 @@ class Bootstrap:
         mount = self._read("sys/auth").get(f"{layout.MANAGEMENT}/", {})
         if not mount.get("accessor"):
             raise BootstrapError(f"auth mount {layout.MANAGEMENT} is missing: run setup-auth first")
-        for name, text in layout.policy_texts(mount["accessor"]).items():
+        texts = layout.policy_texts(mount["accessor"])
+        for name, text in texts.items():
             write = self._write if name in layout.OURS else self._write_missing
             write(f"sys/policies/acl/{name}", {"policy": text})
+        if self._read(f"sys/policies/acl/{layout.TENANT}").get("policy") != texts[layout.TENANT]:
+            self._attach(layout.BACKUP_DELETION, layout.TENANT)
 
     def database_tenant(self, tenant: layout.Tenant, password: str) -> None:
-        """The connection of a plane's database and Keystone's role on it."""
-        self._write(f"{layout.DATABASE}/config/{tenant.name}", tenant.connection(password))
-        self._write(f"{layout.DATABASE}/roles/{tenant.name}", tenant.role())
+        """The connection of a plane's database and Keystone's role on it. Roles that it allows stay allowed."""
+        path, body = f"{layout.DATABASE}/config/{tenant.name}", tenant.connection(password)
+        if not self._overwrite:
+            allowed = self._read(path).get("allowed_roles") or []
+            body["allowed_roles"] = list(dict.fromkeys([*allowed, *body["allowed_roles"]]))
+        self._write(path, body)
+        self._write_missing(f"{layout.DATABASE}/roles/{tenant.name}", tenant.role())
 
-    def _let_live(self, mount: str, seconds: int) -> None:
-        """Raises the mount's maximum lease TTL, because OpenBao silently shortens longer leases."""
-        if int(self._read(f"{mount}/tune").get("max_lease_ttl") or 0) < seconds:
-            self._write(f"{mount}/tune", {"max_lease_ttl": f"{seconds}s"})
+    def _attach(self, policy: str, role: str) -> None:
+        """Adds a policy to an existing role. OpenBao keeps the role's other fields."""
+        path = f"auth/{layout.MANAGEMENT}/role/{role}"
+        there = self._read(path)
+        if there and policy not in there["token_policies"]:
+            self._write(path, {"token_policies": [*there["token_policies"], policy]})
+
+    def _let_live(self, mount: str) -> None:
+        """Raises the mount's maximum lease TTL to that of a database credential, which OpenBao would cut short."""
+        if int(self._read(f"{mount}/tune").get("max_lease_ttl") or 0) < layout.LONGEST:
+            self._write(f"{mount}/tune", {"max_lease_ttl": f"{layout.LONGEST}s"})
 
     def _reviewer(self, reviewer: Reviewer) -> None:
         """A write replaces the whole configuration, so it affects every login on this mount."""
         path = f"auth/{layout.MANAGEMENT}/config"
         there = self._read(path)
         if there and reviewer == Reviewer():
+            self._report(f"kept  {path}")
             return
         if there.get("disable_local_ca_jwt") and reviewer.jwt is None:
             raise BootstrapError(
                 f"{path} has an authority and a reviewer's token, which --kubernetes-host alone would delete: give"
                 " --kubernetes-ca and --reviewer-token-file as well"
             )
-        self._write(path, reviewer.body())
+        try:
+            self._write(path, reviewer.body())
+        except BootstrapError as error:
+            if "/var/run/secrets/" not in str(error):
+                raise
+            raise BootstrapError(
+                f"{error}. An OpenBao outside the management cluster needs --kubernetes-host, --kubernetes-ca and"
+                " --reviewer-token-file"
+            ) from None
 
-    def _mount(self, there: dict[str, Any], where: str, path: str, kind: str, body: dict[str, Any]) -> None:
+    def _mount(self, there: dict[str, Any], where: str, path: str, body: dict[str, Any]) -> None:
         found = there.get(f"{path}/")
         if found is None:
             self._write(f"{where}/{path}", body)
-        elif found["type"] != kind:
-            raise BootstrapError(f"{path} is mounted as {found['type']}, wanted {kind}: move that mount away first")
+        elif found["type"] != body["type"]:
+            raise BootstrapError(
+                f"{path} is mounted as {found['type']}, wanted {body['type']}: move that mount away first"
+            )
+        elif found["type"] == "kv" and (found.get("options") or {}).get("version") != "2":
+            raise BootstrapError(
+                f"{path} is mounted as kv version 1, wanted version 2: move that mount away, or upgrade it with"
+                f" `bao kv enable-versioning {path}`, which changes the paths that its clients use"
+            )
+        else:
+            self._report(f"kept  {where}/{path}")
 
     def _read(self, path: str) -> dict[str, Any]:
         answer = self._attempt(path, lambda: self._client.read(path))
@@ -140,9 +185,12 @@ class Bootstrap:
     def _write_missing(self, path: str, body: dict[str, Any]) -> None:
         if self._overwrite or not self._read(path):
             self._write(path, body)
+        else:
+            self._report(f"kept  {path}")
 
     def _write(self, path: str, body: dict[str, Any]) -> None:
         self._attempt(path, lambda: self._client.write_data(path, data=body))
+        self._report(f"wrote {path}")
 
     @staticmethod
     def _attempt(path: str, call: Any) -> Any:

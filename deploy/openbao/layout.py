@@ -17,6 +17,9 @@ DATABASE = "database/mariadb"
 HOUR = 3600
 OPERATOR = "c5c3-operator"
 """The product's own role and policy."""
+TENANT = "eso-tenant"
+"""The role and policy of the namespaces' secret stores, which other operators use too."""
+BACKUP_DELETION = "c5c3-backup-deletion"
 
 
 @dataclass(frozen=True)
@@ -69,7 +72,7 @@ AUTHS = (
 )
 
 
-OURS = frozenset({OPERATOR, "order-db-dynamic"})
+OURS = frozenset({OPERATOR, BACKUP_DELETION, "order-db-dynamic"})
 """The policies that only this product uses."""
 
 
@@ -80,7 +83,7 @@ def roles(operator_account: str = "c5c3-operator", operator_namespace: str = "c5
     services = ("keystone", "glance", "placement", "barbican", "order")
     return (
         Role("eso-management", "external-secrets", "external-secrets", "eso-management", HOUR, 4 * HOUR),
-        Role("eso-tenant", "eso-tenant-auth", "*", "eso-tenant", HOUR, 4 * HOUR),
+        Role(TENANT, "eso-tenant-auth", "*", TENANT, HOUR, 4 * HOUR),
         *(Role(f"{s}-db", f"{s}-db-creds", "*", f"{s}-db-dynamic", LONGEST, LONGEST) for s in services),
         Role(OPERATOR, operator_account, operator_namespace, OPERATOR, HOUR // 4, HOUR // 4),
     )
@@ -157,7 +160,7 @@ class Tenant:
         }
 
 
-def tenant_store(namespace: str, server: str) -> list[dict[str, Any]]:
+def tenant_store(namespace: str, server: str, openbao_namespace: str | None = None) -> list[dict[str, Any]]:
     """The ServiceAccount, client certificate and SecretStore through which a namespace reaches OpenBao."""
     certificate, account = "eso-tenant-client-tls", "eso-tenant-auth"
     name = f"{certificate}.{namespace}.svc"
@@ -168,9 +171,10 @@ def tenant_store(namespace: str, server: str) -> list[dict[str, Any]]:
     def key(name: str) -> dict[str, str]:
         return {"name": certificate, "key": name}
 
-    kubernetes = {"mountPath": MANAGEMENT, "role": "eso-tenant", "serviceAccountRef": {"name": account}}
+    kubernetes = {"mountPath": MANAGEMENT, "role": TENANT, "serviceAccountRef": {"name": account}}
     vault = {
         "server": server,
+        **({"namespace": openbao_namespace} if openbao_namespace else {}),
         "path": "kv-v2",
         "version": "v2",
         "auth": {"kubernetes": kubernetes},

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import subprocess
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +16,7 @@ import requests
 from deploy.local.part import Stack
 from deploy.local.parts import openbao as part
 from deploy.local.ports import is_free
+from deploy.openbao.__main__ import parser, run
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
 from deploy.openbao.layout import Tenant
 from workflows.mariadbdatabase import schema
@@ -211,3 +213,63 @@ def test_an_absent_server_is_one_sentence(connection: Connection, tmp_path: Path
     nowhere = Connection("https://127.0.0.1:1", connection.verify, connection.cert, "x")
     with pytest.raises(BootstrapError, match="cannot be asked about sys/mounts"):
         Bootstrap(nowhere).secret_engines()
+
+
+@pytest.fixture
+def empty(connection: Connection, tmp_path: Path) -> Connection:
+    """A connection to a new namespace of the server."""
+    connection.client().write_data(f"sys/namespaces/{tmp_path.name}")
+    return replace(connection, namespace=tmp_path.name)
+
+
+def command(to: Connection, token: Path, *words: str) -> None:
+    files = [f"--ca={to.verify}", f"--cert={to.cert[0]}", f"--key={to.cert[1]}", f"--token-file={token}"]
+    run(parser().parse_args([*words, f"--url={to.url}", f"--namespace={to.namespace}", *files]))
+
+
+def test_the_command_prepares_a_namespace_and_prints_each_object(
+    empty: Connection, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (token := tmp_path / "token").write_text(f"{empty.token}\r\n", "utf-8-sig")
+    (jwt := tmp_path / "jwt").write_text(JWT)
+    reviewer = [f"--kubernetes-host={empty.url}", f"--kubernetes-ca={empty.verify}", f"--reviewer-token-file={jwt}"]
+    paths = ("sys/mounts/kv-v2", "auth/kubernetes/management/role/order-db", "sys/policies/acl/eso-tenant")
+    for verb in ("wrote", "kept "):
+        command(empty, token, "all", *reviewer)
+        assert {f"{verb} {path}" for path in paths} <= set(capsys.readouterr().out.splitlines())
+    assert "kv-v2/" in empty.client().read("sys/mounts")["data"]
+
+
+def test_a_token_file_with_more_lines_is_refused_without_its_content(empty: Connection, tmp_path: Path) -> None:
+    (token := tmp_path / "token").write_text(f"{empty.token}\nsecond line\n")
+    with pytest.raises(BootstrapError, match="not one line") as caught:
+        command(empty, token, "setup-policies")
+    assert empty.token not in str(caught.value)
+
+
+@pytest.mark.skipif(Path("/var/run/secrets/kubernetes.io").exists(), reason="this OpenBao runs in a pod")
+def test_outside_a_cluster_the_error_names_the_options(empty: Connection) -> None:
+    with pytest.raises(BootstrapError, match="--kubernetes-host, --kubernetes-ca and --reviewer-token-file"):
+        Bootstrap(empty).auth(Reviewer(empty.url), "c5c3-operator", "c5c3-system")
+
+
+def test_a_kv_of_version_1_is_refused(empty: Connection) -> None:
+    empty.client().sys.enable_secrets_engine("kv", path="kv-v2")
+    with pytest.raises(BootstrapError, match="kv-v2 is mounted as kv version 1"):
+        Bootstrap(empty).secret_engines()
+
+
+def test_settings_of_the_pki_and_of_keystones_database_are_kept(empty: Connection) -> None:
+    steps, client, tenant = Bootstrap(empty), empty.client(), Tenant("openstack", "openstack", "127.0.0.1:1")
+    role, config = (f"database/mariadb/{part}/keystone-openstack" for part in ("roles", "config"))
+    steps.secret_engines()
+    client.write_data("sys/mounts/pki/tune", data={"max_lease_ttl": "8760h"})
+    client.write_data(config, data={**tenant.connection("s3cret"), "allowed_roles": ["backup"]})
+    client.write_data(role, data={**tenant.role(), "default_ttl": 600})
+    steps.secret_engines()
+    steps.database_tenant(tenant, "s3cret")
+    assert client.read("sys/mounts/pki/tune")["data"]["max_lease_ttl"] == 8760 * 3600
+    assert client.read(config)["data"]["allowed_roles"] == ["backup", "keystone-openstack", "order.openstack.*"]
+    assert client.read(role)["data"]["default_ttl"] == 600
+    Bootstrap(empty, overwrite=True).database_tenant(tenant, "s3cret")
+    assert client.read(role)["data"]["default_ttl"] == 48 * 3600

@@ -23,7 +23,7 @@ def grants(policy: str) -> dict[str, set[str]]:
 
 def test_every_role_has_its_policy_and_every_policy_its_role() -> None:
     used = {role.policy for role in layout.roles()}
-    assert used | {"ci-cd-provisioner"} == set(TEXTS)
+    assert used | {"ci-cd-provisioner", layout.BACKUP_DELETION} == set(TEXTS)
 
 
 def test_the_accessor_is_filled_in_everywhere() -> None:
@@ -187,3 +187,9 @@ def test_a_tenants_certificate_has_a_name_that_cert_manager_takes(length: int, l
     name = certificate["spec"]["commonName"]
     assert name == f"eso-tenant-client-tls{f'.{namespace}.svc' if long else ''}"
     assert len(name) <= 64
+
+
+def test_a_tenants_store_names_openbaos_namespace_only_if_there_is_one() -> None:
+    plain, nested = (layout.tenant_store("team-a", "https://b", each)[-1] for each in (None, "cloud"))
+    assert "namespace" not in plain["spec"]["provider"]["vault"]
+    assert nested["spec"]["provider"]["vault"]["namespace"] == "cloud"

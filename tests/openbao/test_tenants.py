@@ -168,9 +168,17 @@ async def test_a_role_is_for_its_account_and_its_cluster(bank: Bank) -> None:
         await bank.login(bank.plane, "order-db-creds", "eso-tenant")
 
 
-async def test_a_tenant_writes_and_deletes_its_own_accounts_alone(bank: Bank) -> None:
+@pytest.mark.parametrize(
+    "backup",
+    [
+        "glance/service-accounts/credentials",
+        "ci-12345678-user/service-accounts/credentials",
+        "ci-12345678-applicationcredential/service-accounts/application-credential",
+    ],
+)
+async def test_a_tenant_writes_and_deletes_its_own_accounts_alone(bank: Bank, backup: str) -> None:
     client = await bank.login(bank.plane, "eso-tenant-auth", "eso-tenant")
-    own = f"openstack/keystone/{bank.plane}/glance/service-accounts/credentials"
+    own = f"openstack/keystone/{bank.plane}/{backup}"
     client.write_data(f"kv-v2/data/{own}", data={"data": {"password": "x"}})
     assert client.read(f"kv-v2/data/{own}")["data"]["data"] == {"password": "x"}
     client.delete(f"kv-v2/data/{own}")
@@ -181,3 +189,28 @@ async def test_a_tenant_writes_and_deletes_its_own_accounts_alone(bank: Bank) ->
     for path in (f"kv-v2/data/{other}", "kv-v2/data/infrastructure/mariadb"):
         with pytest.raises(hvac.exceptions.Forbidden):
             client.read(path)
+
+
+async def test_former_passwords_can_be_deleted_under_another_installers_policy(bank: Bank) -> None:
+    root, policy, role = bank.connection.client(), "sys/policies/acl/eso-tenant", f"auth/{MANAGEMENT}/role/eso-tenant"
+    ours, before = root.read(policy)["data"]["policy"], root.read(role)["data"]
+    assert before["token_policies"] == ["eso-tenant"]
+    theirs = ours.replace(', "delete"', "")
+    own = f"openstack/keystone/{bank.plane}/former/service-accounts/credentials"
+    root.write_data(policy, data={"policy": theirs})
+    try:
+        client = await bank.login(bank.plane, "eso-tenant-auth", "eso-tenant")
+        client.write_data(f"kv-v2/data/{own}", data={"data": {"password": "x"}})
+        with pytest.raises(hvac.exceptions.Forbidden):
+            client.delete(f"kv-v2/metadata/{own}")
+        Bootstrap(bank.connection).policies()
+        client = await bank.login(bank.plane, "eso-tenant-auth", "eso-tenant")
+        client.delete(f"kv-v2/metadata/{own}")
+        assert root.read(f"kv-v2/metadata/{own}") is None
+        with pytest.raises(hvac.exceptions.Forbidden):
+            client.delete(f"kv-v2/metadata/{own.replace(bank.plane, bank.neighbour)}")
+        assert root.read(policy)["data"]["policy"] == theirs
+        assert {**root.read(role)["data"], "token_policies": ["eso-tenant"]} == before
+    finally:
+        root.write_data(policy, data={"policy": ours})
+        root.write_data(role, data={"token_policies": ["eso-tenant"]})
