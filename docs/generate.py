@@ -1,14 +1,15 @@
-"""Markdown tables of the kinds' fields and rules and of the settings.
+"""`python -m docs.generate` writes the tables of fields, rules, columns and settings into the pages.
 
-Each build generates them from the CRDs and the settings classes, so they cannot go stale. They are not committed.
+A table stands between the lines `<!-- generated: fields keystoneprojects spec -->` and `<!-- end generated -->`. The
+first line names a function of this module and its arguments. A test fails while a page is out of date.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal, get_args, get_origin
 
 import yaml
 from pydantic.fields import FieldInfo
@@ -16,9 +17,11 @@ from pydantic.fields import FieldInfo
 from watcher.settings import WatcherSettings
 from worker.settings import PREFIX, ConnectionSettings, WorkerSettings
 
-CRDS = Path(__file__).parents[1] / "deploy" / "crds"
+DOCS = Path(__file__).parent
+CRDS = DOCS.parent / "deploy" / "crds"
 Schema = dict[str, Any]
 
+_REGION = re.compile(r"^(<!-- generated: ([^\n]+) -->\n)(?:(?!<!--)[^\n]*\n)*(<!-- end generated -->)?", re.M)
 _OMITTED = ("apiVersion", "kind", "metadata")
 _BOUNDS = (
     ("minLength", "at least {} characters"),
@@ -39,7 +42,7 @@ _SETTING_BOUNDS = (
 
 def definition(plural: str) -> Schema:
     """A CustomResourceDefinition of deploy/crds by its plural."""
-    return dict(yaml.safe_load((CRDS / f"{plural}.yaml").read_text()))
+    return dict(yaml.load((CRDS / f"{plural}.yaml").read_text(), yaml.CSafeLoader))
 
 
 def fields(plural: str, part: str) -> str:
@@ -94,6 +97,28 @@ def settings(program: str) -> str:
     return _table(("variable", "default", "what it is", "bounds"), rows)
 
 
+def regenerated(page: str) -> str:
+    """The text of a page with current tables."""
+    tables: dict[str, Callable[..., str]] = {"fields": fields, "rules": rules, "columns": columns, "settings": settings}
+
+    def fill(region: re.Match[str]) -> str:
+        begin, call, end = region.groups()
+        if not end:
+            raise ValueError(f"{begin.strip()} is not followed by <!-- end generated -->")
+        name, *arguments = call.split()
+        return f"{begin}\n{tables[name](*arguments)}\n{end}"
+
+    return _REGION.sub(fill, page)
+
+
+def main() -> None:
+    for page in sorted(DOCS.rglob("*.md")):
+        before = page.read_text()
+        if (after := regenerated(before)) != before:
+            page.write_text(after)
+            print(f"wrote {page.relative_to(DOCS.parent)}")
+
+
 # -- inner parts --------------------------------------------------------------------------------------------------
 
 
@@ -140,26 +165,32 @@ def _map(field: Schema) -> bool:
 
 
 def _bounds(field: Schema) -> str:
-    limits = [words.format(field[key]) for key, words in _BOUNDS if key in field]
+    limits = [_limit(words, field[key]) for key, words in _BOUNDS if key in field]
     limits += ["one of " + ", ".join(f"`{each}`" for each in field["enum"])] if "enum" in field else []
     limits += [_code(field["pattern"])] if "pattern" in field else []
-    limits += [f"default `{field['default']}`"] if "default" in field else []
+    limits += [f"default `{_literal(field['default'])}`"] if "default" in field else []
     return "; ".join(limits)
 
 
 def _default(field: FieldInfo) -> str:
     if field.is_required():
         return "must be set"
-    return (
-        ""
-        if field.default in (None, "")
-        else f"`{str(field.default).lower() if isinstance(field.default, bool) else field.default}`"
-    )
+    return "" if field.default in (None, "") else f"`{_literal(field.default)}`"
+
+
+def _literal(value: object) -> str:
+    return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 def _allowed(field: FieldInfo) -> str:
+    if get_origin(field.annotation) is Literal:
+        return "one of " + ", ".join(f"`{each}`" for each in get_args(field.annotation))
     limits = ((words, getattr(bound, name, None)) for bound in field.metadata for name, words in _SETTING_BOUNDS)
-    return " ".join(words.format(value) for words, value in limits if value is not None)
+    return " ".join(_limit(words, value) for words, value in limits if value is not None)
+
+
+def _limit(words: str, value: float) -> str:
+    return "not empty" if value == 1 and words.startswith("at least {} ") else words.format(value)
 
 
 def _first(text: str) -> str:
@@ -179,3 +210,7 @@ def _code(text: str) -> str:
 def _table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     lines = [head, ["---"] * len(head), *rows]
     return "\n".join("| " + " | ".join(line) + " |" for line in lines) + "\n"
+
+
+if __name__ == "__main__":
+    main()

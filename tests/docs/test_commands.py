@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(900)]
 SECONDS = 180.0
 KINDS = ROOT / "docs" / "kinds"
 ORDERED = (("keystoneproject", "team-a/reporting"), ("keystoneservice", "team-b/reports"),
-           ("mariadbdatabase", "team-a/reports-db"))  # fmt: skip
+           ("keystoneservice", "team-b/billing"), ("mariadbdatabase", "team-a/reports-db"))  # fmt: skip
 
 
 def to_run(page: Path) -> list[Block]:
@@ -78,6 +78,7 @@ async def shell(real_stack: Stage, tmp_path_factory: pytest.TempPathFactory) -> 
 async def examples(shell: Shell) -> AsyncIterator[None]:
     """Every example is applied and Ready; afterwards nothing is left of them."""
     try:
+        await shell.run("kubectl apply -f deploy/samples/keystoneservice.yaml")  # pages refer to the demonstration's
         for block in manifests():
             await shell.run("kubectl apply -f -", block.text)
         for kind, key in ORDERED:
@@ -117,7 +118,7 @@ async def test_every_command_of_the_page_runs(page: Path, shell: Shell, examples
             failed.append(f"{block}: {error}")
     assert not failed, "\n\n".join(failed)
     for kind, key in ORDERED:
-        if any(f"delete {kind}" in block.text for block in to_run(page)):
+        if any(f"delete {kind} {key.split('/')[1]}" in block.text for block in to_run(page)):
             assert not await shell.run(_on(key, f"get {kind} NAME --ignore-not-found")), f"{kind} {key} is still there"
 
 

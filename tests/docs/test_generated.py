@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from docs import generate
-from tests.docs.pages import ROOT, rows
+from tests.docs.pages import ROOT, pages, rows
 from watcher.settings import WatcherSettings
 from worker.settings import ConnectionSettings, WorkerSettings
 
@@ -54,8 +54,8 @@ def test_every_rule_of_a_definition_is_shown(plural: str) -> None:
 @pytest.mark.parametrize("plural", PLURALS)
 def test_every_kind_of_ours_has_a_page_with_all_of_it(plural: str) -> None:
     text = "".join(page.read_text() for page in (ROOT / "docs" / "kinds").glob("*.md"))
-    assert f"{{crd-fields}} {plural} spec" in text
-    assert f"{{crd-rules}} {plural}" in text
+    assert f"generated: fields {plural} spec" in text
+    assert f"generated: rules {plural}" in text
 
 
 def test_every_setting_is_in_one_table() -> None:
@@ -65,9 +65,21 @@ def test_every_setting_is_in_one_table() -> None:
     every = ConnectionSettings.model_fields | WorkerSettings.model_fields | WatcherSettings.model_fields
     assert sorted(set(shown)) == sorted("C5C3_" + name.upper() for name in every)
     operating = (ROOT / "docs" / "operating.md").read_text()
-    assert all(f"{{settings}} {part}" in operating for part in ("both", "worker", "watcher"))
+    assert all(f"generated: settings {part}" in operating for part in ("both", "worker", "watcher"))
 
 
 def test_a_settings_row_says_default_and_bounds() -> None:
     (row,) = [row for row in rows(generate.settings("worker")) if row[0] == "`C5C3_MAX_CONCURRENT_ACTIVITIES`"]
     assert row[1:] == ["`16`", "How many steps run at once.", "from 1 to 10000"]
+
+
+def test_the_pages_have_the_current_tables() -> None:
+    stale = [page.name for page in pages() if generate.regenerated(page.read_text()) != page.read_text()]
+    assert stale == [], "run python -m docs.generate"
+
+
+def test_only_the_text_between_the_markers_is_replaced() -> None:
+    begin, end = "Before.\n<!-- generated: settings watcher -->\n", "<!-- end generated -->\nAfter.\n"
+    assert generate.regenerated(f"{begin}| old |\n{end}") == f"{begin}\n{generate.settings('watcher')}\n{end}"
+    with pytest.raises(ValueError, match="not followed by"):
+        generate.regenerated(begin + begin + end)
