@@ -1,0 +1,13 @@
+# A user called "auditor", with a new password every week. The login is unscoped; keystoneroleassignment.yaml adds a role.
+#   kubectl -n team-ext get secret auditor-credentials -o jsonpath='{.data.clouds\.yaml}' | base64 -d
+apiVersion: c5c3.io/v1alpha1
+kind: KeystoneUser
+metadata:
+  name: auditor
+  namespace: team-ext
+spec:
+  controlPlaneRef:
+    name: cp-ext
+    namespace: openstack-ext
+  rotation:
+    interval: 168h

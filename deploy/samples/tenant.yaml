@@ -1,0 +1,53 @@
+# Everything that a team needs to log in: a user, a project, a role and an application credential. The orders wait for each other, so
+# they can be applied and deleted together. The plane cp-ext assigns team-ext, with member in its allowedRoles.
+#   kubectl wait -f deploy/samples/tenant.yaml --for=condition=Ready --timeout=120s
+# The password is in the Secret shop-owner-credentials. Programs should use the application credential, which rotates with an overlap:
+#   kubectl -n team-ext get secret shop-app-credentials -o jsonpath='{.data.clouds\.yaml}' | base64 -d
+apiVersion: c5c3.io/v1alpha1
+kind: KeystoneUser
+metadata:
+  name: shop-owner
+  namespace: team-ext
+spec:
+  controlPlaneRef:
+    name: cp-ext
+    namespace: openstack-ext
+---
+apiVersion: c5c3.io/v1alpha1
+kind: KeystoneProject
+metadata:
+  name: shop
+  namespace: team-ext
+spec:
+  controlPlaneRef:
+    name: cp-ext
+    namespace: openstack-ext
+---
+apiVersion: c5c3.io/v1alpha1
+kind: KeystoneRoleAssignment
+metadata:
+  name: shop-owner-member
+  namespace: team-ext
+spec:
+  controlPlaneRef:
+    name: cp-ext
+    namespace: openstack-ext
+  userRef:
+    name: shop-owner
+  projectRef:
+    name: shop
+  role: member
+---
+apiVersion: c5c3.io/v1alpha1
+kind: KeystoneApplicationCredential
+metadata:
+  name: shop-app
+  namespace: team-ext
+spec:
+  controlPlaneRef:
+    name: cp-ext
+    namespace: openstack-ext
+  userRef:
+    name: shop-owner
+  projectRef:
+    name: shop
