@@ -1,5 +1,5 @@
-# An order for one application credential of an ordered user on an ordered project. Served so that its references hold the deletion of a
-# KeystoneProject and so that manifests written for the reference operator are admitted; nothing here fulfils it yet.
+# An order for one application credential of an ordered user on an ordered project.
+# Every rule is here, in CEL, because a target cluster runs no webhook. The descriptions are the reference documentation of the kind.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -12,6 +12,7 @@ spec:
     listKind: KeystoneApplicationCredentialList
     plural: keystoneapplicationcredentials
     singular: keystoneapplicationcredential
+    shortNames: [ksappcred]
   versions:
     - name: v1alpha1
       served: true
@@ -26,12 +27,18 @@ spec:
         - {name: Generation, type: integer, jsonPath: .status.credentialGeneration}
         - {name: NextRotation, type: string, jsonPath: .status.nextRotation}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        # The first False condition names the cause. Ready's own reason would only be NotAllReady.
+        - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
+      selectableFields:
+        - jsonPath: .spec.userRef.name
+        - jsonPath: .spec.projectRef.name
       schema:
         openAPIV3Schema:
           description: >-
-            Orders one Keystone application credential for an ordered user on an ordered project of the same
-            namespace, delivered as the Secret <name>-credentials and rotated on a schedule. While it exists, the
-            KeystoneProject that it names cannot be torn down.
+            Orders one Keystone application credential for an ordered user on an ordered project of the same namespace.
+            A KeystoneRoleAssignment must give the user a role there. The credential is delivered as the Secret
+            <name>-credentials and rotated with an overlap. The order holds the deletion of its KeystoneUser, its
+            KeystoneProject and their KeystoneRoleAssignments. Deleting it revokes the credential.
           type: object
           required: [spec]
           properties:
@@ -123,16 +130,16 @@ spec:
                   default: {}
                   properties:
                     interval:
-                      description: Time between two credentials, from 1m to 87600h. 0s turns the schedule off.
+                      description: Time between two credentials, from 1m to 87600h. 0s turns the schedule off, and new credentials do not expire.
                       type: string
                       maxLength: 64
                       pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                       default: 720h
                       x-kubernetes-validations:
                         - rule: duration(self) == duration('0s') || duration(self) >= duration('1m')
-                          message: rotation.interval must be 0s or at least 1m
+                          message: rotation.interval is 0s or at least 1m
                         - rule: duration(self) <= duration('87600h')
-                          message: rotation.interval must be at most 87600h
+                          message: rotation.interval is at most 87600h
                     gracePeriod:
                       description: >-
                         How long a replaced credential still works. Shorter than the interval, unless the
@@ -143,7 +150,7 @@ spec:
                       default: 24h
                       x-kubernetes-validations:
                         - rule: duration(self) >= duration('0s')
-                          message: rotation.gracePeriod must not be negative
+                          message: rotation.gracePeriod is not negative
                   x-kubernetes-validations:
                     # Both fields have defaults by the time this runs on an order; the guards are for the check of `default: {}` itself.
                     - rule: >-
@@ -153,6 +160,8 @@ spec:
             status:
               description: The observed state. Written by the operator alone.
               type: object
+              # Flux and other users of kstatus take an object without a status for healthy.
+              default: {observedGeneration: -1}
               properties:
                 conditions:
                   description: >-
@@ -162,7 +171,7 @@ spec:
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
                   items:
-                    description: One finding about the order.
+                    description: One condition of the order.
                     type: object
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
@@ -172,7 +181,7 @@ spec:
                         maxLength: 316
                         pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
                       status:
-                        description: Whether it holds. Unknown means that it could not be found out.
+                        description: True or False. Unknown is valid but never written, because errors are reported as False.
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
@@ -186,9 +195,7 @@ spec:
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: >-
-                          The metadata.generation that was judged. Lower than the order's own means that
-                          the finding is out of date.
+                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
                         type: integer
                         format: int64
                         minimum: 0
@@ -201,11 +208,11 @@ spec:
                   type: integer
                   format: int64
                 credentialID:
-                  description: Keystone's id of the credential that the delivered Secret holds.
+                  description: Keystone's id of the live credential, which is delivered or about to be.
                   type: string
                   maxLength: 1024
                 credentialGeneration:
-                  description: Generation of the credential that the delivered Secret holds.
+                  description: Generation of the live credential, which is delivered or about to be.
                   type: integer
                   format: int64
                 credentialExpiresAt:
@@ -213,7 +220,7 @@ spec:
                   type: string
                   format: date-time
                 lastRotation:
-                  description: When the delivered Secret was last switched to a new credential.
+                  description: When that credential became the live one.
                   type: string
                   format: date-time
                 nextRotation:
@@ -229,7 +236,7 @@ spec:
                   type: integer
                   format: int64
                 previousCredentialDeleteAt:
-                  description: When the replaced credential is deleted.
+                  description: When the grace period ends. The replaced credential is kept longer while the delivered Secret holds it.
                   type: string
                   format: date-time
                 secretName:

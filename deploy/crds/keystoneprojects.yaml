@@ -12,6 +12,7 @@ spec:
     listKind: KeystoneProjectList
     plural: keystoneprojects
     singular: keystoneproject
+    shortNames: [ksproj]
   versions:
     - name: v1alpha1
       served: true
@@ -23,6 +24,8 @@ spec:
         - {name: ControlPlane, type: string, jsonPath: .spec.controlPlaneRef.name}
         - {name: Project, type: string, jsonPath: .status.projectName}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        # The first False condition names the cause. Ready's own reason would only be NotAllReady.
+        - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
       schema:
         openAPIV3Schema:
           description: >-
@@ -98,7 +101,7 @@ spec:
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
                   items:
-                    description: One finding about the order.
+                    description: One condition of the order.
                     type: object
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
@@ -108,7 +111,7 @@ spec:
                         maxLength: 316
                         pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
                       status:
-                        description: Whether it holds. Unknown means that it could not be found out.
+                        description: True or False. Unknown is valid but never written, because errors are reported as False.
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
@@ -122,9 +125,7 @@ spec:
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: >-
-                          The metadata.generation that was judged. Lower than the order's own means that
-                          the finding is out of date.
+                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
                         type: integer
                         format: int64
                         minimum: 0

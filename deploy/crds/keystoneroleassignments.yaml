@@ -1,5 +1,5 @@
-# An order for one role of an ordered user on an ordered project. Served so that its references hold the deletion of a KeystoneProject
-# and so that manifests written for the reference operator are admitted; nothing here fulfils it yet.
+# An order for one role of an ordered user on an ordered project.
+# Every rule is here, in CEL, because a target cluster runs no webhook. The descriptions are the reference documentation of the kind.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -12,6 +12,7 @@ spec:
     listKind: KeystoneRoleAssignmentList
     plural: keystoneroleassignments
     singular: keystoneroleassignment
+    shortNames: [ksrole]
   versions:
     - name: v1alpha1
       served: true
@@ -25,11 +26,18 @@ spec:
         - {name: Project, type: string, jsonPath: .spec.projectRef.name}
         - {name: Role, type: string, jsonPath: .spec.role}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        # The first False condition names the cause. Ready's own reason would only be NotAllReady.
+        - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
+      selectableFields:
+        - jsonPath: .spec.userRef.name
+        - jsonPath: .spec.projectRef.name
       schema:
         openAPIV3Schema:
           description: >-
-            Orders one Keystone role for an ordered user on an ordered project of the same namespace. While it exists,
-            the KeystoneProject that it names cannot be torn down.
+            Orders one Keystone role for an ordered user on an ordered project of the same namespace. The role must be in
+            allowedRoles of the namespace's entry in the ControlPlane's spec.namespaceAssignments. The order holds the
+            deletion of its KeystoneUser and KeystoneProject. Deleting it unbinds the role, once no
+            KeystoneApplicationCredential names the same user and project.
           type: object
           required: [spec]
           properties:
@@ -106,7 +114,7 @@ spec:
                 role:
                   description: >-
                     Name of the Keystone role, spelled as in allowedRoles of the namespace's entry in
-                    spec.namespaceAssignments. Cannot change after creation.
+                    spec.namespaceAssignments. Cannot change after creation. K-ORC itself takes at most 64 characters.
                   type: string
                   minLength: 1
                   maxLength: 255
@@ -117,6 +125,8 @@ spec:
             status:
               description: The observed state. Written by the operator alone.
               type: object
+              # Flux and other users of kstatus take an object without a status for healthy.
+              default: {observedGeneration: -1}
               properties:
                 conditions:
                   description: >-
@@ -126,7 +136,7 @@ spec:
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
                   items:
-                    description: One finding about the order.
+                    description: One condition of the order.
                     type: object
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
@@ -136,7 +146,7 @@ spec:
                         maxLength: 316
                         pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
                       status:
-                        description: Whether it holds. Unknown means that it could not be found out.
+                        description: True or False. Unknown is valid but never written, because errors are reported as False.
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
@@ -150,9 +160,7 @@ spec:
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: >-
-                          The metadata.generation that was judged. Lower than the order's own means that
-                          the finding is out of date.
+                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
                         type: integer
                         format: int64
                         minimum: 0

@@ -6,12 +6,17 @@ metadata:
   name: keystoneservices.c5c3.io
 spec:
   failurePolicy: Fail
+  # The defaults are written out because this block is atomic. Helm 4 would otherwise conflict with an earlier kubectl apply.
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
       - apiGroups: [c5c3.io]
         apiVersions: [v1alpha1]
         resources: [keystoneservices]
         operations: [UPDATE]
+        scope: "*"
   validations:
     - expression: >-
         (has(object.spec.controlPlaneRef.namespace) ? object.spec.controlPlaneRef.namespace : request.namespace) ==

@@ -13,6 +13,7 @@ spec:
     listKind: KeystoneServiceList
     plural: keystoneservices
     singular: keystoneservice
+    shortNames: [kssvc]
   versions:
     - name: v1alpha1
       served: true
@@ -24,6 +25,8 @@ spec:
         - {name: ControlPlane, type: string, jsonPath: .spec.controlPlaneRef.name}
         - {name: Type, type: string, jsonPath: .spec.catalog.serviceType}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        # The first False condition names the cause. Ready's own reason would only be NotAllReady.
+        - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
       schema:
         openAPIV3Schema:
           description: >-
@@ -116,14 +119,22 @@ spec:
                             enum: [public, internal, admin]
                           url:
                             description: >-
-                              The address, https://image.example.com/v2 for example. Clients may be handed $(project_id)s
-                              in it, filled in by Keystone.
+                              The address, https://image.example.com/v2 for example. Keystone expands the placeholder
+                              $(project_id)s in it, and does not support escapes such as %20.
                             type: string
                             maxLength: 225 # Keystone's own limit
                             pattern: ^https?://[^\s/]+
                             x-kubernetes-validations:
                               - rule: isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != ''
-                                message: url must be an absolute http or https URL with a host
+                                message: url must be an absolute http or https URL with a host; write a placeholder as $(project_id)s, not %(project_id)s
+                              # Keystone uses the URL as a Python format string, so it refuses or garbles an escape such as %20. A stored URL stays valid.
+                              - rule: >-
+                                  (oldSelf.hasValue() && oldSelf.value() == self) || self.replace('$(', '%(').matches(
+                                  '^([^%]|%%|%[(](project_id|tenant_id|user_id|compute_host|public_endpoint)[)]s)*$')
+                                optionalOldSelf: true
+                                message: >-
+                                  url has a percent sign or a placeholder that Keystone cannot expand; remove escapes such as %20, and use only
+                                  $(project_id)s, $(tenant_id)s, $(user_id)s, $(compute_host)s or $(public_endpoint)s
                 account:
                   description: The account that the service logs in with.
                   type: object
@@ -182,18 +193,53 @@ spec:
                         minLength: 1
                         maxLength: 255
                         pattern: ^[^,]+$
+                    credentialType:
+                      description: >-
+                        The login in the delivered clouds.yaml. Without it, Password. A replaced password stops working at
+                        once. A replaced ApplicationCredential works for rotation.gracePeriod, and the account needs a
+                        role on its project to get one. May change at any time.
+                      type: string
+                      enum: [Password, ApplicationCredential]
+                    # The operator applies the defaults of the durations, so that a stored object reads back as it was written.
                     rotation:
-                      description: How the password is renewed.
+                      description: When the delivered credential is replaced. Durations are written as in Go, 720h or 1h30m.
                       type: object
                       properties:
                         mode:
-                          description: >-
-                            Manual renews on request (a CredentialRotation). Scheduled is accepted and not there yet; an
-                            event says so.
+                          description: Manual rotates on request (c5c3-orders rotate). Scheduled also rotates after every interval.
                           type: string
                           enum: [Manual, Scheduled]
                           default: Manual
+                        interval:
+                          description: >-
+                            Time between two credentials with mode Scheduled, from 1m to 87600h. Without it, 720h. 0s turns the
+                            schedule off.
+                          type: string
+                          maxLength: 64
+                          pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                          x-kubernetes-validations:
+                            - rule: duration(self) == duration('0s') || duration(self) >= duration('1m')
+                              message: rotation.interval is 0s or at least 1m
+                            - rule: duration(self) <= duration('87600h')
+                              message: rotation.interval is at most 87600h
+                        gracePeriod:
+                          description: >-
+                            How long a replaced application credential still works. Without it, 24h. Shorter than the interval,
+                            unless that is 0s. Ignored with credentialType Password.
+                          type: string
+                          maxLength: 64
+                          pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                          x-kubernetes-validations:
+                            - rule: duration(self) >= duration('0s')
+                              message: rotation.gracePeriod is not negative
                   x-kubernetes-validations:
+                    - rule: >-
+                        !has(self.credentialType) || self.credentialType != 'ApplicationCredential' || !has(self.rotation) ||
+                        duration(has(self.rotation.interval) ? self.rotation.interval : '720h') <= duration('0s') ||
+                        duration(has(self.rotation.gracePeriod) ? self.rotation.gracePeriod : '24h') <
+                        duration(has(self.rotation.interval) ? self.rotation.interval : '720h')
+                      message: rotation.gracePeriod must be shorter than rotation.interval; their defaults are 24h and 720h
+                      fieldPath: .rotation
                     # The declared values are compared: writing out the admin domain is a change as well, since that may change in place.
                     - rule: >-
                         has(self.domainName) == has(oldSelf.domainName) &&
@@ -217,7 +263,7 @@ spec:
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
                   items:
-                    description: One finding about the object.
+                    description: One condition of the object.
                     type: object
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
@@ -227,7 +273,7 @@ spec:
                         maxLength: 316
                         pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
                       status:
-                        description: Whether it holds. Unknown means that it could not be found out.
+                        description: True or False. Unknown is valid but never written, because errors are reported as False.
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
@@ -241,9 +287,7 @@ spec:
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: >-
-                          The metadata.generation that was judged. Lower than the object's own means
-                          that the finding is out of date.
+                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
                         type: integer
                         format: int64
                         minimum: 0
@@ -310,6 +354,46 @@ spec:
                       description: When a new password was last asked for.
                       type: string
                       format: date-time
+                    nextPasswordRotation:
+                      description: When the schedule replaces the password next. Absent without a schedule.
+                      type: string
+                      format: date-time
+                    applicationCredential:
+                      description: The state of the account's application credential, with credentialType ApplicationCredential.
+                      type: object
+                      properties:
+                        credentialID:
+                          description: Keystone's id of the live credential, which is delivered or about to be.
+                          type: string
+                          maxLength: 1024
+                        credentialGeneration:
+                          description: Generation of the live credential, which is delivered or about to be.
+                          type: integer
+                          format: int64
+                        credentialExpiresAt:
+                          description: When that credential expires in Keystone. Absent for one made with the schedule off.
+                          type: string
+                          format: date-time
+                        lastRotation:
+                          description: When that credential became the live one.
+                          type: string
+                          format: date-time
+                        nextRotation:
+                          description: When the schedule replaces the credential next. Absent with the schedule off.
+                          type: string
+                          format: date-time
+                        previousCredentialID:
+                          description: Keystone's id of the replaced credential, during its grace period.
+                          type: string
+                          maxLength: 1024
+                        previousCredentialGeneration:
+                          description: Generation of the replaced credential, during its grace period.
+                          type: integer
+                          format: int64
+                        previousCredentialDeleteAt:
+                          description: When the grace period ends. The replaced credential is kept longer while the delivered Secret holds it.
+                          type: string
+                          format: date-time
           x-kubernetes-validations:
             # Children carry the name as a label value, which is limited to 63 bytes. The rule applies only on creation: names never change,
             # and an object older than the rule must still be able to lose its finalizer. CEL counts code points, which equal bytes here

@@ -12,6 +12,7 @@ spec:
     listKind: MariaDBDatabaseList
     plural: mariadbdatabases
     singular: mariadbdatabase
+    shortNames: [mdbdb]
   versions:
     - name: v1alpha1
       served: true
@@ -24,6 +25,8 @@ spec:
         - {name: Database, type: string, jsonPath: .status.databaseName}
         - {name: Refreshed, type: date, jsonPath: .status.credentialsRefreshedAt}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        # The first False condition names the cause. Ready's own reason would only be NotAllReady.
+        - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
       schema:
         openAPIV3Schema:
           description: >-
@@ -107,7 +110,7 @@ spec:
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
                   items:
-                    description: One finding about the order.
+                    description: One condition of the order.
                     type: object
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
@@ -117,7 +120,7 @@ spec:
                         maxLength: 316
                         pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
                       status:
-                        description: Whether it holds. Unknown means that it could not be found out.
+                        description: True or False. Unknown is valid but never written, because errors are reported as False.
                         type: string
                         enum: ["True", "False", Unknown]
                       reason:
@@ -131,9 +134,7 @@ spec:
                         type: string
                         maxLength: 32768
                       observedGeneration:
-                        description: >-
-                          The metadata.generation that was judged. Lower than the order's own means that
-                          the finding is out of date.
+                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
                         type: integer
                         format: int64
                         minimum: 0

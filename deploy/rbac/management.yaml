@@ -16,16 +16,27 @@ metadata:
   name: c5c3-orders
 rules:
   # Watcher: list and watch. Worker: get in admit, report and settle; update sets and releases the teardown finalizer.
+  # References: get reads the order that another one names; list finds duplicates and the orders that hold a deletion.
   - apiGroups: [c5c3.io]
-    resources: [keystoneprojects, mariadbdatabases]
+    resources: [keystoneprojects, keystoneusers, keystoneroleassignments, keystoneapplicationcredentials, mariadbdatabases]
     verbs: [get, list, watch, update]
   # Report: status is a JSON merge patch that carries the resourceVersion it was computed from.
   - apiGroups: [c5c3.io]
-    resources: [keystoneprojects/status, mariadbdatabases/status]
+    resources:
+      - keystoneprojects/status
+      - keystoneusers/status
+      - keystoneroleassignments/status
+      - keystoneapplicationcredentials/status
+      - mariadbdatabases/status
     verbs: [patch]
   # Clusters that run OwnerReferencesPermissionEnforcement ask for this before an owner reference to an order may block its deletion.
   - apiGroups: [c5c3.io]
-    resources: [keystoneprojects/finalizers, mariadbdatabases/finalizers]
+    resources:
+      - keystoneprojects/finalizers
+      - keystoneusers/finalizers
+      - keystoneroleassignments/finalizers
+      - keystoneapplicationcredentials/finalizers
+      - mariadbdatabases/finalizers
     verbs: [update]
   # Registrations: as above. The product never creates or deletes one.
   - apiGroups: [c5c3.io]
@@ -43,10 +54,6 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
-  # Teardown: both holds list the objects that still refer to the order. Watcher: list and watch, to notice when a hold ends.
-  - apiGroups: [c5c3.io]
-    resources: [keystoneroleassignments, keystoneapplicationcredentials]
-    verbs: [list, watch]
   # Admit and settle: get the plane for assignment and gates. Watcher: list and watch, so that a plane's changes reach its orders.
   - apiGroups: [c5c3.io]
     resources: [controlplanes]
@@ -56,9 +63,9 @@ rules:
   - apiGroups: [openstack.k-orc.cloud]
     resources: [projects]
     verbs: [get, list, watch, create, patch, delete]
-  # The same for a registration's other children, catalog and account.
+  # The same for the children of registrations, users, role assignments and application credentials.
   - apiGroups: [openstack.k-orc.cloud]
-    resources: [services, endpoints, users, domains, roles, roleassignments]
+    resources: [services, endpoints, users, domains, roles, roleassignments, applicationcredentials]
     verbs: [get, list, watch, create, patch, delete]
   # Unlatch: a latched Progressing condition is taken off K-ORC's status.
   - apiGroups: [openstack.k-orc.cloud]
@@ -70,16 +77,18 @@ rules:
       - domains/status
       - roles/status
       - roleassignments/status
+      - applicationcredentials/status
     verbs: [patch]
   # Account: a password Secret is created beside the plane, and the source Secret applied beside the registration; publish reads both and
   # the delivered one. Superseded passwords and teardown: list by label, delete. Watcher: list and watch, as metadata only.
   # Databases: client certificate, issued credential and CA bundle are read; the delivered Secret is applied beside the order, and deleted.
+  # Users and application credentials: generations, login and source are written beside the plane, the delivered Secret beside the order.
   # Target clusters: the kubeconfigs in c5c3-clusters are got, listed and watched.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, list, watch, create, patch, delete]
   # Publish, beside the registration: both delivery objects are applied and read, and a PushSecret that has stopped for good is deleted.
-  # Sweep and teardown: list, delete. Watcher: list and watch.
+  # Users and application credentials: the backup is a PushSecret beside the plane. Sweep and teardown: list, delete. Watcher: list and watch.
   - apiGroups: [external-secrets.io]
     resources: [externalsecrets, pushsecrets]
     verbs: [get, list, watch, create, patch, delete]

@@ -19,26 +19,33 @@ metadata:
   name: c5c3-operator
 rules:
   # Watcher: list and watch. Worker: get in admit, report and settle; update sets and releases the teardown finalizer.
+  # References: get reads the order that another one names; list finds duplicates and the orders that hold a deletion.
   - apiGroups: [c5c3.io]
-    resources: [keystoneprojects, mariadbdatabases]
+    resources: [keystoneprojects, keystoneusers, keystoneroleassignments, keystoneapplicationcredentials, mariadbdatabases]
     verbs: [get, list, watch, update]
   # Report: status is a JSON merge patch that carries the resourceVersion it was computed from.
   - apiGroups: [c5c3.io]
-    resources: [keystoneprojects/status, mariadbdatabases/status]
+    resources:
+      - keystoneprojects/status
+      - keystoneusers/status
+      - keystoneroleassignments/status
+      - keystoneapplicationcredentials/status
+      - mariadbdatabases/status
     verbs: [patch]
   # Clusters that run OwnerReferencesPermissionEnforcement ask for this before an owner reference to an order may block its deletion.
   - apiGroups: [c5c3.io]
-    resources: [keystoneprojects/finalizers, mariadbdatabases/finalizers]
+    resources:
+      - keystoneprojects/finalizers
+      - keystoneusers/finalizers
+      - keystoneroleassignments/finalizers
+      - keystoneapplicationcredentials/finalizers
+      - mariadbdatabases/finalizers
     verbs: [update]
   # Admit: the namespace of an order owns the delivered Secret, beside the order.
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
-  # Teardown: both holds list the objects that still refer to the order. Watcher: list and watch, to notice when a hold ends.
-  - apiGroups: [c5c3.io]
-    resources: [keystoneroleassignments, keystoneapplicationcredentials]
-    verbs: [list, watch]
-  # Databases: the delivered Secret is read, applied beside its order, and deleted with it; a CA bundle is read. Watcher: list and watch, as
+  # Delivery: the delivered Secret is read, applied beside its order, and deleted with it; a CA bundle is read. Watcher: list and watch, as
   # metadata only.
   - apiGroups: [""]
     resources: [secrets]

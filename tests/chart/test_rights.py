@@ -24,6 +24,7 @@ from tests.audit import Request, requests
 from tests.chart.helm import DEPLOY
 from tests.e2e.fixtures import instances
 from tests.e2e.stage import was_provoked
+from workflows.registry import REGISTRY
 
 pytestmark = [
     pytest.mark.last,
@@ -32,12 +33,8 @@ pytestmark = [
 ]
 
 CLUSTERS = ("management", "target")
-UNUSED = {
-    # Asked for on clusters that run OwnerReferencesPermissionEnforcement; the local stack's do not.
-    ("keystoneprojects/finalizers.c5c3.io", "update"),
-    ("keystoneservices/finalizers.c5c3.io", "update"),
-    ("mariadbdatabases/finalizers.c5c3.io", "update"),
-}
+# Asked for on clusters that run OwnerReferencesPermissionEnforcement; the local stack's do not.
+UNUSED = {(f"{kind.resource.plural}/finalizers.c5c3.io", "update") for kind in REGISTRY}
 EVERYBODY = ("selfsubjectreviews", "selfsubjectaccessreviews", "selfsubjectrulesreviews")
 """Resources that every ServiceAccount may use."""
 REFUSED = (401, 403)

@@ -79,6 +79,11 @@ create:
   - {case: a namespace that is no label, set: {spec.services.glance.namespace: {name: Glance}}, refused: should match, field: spec.services.glance.namespace.name}
   - {case: a namespace without a name, set: {spec.services.horizon.namespace: {}}, refused: Required value, field: spec.services.horizon.namespace.name}
   - {case: a namespace of an unknown lifecycle, set: {spec.services.barbican.namespace: {name: a, lifecycle: Shared}}, refused: Unsupported value, field: spec.services.barbican.namespace.lifecycle}
+  - {case: a namespace of neutron that is no label, set: {spec.services.neutron.namespace: {name: Bad_NS}}, refused: should match, field: spec.services.neutron.namespace.name}
+  - {case: a namespace of cinder that is no label, set: {spec.services.cinder.namespace: {name: Bad_NS}}, refused: should match, field: spec.services.cinder.namespace.name}
+  - {case: a namespace of nova that is no label, set: {spec.services.nova.namespace: {name: Bad_NS}}, refused: should match, field: spec.services.nova.namespace.name}
+  - {case: a namespace of an unlisted service, set: {spec.services.octavia.namespace: {name: lb}}, admitted: true, reads: {spec.services.octavia.namespace.name: lb}}
+  - {case: a CA of a placed Keystone without a name, set: {spec.services.keystone.caBundleSecretRef: {}}, refused: Required value, field: spec.services.keystone.caBundleSecretRef.name}
   - {case: a cluster that is no name, set: {spec.services.keystone.targetClusterRef: {name: Edge_1}}, refused: should match, field: spec.services.keystone.targetClusterRef.name}
   # Who may order
   - {case: registration namespaces, set: {spec.korc.serviceRegistrations: {allowedNamespaces: !numbered [32, "ns-{}"]}}, admitted: true}

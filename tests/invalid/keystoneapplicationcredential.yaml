@@ -33,17 +33,19 @@ create:
   - {case: a generation of zero, set: {spec.credentialGeneration: 0}, refused: greater than or equal to 1, field: spec.credentialGeneration}
   - {case: a generation of two, set: {spec.credentialGeneration: 2}, admitted: true}
   # Rotation
+  - {case: an interval of 30 seconds, set: {spec.rotation: {interval: 30s, gracePeriod: 0s}}, refused: rotation.interval is 0s or at least 1m, field: spec.rotation.interval}
+  - {case: an interval as Go writes it, set: {spec.rotation.interval: 720h0m0s}, admitted: true, reads: {spec.rotation.interval: 720h0m0s}}
   - {case: rotation off, set: {spec.rotation.interval: 0s}, admitted: true, reads: {spec.rotation.gracePeriod: 24h}}
-  - {case: an interval of 59 seconds, set: {spec.rotation: {interval: 59s, gracePeriod: 1s}}, refused: rotation.interval must be 0s or at least 1m, field: spec.rotation.interval}
+  - {case: an interval of 59 seconds, set: {spec.rotation: {interval: 59s, gracePeriod: 1s}}, refused: rotation.interval is 0s or at least 1m, field: spec.rotation.interval}
   - {case: an interval of a minute, set: {spec.rotation: {interval: 1m, gracePeriod: 59s}}, admitted: true}
-  - {case: an interval below zero, set: {spec.rotation: {interval: -1h, gracePeriod: 0s}}, refused: rotation.interval must be 0s or at least 1m, field: spec.rotation.interval}
+  - {case: an interval below zero, set: {spec.rotation: {interval: -1h, gracePeriod: 0s}}, refused: rotation.interval is 0s or at least 1m, field: spec.rotation.interval}
   - {case: an interval of ten years, set: {spec.rotation.interval: 87600h}, admitted: true}
-  - {case: an interval of more than ten years, set: {spec.rotation.interval: 87600h1s}, refused: rotation.interval must be at most 87600h, field: spec.rotation.interval}
+  - {case: an interval of more than ten years, set: {spec.rotation.interval: 87600h1s}, refused: rotation.interval is at most 87600h, field: spec.rotation.interval}
   - {case: an interval that is no duration, set: {spec.rotation.interval: monthly}, refused: should match, field: spec.rotation.interval}
   - {case: an interval in several units, set: {spec.rotation.interval: 1h30m0.5s, spec.rotation.gracePeriod: 1h}, admitted: true}
-  - {case: an interval that overflows, set: {spec.rotation.interval: 9999999999h}, refused: rotation.interval must be, field: spec.rotation.interval}
+  - {case: an interval that overflows, set: {spec.rotation.interval: 9999999999h}, refused: rotation.interval is, field: spec.rotation.interval}
   - {case: an interval of 65 bytes, set: {spec.rotation.interval: !times [65, "1"]}, refused: Too long, field: spec.rotation.interval}
-  - {case: a grace period below zero, set: {spec.rotation.gracePeriod: -1s}, refused: rotation.gracePeriod must not be negative, field: spec.rotation.gracePeriod}
+  - {case: a grace period below zero, set: {spec.rotation.gracePeriod: -1s}, refused: rotation.gracePeriod is not negative, field: spec.rotation.gracePeriod}
   - {case: a grace period of zero, set: {spec.rotation.gracePeriod: 0s}, admitted: true}
   - {case: a grace period that is no duration, set: {spec.rotation.gracePeriod: a day}, refused: should match, field: spec.rotation.gracePeriod}
   - {case: a grace period of 65 bytes, set: {spec.rotation.gracePeriod: !times [65, "1"]}, refused: Too long, field: spec.rotation.gracePeriod}
@@ -56,8 +58,8 @@ update:
   - {case: another reference namespace, set: {spec.controlPlaneRef.namespace: other}, refused: "controlPlaneRef.namespace is immutable; delete and re-create the KeystoneApplicationCredential to move it to another ControlPlane", field: spec.controlPlaneRef}
   - {case: a reference namespace removed, unset: [spec.controlPlaneRef.namespace], refused: controlPlaneRef.namespace is immutable, field: spec.controlPlaneRef}
   - {case: a reference namespace added, stored: {spec.controlPlaneRef: {name: cp}}, set: {spec.controlPlaneRef.namespace: corpus}, refused: controlPlaneRef.namespace is immutable, field: spec.controlPlaneRef}
-  - {case: another user, set: {spec.userRef.name: other}, refused: userRef is immutable; delete and re-create the KeystoneApplicationCredential, field: spec.userRef}
-  - {case: another project, set: {spec.projectRef.name: other}, refused: projectRef is immutable; delete and re-create the KeystoneApplicationCredential, field: spec.projectRef}
+  - {case: another user, set: {spec.userRef.name: other}, refused: userRef is immutable; delete and re-create the KeystoneApplicationCredential to bind another user, field: spec.userRef}
+  - {case: another project, set: {spec.projectRef.name: other}, refused: projectRef is immutable; delete and re-create the KeystoneApplicationCredential to bind another project, field: spec.projectRef}
   - {case: a higher generation, set: {spec.credentialGeneration: 2}, admitted: true}
   - {case: a lower generation, stored: {spec.credentialGeneration: 2}, set: {spec.credentialGeneration: 1}, refused: credentialGeneration may only increase, field: spec.credentialGeneration}
   - {case: the generation left to the default again, stored: {spec.credentialGeneration: 2}, unset: [spec.credentialGeneration], refused: credentialGeneration may only increase, field: spec.credentialGeneration}

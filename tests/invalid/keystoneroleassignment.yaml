@@ -42,8 +42,8 @@ update:
   - {case: another reference namespace, set: {spec.controlPlaneRef.namespace: other}, refused: "controlPlaneRef.namespace is immutable; delete and re-create the KeystoneRoleAssignment to move it to another ControlPlane", field: spec.controlPlaneRef}
   - {case: a reference namespace removed, unset: [spec.controlPlaneRef.namespace], refused: controlPlaneRef.namespace is immutable, field: spec.controlPlaneRef}
   - {case: a reference namespace added, stored: {spec.controlPlaneRef: {name: cp}}, set: {spec.controlPlaneRef.namespace: corpus}, refused: controlPlaneRef.namespace is immutable, field: spec.controlPlaneRef}
-  - {case: another user, set: {spec.userRef.name: other}, refused: userRef is immutable; delete and re-create the KeystoneRoleAssignment, field: spec.userRef}
-  - {case: another project, set: {spec.projectRef.name: other}, refused: projectRef is immutable; delete and re-create the KeystoneRoleAssignment, field: spec.projectRef}
+  - {case: another user, set: {spec.userRef.name: other}, refused: userRef is immutable; delete and re-create the KeystoneRoleAssignment to bind another user, field: spec.userRef}
+  - {case: another project, set: {spec.projectRef.name: other}, refused: projectRef is immutable; delete and re-create the KeystoneRoleAssignment to bind another project, field: spec.projectRef}
   - {case: another role, set: {spec.role: admin}, refused: role is immutable; delete and re-create the KeystoneRoleAssignment to assign another role, field: spec.role}
 
 status:

@@ -15,7 +15,7 @@ base: &base
       roles: [service]
 
 create:
-  - {case: the base, admitted: true, reads: {spec.catalog.serviceName: null, spec.account.userName: null, spec.account.domainName: null, spec.account.rotation: null, spec.account.project.create: null}}
+  - {case: the base, admitted: true, reads: {spec.catalog.serviceName: null, spec.account.userName: null, spec.account.domainName: null, spec.account.rotation: null, spec.account.credentialType: null, spec.account.project.create: null}}
   - {case: no spec, unset: [spec], refused: Required value, field: spec}
   # blocks
   - {case: 00 no block at all, unset: [spec.catalog, spec.account], refused: at least one of spec.catalog or spec.account must be set, field: spec}
@@ -66,7 +66,14 @@ create:
   - {case: a URL whose port is none, set: {spec.catalog.endpoints.0.url: "https://a:port/"}, refused: url must be an absolute http or https URL with a host, field: "spec.catalog.endpoints[0].url"}
   - {case: a URL with a template of Keystone's, set: {spec.catalog.endpoints.0.url: "https://volume.example.com/v3/$(project_id)s"}, admitted: true}
   # Python's own spelling of the template is a broken escape to a URL parser, in the reference as here.
-  - {case: a URL with a broken escape, set: {spec.catalog.endpoints.0.url: "https://volume.example.com/v3/%(project_id)s"}, refused: url must be an absolute http or https URL with a host, field: "spec.catalog.endpoints[0].url"}
+  - {case: a URL with a broken escape, set: {spec.catalog.endpoints.0.url: "https://volume.example.com/v3/%(project_id)s"}, refused: "write a placeholder as $(project_id)s", field: "spec.catalog.endpoints[0].url"}
+  - {case: a URL with an escape, set: {spec.catalog.endpoints.0.url: "https://a/my%20volumes"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}
+  - {case: a URL with an escape that Keystone garbles, set: {spec.catalog.endpoints.0.url: "https://a/my%20service"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}
+  - {case: a URL that ends in a percent sign, set: {spec.catalog.endpoints.0.url: "https://a/?load=100%"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}
+  - {case: an unknown placeholder, set: {spec.catalog.endpoints.0.url: "https://a/$(project)s"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}
+  - {case: a placeholder without its type, set: {spec.catalog.endpoints.0.url: "https://a/$(project_id)"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}
+  - {case: two placeholders and a dollar sign, set: {spec.catalog.endpoints.0.url: "https://a/AUTH_$(tenant_id)s/$(user_id)s/$all"}, admitted: true}
+  - {case: percent signs that Keystone expands, set: {spec.catalog.endpoints.0.url: "https://a/?p=%(project_id)s&q=%%20"}, admitted: true}
   - {case: a URL of 225 characters, set: {spec.catalog.endpoints.0.url: !times [215, é, "https://a/"]}, admitted: true}
   - {case: a URL of 226 characters, set: {spec.catalog.endpoints.0.url: !times [216, a, "https://a/"]}, refused: Too long, field: "spec.catalog.endpoints[0].url"}
   # account
@@ -91,9 +98,36 @@ create:
   - {case: 32 roles, set: {spec.account.roles: !numbered [32, "role-{}"]}, admitted: true}
   - {case: 33 roles, set: {spec.account.roles: !numbered [33, "role-{}"]}, refused: Too many, field: spec.account.roles}
   - {case: one role twice, set: {spec.account.roles: [service, service, Service]}, admitted: true}
-  - {case: a rotation of no mode, set: {spec.account.rotation: {}}, admitted: true, reads: {spec.account.rotation.mode: Manual}}
+  - {case: a rotation of no mode, set: {spec.account.rotation: {}}, admitted: true, reads: {spec.account.rotation: {mode: Manual}}}
   - {case: a scheduled rotation, set: {spec.account.rotation: {mode: Scheduled}}, admitted: true}
   - {case: a rotation of an unknown mode, set: {spec.account.rotation: {mode: Never}}, refused: Unsupported value, field: spec.account.rotation.mode}
+  - {case: an interval of 30 seconds, set: {spec.account.rotation: {interval: 30s}}, refused: rotation.interval is 0s or at least 1m, field: spec.account.rotation.interval}
+  - {case: an interval as Go writes it, set: {spec.account.rotation.interval: 720h0m0s}, admitted: true, reads: {spec.account.rotation.interval: 720h0m0s}}
+  - {case: an interval of 59 seconds, set: {spec.account.rotation: {interval: 59s}}, refused: rotation.interval is 0s or at least 1m, field: spec.account.rotation.interval}
+  - {case: an interval of a minute, set: {spec.account.rotation: {interval: 1m}}, admitted: true}
+  - {case: an interval below zero, set: {spec.account.rotation: {interval: -1h}}, refused: rotation.interval is 0s or at least 1m, field: spec.account.rotation.interval}
+  - {case: an interval of ten years, set: {spec.account.rotation.interval: 87600h}, admitted: true}
+  - {case: an interval of more than ten years, set: {spec.account.rotation.interval: 87600h1s}, refused: rotation.interval is at most 87600h, field: spec.account.rotation.interval}
+  - {case: an interval that is no duration, set: {spec.account.rotation.interval: monthly}, refused: should match, field: spec.account.rotation.interval}
+  - {case: an interval in several units, set: {spec.account.rotation.interval: 1h30m0.5s}, admitted: true}
+  - {case: an interval that overflows, set: {spec.account.rotation.interval: 9999999999h}, refused: rotation.interval is, field: spec.account.rotation.interval}
+  - {case: an interval of 65 bytes, set: {spec.account.rotation.interval: !times [65, "1"]}, refused: Too long, field: spec.account.rotation.interval}
+  - {case: a grace period below zero, set: {spec.account.rotation.gracePeriod: -1s}, refused: rotation.gracePeriod is not negative, field: spec.account.rotation.gracePeriod}
+  - {case: a grace period of zero, set: {spec.account.rotation.gracePeriod: 0s}, admitted: true}
+  - {case: a grace period that is no duration, set: {spec.account.rotation.gracePeriod: a day}, refused: should match, field: spec.account.rotation.gracePeriod}
+  - {case: a grace period of 65 bytes, set: {spec.account.rotation.gracePeriod: !times [65, "1"]}, refused: Too long, field: spec.account.rotation.gracePeriod}
+  # credentialType
+  - {case: an unknown credential type, set: {spec.account.credentialType: Token}, refused: Unsupported value, field: spec.account.credentialType}
+  - {case: a password ignores the grace period, set: {spec.account.credentialType: Password, spec.account.rotation: {interval: 1h, gracePeriod: 2h}}, admitted: true}
+  - {case: an application credential, set: {spec.account.credentialType: ApplicationCredential}, admitted: true, reads: {spec.account.rotation: null}}
+  - {case: both default durations, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled}}, admitted: true}
+  - {case: a short schedule, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, interval: 3m, gracePeriod: 2m}}, admitted: true}
+  - {case: a grace period without a schedule, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, interval: 0s, gracePeriod: 1000h}}, admitted: true}
+  - {case: a grace period as long as the interval, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, interval: 1h, gracePeriod: 60m}}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.account.rotation}
+  - {case: an interval as long as the default grace period, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, interval: 24h}}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.account.rotation}
+  - {case: an interval above the default grace period, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, interval: 24h1s}}, admitted: true}
+  - {case: a grace period as long as the default interval, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, gracePeriod: 720h}}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.account.rotation}
+  - {case: a grace period below the default interval, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, gracePeriod: 719h59m}}, admitted: true}
 
 update:
   - {case: nothing changed, admitted: true}
@@ -108,6 +142,9 @@ update:
   - {case: other roles, set: {spec.account.roles: [reader, member]}, admitted: true}
   - {case: no role any more, unset: [spec.account.roles], admitted: true}
   - {case: a rotation, set: {spec.account.rotation: {mode: Scheduled}}, admitted: true}
+  - {case: to an application credential, set: {spec.account.credentialType: ApplicationCredential}, admitted: true}
+  - {case: back to a password, stored: {spec.account.credentialType: ApplicationCredential}, unset: [spec.account.credentialType], admitted: true}
+  - {case: to an application credential with too short an interval, stored: {spec.account.rotation.interval: 1h}, set: {spec.account.credentialType: ApplicationCredential}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.account.rotation}
   - {case: a catalog block added, stored: {spec.catalog: null}, set: {spec.catalog: {serviceType: image, serviceName: other}}, admitted: true}
   - {case: an account block added, stored: {spec.account: null}, set: {spec.account: {userName: other, domainName: Other, project: {name: a, create: true}}}, admitted: true}
   - {case: a catalog block removed, stored: {spec.catalog.serviceName: explicit}, unset: [spec.catalog], admitted: true}
@@ -116,6 +153,7 @@ update:
   - {case: both blocks removed, unset: [spec.catalog, spec.account], refused: at least one of spec.catalog or spec.account must be set, field: spec}
   # Value rules hold on an update, too
   - {case: a comma added to a role, set: {spec.account.roles.0: "a,b"}, refused: should match, field: "spec.account.roles[0]"}
+  - {case: a URL that gains an escape, set: {spec.catalog.endpoints.0.url: "https://a/a%2Fb"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}
   - {case: a URL that loses its host, set: {spec.catalog.endpoints.0.url: "https://:9292"}, refused: url must be an absolute http or https URL with a host, field: "spec.catalog.endpoints[0].url"}
   # controlPlaneRef; test_own_namespace.py covers references to the object's own namespace
   - {case: 15 another reference name, set: {spec.controlPlaneRef.name: other}, refused: "controlPlaneRef.name is immutable; delete and re-create the KeystoneService to move it to another ControlPlane", field: spec.controlPlaneRef}
@@ -151,6 +189,7 @@ update:
 
 status:
   - {case: all of it, admitted: true, set: {status: &status {observedGeneration: 1, catalog: {serviceID: abc, endpoints: [{interface: public, id: def}]}, account: {secretName: images-credentials, userID: abc, projectID: def, passwordGeneration: 2, lastPasswordRotation: "2026-01-01T00:00:00Z"}, conditions: [{type: Ready, status: "True", reason: AllReady, message: "", observedGeneration: 1, lastTransitionTime: "2026-01-01T00:00:00Z"}]}}, reads: {status.catalog.serviceID: abc, status.catalog.endpoints.0.id: def, status.account.passwordGeneration: 2, status.conditions.0.reason: AllReady}}
+  - {case: rotation times, admitted: true, set: {status.account: &rotating {nextPasswordRotation: "2026-01-31T00:00:00Z", applicationCredential: {credentialID: a, credentialGeneration: 2, credentialExpiresAt: "2026-02-01T00:00:00Z", lastRotation: "2026-01-01T00:00:00Z", nextRotation: "2026-01-31T00:00:00Z", previousCredentialID: b, previousCredentialGeneration: 1, previousCredentialDeleteAt: "2026-01-02T00:00:00Z"}}}, reads: {status.account: *rotating}}
   - {case: nothing known yet, admitted: true, set: {status: {catalog: {endpoints: [{interface: public}, {interface: admin, id: ""}]}, account: {secretName: images-credentials, userID: ""}}}}
   - {case: spec left alone, admitted: true, set: {status: *status, spec.catalog.serviceName: other}, reads: {spec.catalog.serviceName: null}}
   - {case: an endpoint row without its interface, set: {status: *status}, unset: [status.catalog.endpoints.0.interface], refused: Required value, field: "status.catalog.endpoints[0].interface"}

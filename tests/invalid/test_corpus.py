@@ -32,6 +32,9 @@ def _check(case: Case, answer: Answer) -> None:
 ROWS = {
     "keystoneservice": pytest.mark.row("V01", "V02", "V03", "V04", "V05"),
     "mariadbdatabase": pytest.mark.row("D01"),
+    "keystoneuser": pytest.mark.row("U31"),
+    "keystoneroleassignment": pytest.mark.row("R25"),
+    "keystoneapplicationcredential": pytest.mark.row("AC30"),
 }
 ELSE = pytest.mark.row("P11")
 
@@ -79,6 +82,7 @@ def test_a_full_plane_is_read_back_unharmed(api: Api, namespace: str) -> None:
             },
             "glance": {"backends": [unknown], "namespace": {"name": "glance"}},
             "nova": unknown,
+            "octavia": unknown,
         },
         "korc": {
             "adminCredential": {"bootstrapResources": [{"kind": "Role", "name": "member"}], "extra": unknown},

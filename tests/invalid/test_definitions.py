@@ -15,7 +15,7 @@ from tests.invalid.conftest import DEPLOY, definitions
 from tests.invalid.corpus import Case, all_cases
 
 DEFINITIONS = {d["metadata"]["name"]: d for d in definitions()}
-RIGHTS = sorted(DEPLOY.glob("rbac/*.yaml"))
+RIGHTS = [DEPLOY / "rbac" / f"{cluster}.yaml" for cluster in ("management", "target")]
 # The API server's message for each kind of value rule.
 WORDS = {
     "required": "Required value",
@@ -107,7 +107,7 @@ def _rules(file: Path) -> Iterator[tuple[str, dict[str, list[str]]]]:
             yield f"{document['kind']}/{document['metadata']['name']}", rule
 
 
-@pytest.mark.parametrize("file", RIGHTS, ids=lambda f: f.name)
+@pytest.mark.parametrize("file", sorted(DEPLOY.glob("rbac/*.yaml")), ids=lambda f: f.name)
 def test_no_right_is_a_wildcard(file: Path) -> None:
     rules = list(_rules(file))
     assert rules

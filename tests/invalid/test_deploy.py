@@ -5,48 +5,38 @@ from __future__ import annotations
 import pytest
 import yaml
 
+from deploy.local.parts import planes
+from tests.docs.pages import blocks, pages
 from tests.invalid.api import Api, Object, plural_path
 from tests.invalid.conftest import DEPLOY
 
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
-PLURALS = {
-    "Namespace": "namespaces",
-    "ServiceAccount": "serviceaccounts",
-    "Role": "roles",
-    "RoleBinding": "rolebindings",
-    "ClusterRole": "clusterroles",
-    "ClusterRoleBinding": "clusterrolebindings",
-    "KeystoneProject": "keystoneprojects",
-    "MariaDBDatabase": "mariadbdatabases",
-}
+SAMPLES = sorted(f"samples/{file.name}" for file in DEPLOY.glob("samples/*.yaml"))
 OPERATOR = "system:serviceaccount:c5c3-system:c5c3-operator"
 GROUPS = ["system:serviceaccounts", "system:serviceaccounts:c5c3-system", "system:authenticated"]
 ANY = "team-a"
 KEPT = {"get", "list", "watch", "create", "patch", "delete"}
 """The verbs for an object that the product applies, watches and deletes."""
-# K-ORC's kinds that only registrations have as children.
-REGISTERED = ("services", "endpoints", "users", "domains", "roles", "roleassignments")
+KORC = ("projects", "services", "endpoints", "users", "domains", "roles", "roleassignments", "applicationcredentials")
+ORDERS = (
+    "keystoneprojects",
+    "keystoneusers",
+    "keystoneroleassignments",
+    "keystoneapplicationcredentials",
+    "mariadbdatabases",
+)
+SERVICES = "keystoneservices"
+SERVED = {"": {"get", "list", "watch", "update"}, "status": {"patch"}, "finalizers": {"update"}}
+"""The verbs for an order, by subresource."""
 
 # (group, resource, subresource, namespace): the verbs that are allowed there. Everything else must be refused.
 MANAGEMENT: dict[tuple[str, str, str, str], set[str]] = {
-    ("c5c3.io", "keystoneprojects", "", ANY): {"get", "list", "watch", "update"},
-    ("c5c3.io", "keystoneprojects", "status", ANY): {"patch"},
-    ("c5c3.io", "keystoneprojects", "finalizers", ANY): {"update"},
-    ("c5c3.io", "mariadbdatabases", "", ANY): {"get", "list", "watch", "update"},
-    ("c5c3.io", "mariadbdatabases", "status", ANY): {"patch"},
-    ("c5c3.io", "mariadbdatabases", "finalizers", ANY): {"update"},
-    ("c5c3.io", "keystoneservices", "", ANY): {"get", "list", "watch", "update"},
-    ("c5c3.io", "keystoneservices", "status", ANY): {"patch"},
-    ("c5c3.io", "keystoneservices", "finalizers", ANY): {"update"},
-    ("c5c3.io", "keystoneroleassignments", "", ANY): {"list", "watch"},
-    ("c5c3.io", "keystoneapplicationcredentials", "", ANY): {"list", "watch"},
+    **{("c5c3.io", plural, sub, ANY): verbs for plural in (*ORDERS, SERVICES) for sub, verbs in SERVED.items()},
     ("c5c3.io", "controlplanes", "", ANY): {"get", "list", "watch"},
     ("c5c3.io", "controlplanes", "status", ANY): set(),
-    ("openstack.k-orc.cloud", "projects", "", ANY): KEPT,
-    ("openstack.k-orc.cloud", "projects", "status", ANY): {"patch"},
-    **{("openstack.k-orc.cloud", plural, "", ANY): KEPT for plural in REGISTERED},
-    **{("openstack.k-orc.cloud", plural, "status", ANY): {"patch"} for plural in REGISTERED},
-    ("openstack.k-orc.cloud", "applicationcredentials", "", ANY): set(),
+    **{("openstack.k-orc.cloud", plural, "", ANY): KEPT for plural in KORC},
+    **{("openstack.k-orc.cloud", plural, "status", ANY): {"patch"} for plural in KORC},
+    ("openstack.k-orc.cloud", "groups", "", ANY): set(),
     ("external-secrets.io", "externalsecrets", "", ANY): KEPT,
     ("external-secrets.io", "externalsecrets", "status", ANY): set(),
     ("external-secrets.io", "pushsecrets", "", ANY): KEPT,
@@ -71,14 +61,7 @@ MANAGEMENT: dict[tuple[str, str, str, str], set[str]] = {
 
 # The target cluster holds orders, their delivered Secrets, and databases if Keystone is placed there.
 TARGET: dict[tuple[str, str, str, str], set[str]] = {
-    ("c5c3.io", "keystoneprojects", "", ANY): {"get", "list", "watch", "update"},
-    ("c5c3.io", "keystoneprojects", "status", ANY): {"patch"},
-    ("c5c3.io", "keystoneprojects", "finalizers", ANY): {"update"},
-    ("c5c3.io", "mariadbdatabases", "", ANY): {"get", "list", "watch", "update"},
-    ("c5c3.io", "mariadbdatabases", "status", ANY): {"patch"},
-    ("c5c3.io", "mariadbdatabases", "finalizers", ANY): {"update"},
-    ("c5c3.io", "keystoneroleassignments", "", ANY): {"list", "watch"},
-    ("c5c3.io", "keystoneapplicationcredentials", "", ANY): {"list", "watch"},
+    **{("c5c3.io", plural, sub, ANY): verbs for plural in ORDERS for sub, verbs in SERVED.items()},
     ("c5c3.io", "keystoneservices", "", ANY): set(),
     ("c5c3.io", "controlplanes", "", ANY): set(),
     ("openstack.k-orc.cloud", "projects", "", ANY): set(),
@@ -104,9 +87,26 @@ def documents(name: str) -> list[Object]:
     return [d for d in yaml.safe_load_all((DEPLOY / name).read_text()) if d]
 
 
-def path_of(document: Object, namespace: str | None = None) -> str:
-    namespace = namespace or document["metadata"].get("namespace")
-    return f"{plural_path(document['apiVersion'], PLURALS[document['kind']], namespace)}/{document['metadata']['name']}"
+def path_of(document: Object) -> str:
+    meta, plural = document["metadata"], f"{document['kind'].lower()}s"
+    return f"{plural_path(document['apiVersion'], plural, meta.get('namespace'))}/{meta['name']}"
+
+
+def allowed(api: Api, user: str, groups: list[str], where: Where) -> set[str]:
+    """The verbs that the API server allows this user there."""
+    asked = dict(zip(("group", "resource", "subresource", "namespace"), where, strict=True))
+    verbs = set()
+    for verb in VERBS:
+        review: Object = {
+            "apiVersion": "authorization.k8s.io/v1",
+            "kind": "SubjectAccessReview",
+            "spec": {"user": user, "groups": groups, "resourceAttributes": {**asked, "verb": verb}},
+        }
+        answer = api.request("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", review)
+        assert answer.ok, answer.message
+        if answer.body["status"]["allowed"]:
+            verbs.add(verb)
+    return verbs
 
 
 @pytest.fixture(scope="module")
@@ -123,20 +123,8 @@ def clusters(api: Api, target_api: Api) -> dict[str, Api]:
 @pytest.mark.api
 @pytest.mark.parametrize(("cluster", "where"), EACH)
 def test_rights_are_exactly_these(clusters: dict[str, Api], cluster: str, where: Where) -> None:
-    group, resource, subresource, namespace = where
-    allowed = set()
-    for verb in VERBS:
-        asked = {"group": group, "resource": resource, "subresource": subresource, "namespace": namespace, "verb": verb}
-        review: Object = {
-            "apiVersion": "authorization.k8s.io/v1",
-            "kind": "SubjectAccessReview",
-            "spec": {"user": OPERATOR, "groups": GROUPS, "resourceAttributes": asked},
-        }
-        answer = clusters[cluster].request("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", review)
-        assert answer.ok, answer.message
-        if answer.body["status"]["allowed"]:
-            allowed.add(verb)
-    assert allowed == (MANAGEMENT if cluster == "management" else TARGET)[where]
+    table = MANAGEMENT if cluster == "management" else TARGET
+    assert allowed(clusters[cluster], OPERATOR, GROUPS, where) == table[where]
 
 
 @pytest.mark.parametrize(("cluster", "table"), [("management", MANAGEMENT), ("target", TARGET)])
@@ -154,19 +142,20 @@ def test_registrations_are_served_at_home_alone(api: Api, target_api: Api) -> No
 
 
 @pytest.mark.api
-@pytest.mark.parametrize(
-    "sample",
-    [
-        "keystoneproject",
-        "keystoneproject-target",
-        "keystoneproject-refused",
-        "mariadbdatabase",
-        "mariadbdatabase-target",
-    ],
-)
+@pytest.mark.parametrize("sample", SAMPLES)
 def test_a_sample_is_admitted(api: Api, namespace: str, sample: str) -> None:
-    (order,) = documents(f"samples/{sample}.yaml")
-    assert order["metadata"]["namespace"] == "team-a"
-    order["metadata"]["namespace"] = namespace
-    admitted = api.apply(path_of(order), order, dryRun="All", fieldValidation="Strict")
-    assert admitted.ok, admitted.message
+    for order in documents(sample):
+        assert order["metadata"]["namespace"] in planes.NAMESPACES
+        order["metadata"]["namespace"] = namespace
+        admitted = api.apply(path_of(order), order, dryRun="All", fieldValidation="Strict")
+        assert admitted.ok, admitted.message
+
+
+def test_samples_and_the_examples_of_pages_can_be_applied_together() -> None:
+    """Orders of one name must agree on their references, which are immutable."""
+    samples = [order for sample in SAMPLES for order in documents(sample)]
+    texts = [block.text for page in pages() for block in blocks(page, "yaml") if not block.excused]
+    seen: dict[str, Object] = {}
+    for order in (*samples, *(one for text in texts for one in yaml.safe_load_all(text))):
+        references = {field: value for field, value in order.get("spec", {}).items() if field.endswith("Ref")}
+        assert seen.setdefault(path_of(order), references) == references, path_of(order)

@@ -11,9 +11,13 @@ import yaml
 from tests.invalid.api import Api, Object, plural_path
 from tests.invalid.conftest import DEPLOY
 
+REFS = {"userRef": {"name": "x"}, "projectRef": {"name": "x"}}
 SPECS: dict[str, Object] = {
     "KeystoneProject": {},
-    "KeystoneService": {"catalog": {"serviceType": "x"}},
+    "KeystoneService": {"catalog": {"serviceType": "x", "endpoints": [{"interface": "public", "url": "http://a/%20"}]}},
+    "KeystoneUser": {},
+    "KeystoneRoleAssignment": {**REFS, "role": "x"},
+    "KeystoneApplicationCredential": REFS,
     "MariaDBDatabase": {"databaseName": "x"},
 }
 
@@ -27,6 +31,7 @@ def test_an_object_older_than_the_rules_works_on_and_stays_deletable(api: Api, n
     group = f"{namespace}.test"
     definition["metadata"]["name"] = f"{plural}.{group}"
     definition["spec"]["group"] = group
+    del definition["spec"]["names"]["shortNames"]
     lax = without_rules(copy.deepcopy(definition))
     path = plural_path(f"{group}/v1alpha1", plural, namespace)
     name = "a" * 64

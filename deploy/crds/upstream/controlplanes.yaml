@@ -177,7 +177,7 @@ spec:
                       maxLength: 512
                       pattern: ^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?):([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$
                 services:
-                  description: The OpenStack services of the plane.
+                  description: The OpenStack services of the plane. The namespace of every entry, listed here or not, may register KeystoneServices.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
@@ -207,8 +207,8 @@ spec:
                               type: string
                               enum: [public, internal, admin]
                               default: public
-                            caBundleSecretRef:
-                              description: Secret with the certificate authority of authURL.
+                            caBundleSecretRef: &authority
+                              description: Secret with the certificate authority of Keystone's address.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                               required: [name]
@@ -220,6 +220,7 @@ spec:
                                 key:
                                   description: Key that holds the bundle. Without it, ca.crt.
                                   type: string
+                        caBundleSecretRef: *authority
                         publicEndpoint:
                           description: Address of Keystone from outside its cluster.
                           type: string
@@ -295,6 +296,9 @@ spec:
                     glance: *service
                     placement: *service
                     barbican: *service
+                    neutron: *service
+                    cinder: *service
+                    nova: *service
                 korc:
                   description: How the plane works with K-ORC, which writes to Keystone.
                   type: object
@@ -421,7 +425,7 @@ spec:
                 conditions:
                   description: >-
                     What the plane's operator found out, one entry per type. Orders wait for
-                    AdminCredentialReady (KeystoneProject) and DBCredentialsReady (MariaDBDatabase).
+                    AdminCredentialReady (the Keystone kinds) and DBCredentialsReady (MariaDBDatabase).
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]

@@ -1,0 +1,208 @@
+# An order for one Keystone user. Every rule is here, in CEL: there is no webhook, because a target cluster runs none.
+# The descriptions are the reference documentation of the kind.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: keystoneusers.c5c3.io
+spec:
+  group: c5c3.io
+  scope: Namespaced
+  names:
+    kind: KeystoneUser
+    listKind: KeystoneUserList
+    plural: keystoneusers
+    singular: keystoneuser
+    shortNames: [ksuser]
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - {name: Ready, type: string, jsonPath: ".status.conditions[?(@.type=='Ready')].status"}
+        - {name: ControlPlane, type: string, jsonPath: .spec.controlPlaneRef.name}
+        - {name: Generation, type: integer, jsonPath: .status.passwordGeneration}
+        - {name: NextRotation, type: string, jsonPath: .status.nextPasswordRotation}
+        - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        # The first False condition names the cause. Ready's own reason would only be NotAllReady.
+        - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
+      schema:
+        openAPIV3Schema:
+          description: >-
+            Orders one Keystone user, in the admin domain of a ControlPlane that assigns this namespace to its owner
+            (spec.namespaceAssignments). The password is delivered as the Secret <name>-credentials and rotated on a
+            schedule. The login is unscoped; a KeystoneRoleAssignment gives the user a role on a project. Deleting the
+            order deletes the user, once no KeystoneRoleAssignment and no KeystoneApplicationCredential of this
+            namespace names the order any more.
+          type: object
+          required: [spec]
+          properties:
+            apiVersion:
+              description: Version of this API, c5c3.io/v1alpha1.
+              type: string
+            kind:
+              description: Kind of this object, KeystoneUser.
+              type: string
+            metadata:
+              type: object
+            spec:
+              description: The desired state.
+              type: object
+              required: [controlPlaneRef]
+              properties:
+                controlPlaneRef:
+                  description: >-
+                    The ControlPlane that the user is created in. It need not exist yet: an order that
+                    names an absent one waits and reports it. Neither half can change after creation; delete and
+                    re-create the order to move it.
+                  type: object
+                  required: [name]
+                  properties:
+                    name:
+                      description: The ControlPlane's metadata.name.
+                      type: string
+                      minLength: 1
+                    namespace:
+                      description: The ControlPlane's namespace. Without it, the order's own namespace.
+                      type: string
+                      minLength: 1
+                      maxLength: 63
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                  x-kubernetes-validations:
+                    - rule: self.name == oldSelf.name
+                      message: controlPlaneRef.name is immutable; delete and re-create the KeystoneUser to move it to another ControlPlane
+                    # The declared values are compared, so adding or removing the field is a change as well. `namespace` is a
+                    # reserved word in CEL, hence the underscores.
+                    - rule: >-
+                        has(self.__namespace__) == has(oldSelf.__namespace__) &&
+                        (!has(self.__namespace__) || self.__namespace__ == oldSelf.__namespace__)
+                      message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneUser to move it to another ControlPlane
+                userName:
+                  description: >-
+                    Name of the user in Keystone. Without it, metadata.name; the stored object keeps the field empty.
+                    The name that results cannot change. The ControlPlane's admin user and the users of the built-in
+                    services are reserved, and an existing user is never taken over.
+                  type: string
+                  minLength: 1
+                  maxLength: 255
+                  pattern: ^[^,]+$
+                passwordGeneration:
+                  description: >-
+                    The lowest generation that the delivered password may have. The schedule raises the live
+                    generation by itself; setting this above status.passwordGeneration rotates at once. It
+                    may only increase.
+                  type: integer
+                  format: int64
+                  minimum: 1
+                  default: 1
+                  x-kubernetes-validations:
+                    - rule: self >= oldSelf
+                      message: passwordGeneration may only increase
+                rotation:
+                  description: When the password is replaced. Durations are written as in Go, 720h or 1h30m.
+                  type: object
+                  default: {}
+                  properties:
+                    interval:
+                      description: >-
+                        Time between two passwords, from 1m to 87600h. 0s turns the schedule off. The old password stops
+                        working at once, so unattended clients should use a KeystoneApplicationCredential.
+                      type: string
+                      maxLength: 64
+                      pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                      default: 720h
+                      x-kubernetes-validations:
+                        - rule: duration(self) == duration('0s') || duration(self) >= duration('1m')
+                          message: rotation.interval is 0s or at least 1m
+                        - rule: duration(self) <= duration('87600h')
+                          message: rotation.interval is at most 87600h
+            status:
+              description: The observed state. Written by the operator alone.
+              type: object
+              # Flux and other users of kstatus take an object without a status for healthy.
+              default: {observedGeneration: -1}
+              properties:
+                conditions:
+                  description: >-
+                    The conditions, one entry per type. UserReady and DeliveryReady report on the user and its Secret;
+                    Ready sums up.
+                  type: array
+                  x-kubernetes-list-type: map
+                  x-kubernetes-list-map-keys: [type]
+                  items:
+                    description: One condition of the order.
+                    type: object
+                    required: [type, status, reason, message, lastTransitionTime]
+                    properties:
+                      type:
+                        description: The type of the condition.
+                        type: string
+                        maxLength: 316
+                        pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
+                      status:
+                        description: True or False. Unknown is valid but never written, because errors are reported as False.
+                        type: string
+                        enum: ["True", "False", Unknown]
+                      reason:
+                        description: Why, as one word that programs can compare.
+                        type: string
+                        minLength: 1
+                        maxLength: 1024
+                        pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
+                      message:
+                        description: Why, for a person to read, with the remedy where there is one.
+                        type: string
+                        maxLength: 32768
+                      observedGeneration:
+                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        type: integer
+                        format: int64
+                        minimum: 0
+                      lastTransitionTime:
+                        description: When status last changed.
+                        type: string
+                        format: date-time
+                observedGeneration:
+                  description: The metadata.generation that the operator last reconciled.
+                  type: integer
+                  format: int64
+                userID:
+                  description: The user's id in Keystone, once it exists.
+                  type: string
+                  maxLength: 1024
+                passwordGeneration:
+                  description: Generation of the password that Keystone holds.
+                  type: integer
+                  format: int64
+                lastPasswordRotation:
+                  description: When the password was last set.
+                  type: string
+                  format: date-time
+                nextPasswordRotation:
+                  description: When the schedule replaces the password next. Absent with the schedule off and before the first password.
+                  type: string
+                  format: date-time
+                secretName:
+                  description: Name of the delivered Secret, beside the order.
+                  type: string
+                secretKeys:
+                  description: Keys of the delivered Secret.
+                  type: array
+                  x-kubernetes-list-type: atomic
+                  items:
+                    description: One key.
+                    type: string
+          x-kubernetes-validations:
+            # Children carry the name as a label value, which is limited to 63 bytes. The rule applies only on creation: names never change,
+            # and an object older than the rule must still be able to lose its finalizer. CEL counts code points, which equal bytes here
+            # because metadata.name is ASCII.
+            - rule: oldSelf.hasValue() || self.metadata.name.size() <= 63
+              optionalOldSelf: true
+              message: metadata.name must be at most 63 bytes
+            # The effective name is compared, so writing out the default is admitted and everything else is a rename.
+            - rule: >-
+                (has(self.spec.userName) ? self.spec.userName : self.metadata.name) ==
+                (has(oldSelf.spec.userName) ? oldSelf.spec.userName : oldSelf.metadata.name)
+              message: userName is immutable; delete and re-create the KeystoneUser to rename its user
+              fieldPath: .spec.userName
