@@ -6,9 +6,10 @@ import logging
 import time
 from base64 import b64decode
 from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from functools import cached_property
 
 from activities.cluster import Cluster, Object
 from activities.context import StepContext
@@ -18,7 +19,7 @@ from activities.projection import child_of
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import LEASE, SECRET, SECRET_STORE, STORE_KINDS, VAULT_DYNAMIC_SECRET
 from workflows.api.korc import KorcObject
-from workflows.api.mariadbdatabase import Bao, MariaDBDatabaseSpec, Store
+from workflows.api.mariadbdatabase import Bao, MariaDBDatabaseSpec, Vault
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import CLIENT, CLIENT_KEYS, Ordered
 from workflows.reconcile.steps import START_TO_CLOSE, STEP_DEADLINE
@@ -38,13 +39,17 @@ _LAST_RESORT = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
 """The store that the reference operator uses when the plane is gone."""
 
 
+class OtherProvider(OpenBaoError):
+    """The plane's store has no `vault` provider, so OpenBao's address is unknown."""
+
+
 @dataclass(frozen=True)
 class DatabaseContext(StepContext):
     """A step context with accessors for a MariaDBDatabase."""
 
     bao: Bao = field(default_factory=Bao)
 
-    @property
+    @cached_property
     def spec(self) -> MariaDBDatabaseSpec:
         return MariaDBDatabaseSpec.model_validate(self.inputs.order.spec)
 
@@ -52,7 +57,7 @@ class DatabaseContext(StepContext):
     def schema_name(self) -> str:
         return self.spec.effective_name(self.inputs.ref.name)
 
-    @property
+    @cached_property
     def want(self) -> Ordered:
         order, new = self.inputs.order, not self.inputs.order.status.get("roleName")
         return Ordered(
@@ -66,23 +71,39 @@ async def bao_of(management: Cluster, ref: Mapping[str, str], namespace: str) ->
     return await _stored_bao(management, ref, namespace) or Bao()
 
 
-async def issuer_of(ctx: DatabaseContext) -> Bao:
-    """The OpenBao that issued the order's credentials, from the plane's store or else from the order's generator."""
+async def issuer_of(ctx: DatabaseContext) -> Bao | None:
+    """The OpenBao that issued the order's credentials, from the plane's store or else from the order's generator.
+
+    None if there is no generator and the store has another provider.
+    """
     management, ref, namespace = ctx.management, _LAST_RESORT, ctx.inputs.order.plane_namespace
     if ctx.inputs.plane is not None:
         ref = ctx.plane.store_ref
-        if (stored := await _stored_bao(management, ref, namespace)) is not None:
-            return stored
+        with suppress(OtherProvider):
+            if (stored := await _stored_bao(management, ref, namespace)) is not None:
+                return stored
     generator = await management.get(VAULT_DYNAMIC_SECRET, namespace, manifests.credentials_name(ctx.inputs.ref))
-    if generator is None:
+    if generator is not None:
+        return Bao.of(Vault.model_validate(generator["spec"]["provider"]))
+    with suppress(OtherProvider):
         return await bao_of(management, ref, namespace)
-    return Bao.of(Store.model_validate({"spec": {"provider": {"vault": generator["spec"]["provider"]}}}))
+    return None
 
 
 async def _stored_bao(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao | None:
     kind = STORE_KINDS.get(ref["kind"])
     raw = await management.get(kind, namespace if kind is SECRET_STORE else None, ref["name"]) if kind else None
-    return Bao.of(Store.model_validate(raw)) if raw else None
+    if raw is None:
+        return None
+    provider = (raw.get("spec") or {}).get("provider") or {}
+    if provider and "vault" not in provider:
+        name = f"{namespace}/{ref['name']}" if kind is SECRET_STORE else ref["name"]
+        raise OtherProvider(
+            f"{ref['kind']} {name} has spec.provider.{min(provider)}, but databases take OpenBao's address from"
+            " spec.provider.vault: set spec.secretStoreRef of the ControlPlane to a store with that provider",
+            passing=False,
+        )
+    return Bao.of(Vault.model_validate(provider.get("vault") or {}))
 
 
 @asynccontextmanager

@@ -20,7 +20,7 @@ from activities.openbao import Session
 from activities.projection import Projection
 from workflows.api.kinds import DATABASE, SECRET
 from workflows.mariadbdatabase import manifests, provision, reasons
-from workflows.mariadbdatabase.manifests import CLIENT_KEYS
+from workflows.mariadbdatabase.manifests import CLIENT_KEYS, SCHEMA_HASH
 from workflows.mariadbdatabase.schema import Role, checking, claiming, same_role
 from workflows.reconcile.child import Seen, fingerprint
 from workflows.reconcile.verdict import Decision
@@ -59,7 +59,7 @@ async def _keep_delivered(ctx: DatabaseContext) -> None:
 
 
 async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: Cluster) -> None:
-    """Reads the MariaDB and the order's Database. Before that is created, all others are read to find a collision."""
+    """Reads the MariaDB and the order's Database. Before that is created, reads those that may have its schema."""
     place, name = ctx.plane.keystone_namespace, manifests.database(ctx.want)["metadata"]["name"]
     # The worker has no right to get a Database. A list by name costs the same.
     found, _ = await asyncio.gather(
@@ -67,8 +67,15 @@ async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: C
     )
     for live in found["items"]:
         projection.take("Database", live)
-    if not found["items"] and ctx.guard is not None:
-        await projection.list(place, ("Database",), any_owner=True)
+    if found["items"] or ctx.guard is None:
+        return
+    same, unlabelled = await asyncio.gather(
+        keystone.list(DATABASE, place, labels={SCHEMA_HASH: ctx.want.schema_hash}),
+        keystone.list(DATABASE, place, labels={f"!{SCHEMA_HASH}": None}),
+    )
+    for live in (*same["items"], *unlabelled["items"]):
+        if ((live.get("spec") or {}).get("name") or live["metadata"]["name"]) == ctx.schema_name:
+            projection.take("Database", live)
 
 
 async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:

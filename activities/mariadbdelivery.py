@@ -125,7 +125,7 @@ async def _server(ctx: DatabaseContext, known: Seen | None) -> KorcObject | None
     meta = body["metadata"]
     live = await keystone.get(MARIADB, meta["namespace"], meta["name"])
     if live is None:
-        raise ClusterError(f"reading {the(body)}", 404, "NotFound", "so nothing can be said of its address")
+        raise ClusterError(f"reading {the(body)}", 404, "NotFound", "so its address is unknown")
     return child(live)
 
 

@@ -40,7 +40,7 @@ from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.kind import KIND
 from workflows.reconcile.delivery import delivered_name
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import State
+from workflows.reconcile.steps import OPENBAO, State
 
 pytestmark = pytest.mark.api
 
@@ -417,6 +417,61 @@ async def test_other_databases_are_gone_through_only_for_an_order_that_has_none(
     await ordering.reconcile(ref)
     await run(ordering.databases.provision_database, await ordering.inputs(ref))
     assert set(listed) == {f"{manifests.prefix(ref)}database"}
+
+
+async def test_a_new_order_reads_no_database_of_another_order(
+    ordering: Ordering, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await ordering.plane()
+    await ordering.ready("other")
+    schemas, real = set[str](), Cluster.list
+
+    async def recorded(self: Cluster, kind: Kind, *rest: Any, **more: Any) -> Any:
+        found = await real(self, kind, *rest, **more)
+        if kind is DATABASE and self is ordering.world.clusters.management:
+            schemas.update(each["spec"]["name"] for each in found["items"])
+        return found
+
+    monkeypatch.setattr(Cluster, "list", recorded)
+    await ordering.reconcile(await ordering.ready())
+    assert schemas == {"reports"}
+
+
+@pytest.mark.row("M09")
+@pytest.mark.parametrize("labelled", [True, False])
+async def test_a_database_without_claim_and_schema_still_has_its_name(ordering: Ordering, labelled: bool) -> None:
+    await ordering.plane()
+    first, namespace = await ordering.ready(), ordering.world.plane_ns
+    await ordering.admin.delete_all(LEASE, namespace, manifests.marks(first, "").labels)
+    ordering.vault.schemas.clear()
+    if not labelled:  # as the reference operator and earlier releases create it
+        bare: dict[str, Any] = {"metadata": {"labels": {manifests.SCHEMA_HASH: None}}}
+        await ordering.admin.patch(DATABASE, namespace, f"{manifests.prefix(first)}database", bare)
+    before, second = await ordering.database(first), await ordering.order("other", databaseName="reports")
+    await ordering.reconcile(first)
+    await ordering.reconcile(second)
+    assert await both(ordering, second) == ("DatabaseCollision", "WaitingForCredentials")
+    assert (await ordering.database(first), await ordering.world.leases()) == (before, [])
+
+
+@pytest.mark.parametrize("served", [False, True])
+async def test_a_store_of_another_provider_is_refused_by_name_and_holds_no_deletion(
+    ordering: Ordering, served: bool
+) -> None:
+    await ordering.plane()
+    await ordering.ready("other")  # the client certificate exists, so a login would be possible
+    ref = await (ordering.ready() if served else ordering.order())
+    meta = {"name": "openbao-tenant-store", "namespace": ordering.world.plane_ns}
+    await ordering.admin.create(SECRET_STORE, {"metadata": meta, "spec": {"provider": {"fake": {"data": []}}}})
+    ordering.vault.calls.clear()
+    await run(ordering.orders.admit, ref)
+    with pytest.raises(ApplicationError, match=r"/openbao-tenant-store has spec\.provider\.fake") as refusal:
+        await run(ordering.databases.provision_database, await ordering.inputs(ref))
+    assert (refusal.value.type, refusal.value.non_retryable, ordering.vault.calls) == (OPENBAO, True, [])
+    await ordering.delete(ref)
+    await ordering.taken_down(ref)
+    assert ("login" in ordering.vault.calls) == served, "only the order's generator has an address"
+    assert len(ordering.vault.roles) == 1
 
 
 @pytest.mark.row("M15")

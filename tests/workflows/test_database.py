@@ -9,7 +9,7 @@ import pytest
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
-from workflows.api.mariadbdatabase import Bao, MariaDBDatabaseSpec, Store
+from workflows.api.mariadbdatabase import Bao, MariaDBDatabaseSpec, Vault
 from workflows.mariadbdatabase import delivery, gates, manifests, provision, reasons, removal, schema
 from workflows.mariadbdatabase.kind import KIND
 from workflows.mariadbdatabase.manifests import Ordered
@@ -104,8 +104,12 @@ def test_children_carry_three_labels_and_what_is_delivered_two() -> None:
         "c5c3.io/mariadbdatabase-namespace": "team-a",
         "c5c3.io/mariadbdatabase-cluster": "edge-1",
     }
-    for body in (manifests.database(want), manifests.generator(want), manifests.external_secret(want)):
-        assert body["metadata"]["labels"] == three
+    for body, more in (
+        (manifests.database(want), {"c5c3.io/schema-hash": "cfedd76fe4daccfe"}),
+        (manifests.generator(want), {}),
+        (manifests.external_secret(want), {}),
+    ):
+        assert body["metadata"]["labels"] == three | more
         assert "ownerReferences" not in body["metadata"]
     assert manifests.database(ordered())["metadata"]["labels"]["c5c3.io/mariadbdatabase-cluster"] == ""
     template = manifests.external_secret(want)["spec"]["target"]["template"]
@@ -132,7 +136,7 @@ def test_the_generator_speaks_to_the_openbao_of_the_planes_store() -> None:
         "namespace": "ns",
         "auth": {"kubernetes": {"mountPath": "kubernetes/x"}},
     }
-    bao = Bao.of(Store.model_validate({"spec": {"provider": {"vault": vault}}}))
+    bao = Bao.of(Vault.model_validate(vault))
     want = ordered().model_copy(update={"bao": bao})
     spec = manifests.generator(want)["spec"]
     assert spec["path"] == f"database/mariadb/creds/{want.role_name}"
@@ -143,9 +147,17 @@ def test_the_generator_speaks_to_the_openbao_of_the_planes_store() -> None:
         "role": "order-db",
         "serviceAccountRef": {"name": "order-db-creds"},
     }
-    assert Bao.of(None) == Bao.of(Store.model_validate({"spec": {"provider": {"fake": {}}}})) == Bao()
+    assert Bao.of(Vault()) == Bao()
     assert Bao() == Bao(server="https://openbao.shared-services.svc:8200", mount="kubernetes/management")
     assert "namespace" not in manifests.generator(ordered())["spec"]["provider"]
+
+
+@pytest.mark.parametrize("login", [{}, {"namespace": ""}, {"namespace": "platform"}])
+def test_the_generator_logs_in_to_the_namespace_of_the_stores_login(login: Object) -> None:
+    bao = Bao.of(Vault.model_validate({"namespace": "platform/db", "auth": login}))
+    provider = manifests.generator(ordered().model_copy(update={"bao": bao}))["spec"]["provider"]
+    assert (provider["namespace"], provider["auth"].get("namespace")) == ("platform/db", login.get("namespace"))
+    assert Bao.of(Vault.model_validate(provider)) == bao, "a teardown without a store reads the generator"
 
 
 # -- schema and role ---------------------------------------------------------------------------------------------------
@@ -349,6 +361,7 @@ def test_a_new_schema_is_claimed_and_another_orders_claim_is_a_collision() -> No
     decision = decided(scene)
     assert (decision.verdict.reason, decision.do) == ("DatabaseCollision", ())
     assert "team-b" not in decision.verdict.message
+    assert f"deleting Lease openstack/{write.name}" in decision.verdict.message
     assert provision.taken_by(scene.want, scene.seen) == "MariaDBDatabase:team-b/other"
     scene.claims[write.name] = scene.want.order.workflow_id
     assert decided(scene).verdict.reason == "WaitingForClientCertificate"

@@ -54,6 +54,7 @@ class VaultAuth(Model):
     """The login of a vault store."""
 
     kubernetes: Kubernetes = Kubernetes()
+    namespace: str | None = None
 
 
 class Vault(Model):
@@ -64,33 +65,18 @@ class Vault(Model):
     auth: VaultAuth = VaultAuth()
 
 
-class Provider(Model):
-    """A store's provider. `vault` is empty for other providers."""
-
-    vault: Vault = Vault()
-
-
-class StoreSpec(Model):
-    """`spec` of a SecretStore or ClusterSecretStore."""
-
-    provider: Provider = Provider()
-
-
-class Store(Model):
-    """A SecretStore or ClusterSecretStore."""
-
-    spec: StoreSpec = StoreSpec()
-
-
 class Bao(Model):
-    """OpenBao's address and Kubernetes login mount. A store overrides the reference operator's defaults."""
+    """OpenBao's address and Kubernetes login mount. A store overrides the reference operator's defaults.
+
+    auth_namespace  OpenBao's namespace for the login. None means `namespace`, and empty means the root namespace
+    """
 
     server: str = "https://openbao.shared-services.svc:8200"
     mount: str = "kubernetes/management"
     namespace: str = ""
+    auth_namespace: str | None = None
 
     @classmethod
-    def of(cls, store: Store | None) -> Bao:
-        vault = store.spec.provider.vault if store else Vault()
+    def of(cls, vault: Vault) -> Bao:
         configured = {"server": vault.server, "mount": vault.auth.kubernetes.mount_path, "namespace": vault.namespace}
-        return cls(**{key: value for key, value in configured.items() if value})
+        return cls(**{key: value for key, value in configured.items() if value}, auth_namespace=vault.auth.namespace)

@@ -6,6 +6,7 @@ engine create another SQL user.
 
 from __future__ import annotations
 
+import hashlib
 from typing import Any
 
 from workflows.api.controlplane import ControlPlane
@@ -39,6 +40,9 @@ SCHEMA_KEY = "c5c3.io/schema-key"
 The key is the uid of the first order that had the schema. Claims of earlier releases are valid without the label.
 """
 
+SCHEMA_HASH = "c5c3.io/schema-hash"
+"""Label of a Database: a digest of its schema's name, because the API server cannot select by `spec.name`."""
+
 REVOKED = "c5c3.io/revoked-user"
 """Annotation of the ExternalSecret: the fingerprint of a user that lost its access. Setting it causes one fetch."""
 
@@ -67,6 +71,10 @@ class Ordered(Model):
     @property
     def schema_name(self) -> str:
         return self.spec.effective_name(self.order.name)
+
+    @property
+    def schema_hash(self) -> str:
+        return hashlib.sha256(self.schema_name.encode()).hexdigest()[:16]
 
     @property
     def mariadb(self) -> str:
@@ -145,7 +153,7 @@ def mariadb(want: Ordered) -> Body:
 def database(want: Ordered, live: KorcObject | None = None) -> Body:
     """Beside the MariaDB: mariadb-operator looks for the server in the Database's own namespace.
 
-    live  the Database that is there. Its character set is immutable, and a retry interval is not worth a write
+    live  the existing Database. Its character set is immutable; retry interval and `SCHEMA_HASH` are not worth a write
     """
     initial = {"characterSet": schema.CHARACTER_SET, "collate": schema.COLLATION, "retryInterval": "30s"}
     if live is not None:
@@ -156,10 +164,11 @@ def database(want: Ordered, live: KorcObject | None = None) -> Body:
         "cleanupPolicy": cleanup(want.spec),
         **initial,
     }
+    indexed = live is None or SCHEMA_HASH in live.metadata.labels
     meta = {
         "name": f"{prefix(want.order)}database",
         "namespace": want.plane.keystone_namespace,
-        "labels": ownership_labels(want.order),
+        "labels": ownership_labels(want.order) | ({SCHEMA_HASH: want.schema_hash} if indexed else {}),
     }
     return {"kind": "Database", "metadata": meta, "spec": spec}
 
@@ -210,6 +219,8 @@ def generator(want: Ordered) -> Body:
     }
     if want.bao.namespace:
         provider["namespace"] = want.bao.namespace
+    if want.bao.auth_namespace is not None:
+        provider["auth"]["namespace"] = want.bao.auth_namespace
     spec = {"path": creds_path(want.role_name), "method": "GET", "provider": provider}
     return {"kind": "VaultDynamicSecret", "metadata": _beside_the_plane(want), "spec": spec}
 

@@ -54,7 +54,7 @@ def decide_name(want: Ordered, seen: Seen) -> Decision | None:
     if schema.is_reserved(name):
         return _refuse(reasons.NAME_RESERVED, f"{name!r} is the server's own schema. Order under another databaseName.")
     if taken_by(want, seen) is not None:
-        return _taken(name)
+        return _taken(want)
     return None
 
 
@@ -255,10 +255,12 @@ def _overdue(want: Ordered, seen: Seen) -> Decision | None:
     return _wait(reasons.REFRESH_OVERDUE, message)
 
 
-def _taken(name: str) -> Decision:
+def _taken(want: Ordered) -> Decision:
     message = (
-        f"Schema {name!r} is taken on the shared MariaDB, by something that this order did not create. It is never"
-        " taken over: order under another databaseName."
+        f"Schema {want.schema_name!r} is taken on the shared MariaDB, by something that this order did not create. It"
+        " is never taken over: order under another databaseName. If a deleted order retained the schema, recreate that"
+        " order under its former name, or have the plane's operator release the claim by deleting Lease"
+        f" {want.plane.namespace}/{manifests.claim(want)}."
     )
     return _refuse(reasons.COLLISION, message)
 
