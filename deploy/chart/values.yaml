@@ -29,6 +29,10 @@ podSecurityContext:
 rbac:
   create: true
 
+# The roles of deploy/rbac/people.yaml, which add orders to Kubernetes' view, edit and admin. Needs rbac.create.
+peopleRoles:
+  create: true
+
 # The CRDs and admission policy of deploy/crds. Upgraded with the chart and kept on uninstall, because deleting a CRD deletes its orders.
 crds:
   install: true

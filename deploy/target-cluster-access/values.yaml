@@ -23,6 +23,10 @@ serviceAccount:
 tokenSecret:
   create: true
 
+# The roles of deploy/rbac/people.yaml, which add orders to Kubernetes' view, edit and admin.
+peopleRoles:
+  create: true
+
 # The CRDs of deploy/crds. Upgraded with the chart and kept on uninstall, because deleting a CRD deletes its orders.
 crds:
   install: true

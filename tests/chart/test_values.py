@@ -22,8 +22,9 @@ OWN = {
 FREE = {
     "global", "imagePullSecrets", "annotations", "labels", "resources", "metricsFrom", "extraEnv", "extraVolumes",
     "extraVolumeMounts", "podAnnotations", "podLabels", "nodeSelector", "tolerations", "affinity", "priorityClassName",
+    "peopleRoles",
 }  # fmt: skip
-"""Values that may be null, because they are only copied."""
+"""Values that may be null, because they are only copied or their template has a default."""
 LIMITS = {"minimum": "minimum", "maximum": "maximum", "exclusiveMinimum": "exclusiveMinimum"}
 
 

@@ -1,7 +1,7 @@
 """Kubernetes' controllers without which objects do not behave: garbage collector, namespaces, ServiceAccounts.
 
-One kube-controller-manager for each cluster, with these three controllers. Where it has to be built, a small program of
-ours over their exported packages takes its place (`programs/kubernetes/controllers`).
+One kube-controller-manager for each cluster runs these three and aggregates ClusterRoles. Where it has to be built, a
+small program of ours takes its place (`programs/kubernetes/controllers`), which does not aggregate.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ from deploy.local.part import Part, Process, Stack, external
 from deploy.local.parts.apiserver import SETTING
 
 FLAGS = (
-    "--controllers=garbage-collector-controller,namespace-controller,serviceaccount-controller",
+    "--controllers=garbage-collector-controller,namespace-controller,serviceaccount-controller,"
+    "clusterrole-aggregation-controller",
     "--leader-elect=false",
     "--secure-port=0",
     "--kube-api-qps=500",

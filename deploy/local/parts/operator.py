@@ -34,10 +34,10 @@ def token_file(stack: Stack) -> Path:
 
 
 def manifests(cluster: str) -> list[Path]:
-    """The files that a person applies to this cluster: its order kinds, and our rights on it."""
+    """The files that a person applies to this cluster: its order kinds, roles for people, and last our rights."""
     kinds = sorted((DEPLOY / "crds").glob("*.yaml"))
     served = [file for file in kinds if cluster == "management" or not file.name.startswith(AT_HOME)]
-    return [*served, DEPLOY / "rbac" / f"{cluster}.yaml"]
+    return [*served, DEPLOY / "rbac" / "people.yaml", DEPLOY / "rbac" / f"{cluster}.yaml"]
 
 
 class Operator(Part):

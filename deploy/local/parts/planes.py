@@ -36,6 +36,7 @@ class Plane:
 
 def planes(stack: Stack) -> tuple[Plane, Plane]:
     """Both planes, over the one real Keystone."""
+    roles = {"allowedRoles": ["member", "reader"]}
     managed = {
         "infrastructure": {
             "database": {"clusterRef": {"name": MARIADB}, "credentialsMode": "Dynamic"},
@@ -43,9 +44,9 @@ def planes(stack: Stack) -> tuple[Plane, Plane]:
         },
         "services": {"keystone": {"mode": "Managed", "publicEndpoint": keystone.auth_url(stack)}},
         "namespaceAssignments": [
-            {"namespace": "team-a"},
-            {"namespace": "team-b"},
-            {"namespace": "team-a", "targetClusterRef": {"name": TARGET}},
+            {"namespace": "team-a", **roles},
+            {"namespace": "team-b", **roles},
+            {"namespace": "team-a", "targetClusterRef": {"name": TARGET}, **roles},
         ],
     }
     foreign = {
@@ -59,7 +60,7 @@ def planes(stack: Stack) -> tuple[Plane, Plane]:
                 },
             }
         },
-        "namespaceAssignments": [{"namespace": "team-ext"}],
+        "namespaceAssignments": [{"namespace": "team-ext", **roles}],
     }
     return (
         Plane("cp", "openstack", managed, ("team-a", "team-b")),
