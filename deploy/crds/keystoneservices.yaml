@@ -358,6 +358,10 @@ spec:
                       description: When the schedule replaces the password next. Absent without a schedule.
                       type: string
                       format: date-time
+                    scheduledFrom:
+                      description: Where the first interval is counted from, for an account that existed before its schedule.
+                      type: string
+                      format: date-time
                     applicationCredential:
                       description: The state of the account's application credential, with credentialType ApplicationCredential.
                       type: object
