@@ -653,7 +653,7 @@ def test_an_authority_is_delivered_under_tls_and_dropped_without_it() -> None:
     ours = right.ours | {"ca.crt"}
     decision = delivery.decide_delivery(want, TO, with_ca.model_copy(update={"live": held, "ours": ours}))
     assert decision.fields["secretKeys"][-1] == "ca.crt"
-    assert decision.verdict.requeue_after == 3600, "nobody hears when it is renewed"
+    assert decision.verdict.requeue_after is None, "the watcher signals a renewal"
     # Switched off again: ours is removed, a foreign one stays.
     assert len(delivery.decide_delivery(want, TO, parcel(want, live=held, ours=ours)).do) == 1
     assert delivery.decide_delivery(want, TO, parcel(want, live=held)).verdict.status

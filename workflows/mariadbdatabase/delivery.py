@@ -25,9 +25,6 @@ PORT = 3306
 CA = "ca.crt"
 KEYS = ("host", "port", "database", "username", "password")
 
-AUTHORITY_SECONDS = 3600.0
-"""The interval at which a delivered order polls the database's CA certificate. Its renewal causes no event."""
-
 
 class Address(Model):
     """Where the order's cluster reaches the database."""
@@ -151,10 +148,7 @@ def decide_delivery(want: Ordered, to: Address, state: DeliveryState) -> Decisio
     )
     fields = {key: value for key, value in status.model_dump(mode="json", by_alias=True).items() if value}
     message = f"{the(body)} holds {', '.join(delivered)}; the database is reached at {to.host}:{to.port} from there."
-    requeue_after = AUTHORITY_SECONDS if state.ca is not None else None
-    verdict = Verdict(
-        type=reasons.DELIVERY_READY, status=True, reason=reasons.DELIVERED, message=message, requeue_after=requeue_after
-    )
+    verdict = Verdict(type=reasons.DELIVERY_READY, status=True, reason=reasons.DELIVERED, message=message)
     return Decision(verdict=verdict, fields=fields)
 
 
