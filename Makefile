@@ -5,7 +5,7 @@ RUN = .venv/bin/python
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test check docs prove bench up down status logs clean
+.PHONY: demo test check docs prove bench scale up down status logs clean
 
 demo: .venv/ready                 ## the stack, the product, three orders; ARGS=--once takes it all back and exits
 	$(RUN) -m deploy.local.demo --instance $(INSTANCE) $(ARGS)
@@ -25,6 +25,9 @@ prove: .venv/ready                ## the long runs: idle for ten minutes, two hu
 
 bench: .venv/ready                ## order to Ready against the same children applied by hand, interleaved in one run
 	$(RUN) -m tests.bench $(ARGS)
+
+scale: .venv/ready                ## 100 to 10,000 orders beside simulated controllers; ARGS="--sizes 100 300" is short
+	$(RUN) -m tests.scale $(ARGS)
 
 up: .venv/ready
 	$(RUN) -m deploy.local up --instance $(INSTANCE)

@@ -70,7 +70,7 @@ async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: C
     if found["items"] or ctx.guard is None:
         return
     same, unlabelled = await asyncio.gather(
-        keystone.list(DATABASE, place, labels={SCHEMA_HASH: ctx.want.schema_hash}),
+        keystone.list(DATABASE, place, labels=manifests.schema_label(ctx.schema_name)),
         keystone.list(DATABASE, place, labels={f"!{SCHEMA_HASH}": None}),
     )
     for live in (*same["items"], *unlabelled["items"]):

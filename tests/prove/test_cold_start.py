@@ -6,14 +6,10 @@ creating them through the API takes two requests each. The watcher reads them fr
 
 from __future__ import annotations
 
-import base64
 import dataclasses
 import json
-import re
 import time
-import uuid
-from collections.abc import AsyncIterator, Callable, Iterator
-from pathlib import Path
+from collections.abc import AsyncIterator, Callable
 
 import aiohttp
 import pytest
@@ -26,8 +22,10 @@ from deploy.local.part import Stack
 from deploy.local.parts import planes, product, temporal
 from tests.e2e.fixtures import instance
 from tests.e2e.services import Service, account, catalog
-from tests.e2e.stage import Object, until
+from tests.e2e.stage import until
 from tests.prove.conftest import ORDERS
+from tests.scale.clones import Original
+from tests.scale.measure import peak_mebibytes
 
 pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(2400)]
 
@@ -46,25 +44,6 @@ async def empty() -> AsyncIterator[Stack]:
         await stack.down(name, forget=True)
 
 
-def copies(service: Service, objects: list[Object], number: int) -> Iterator[Object]:
-    """The etcd operations that store the objects as those of another order."""
-    other = dataclasses.replace(service, name=f"service-{number}")
-    text = json.dumps(objects).replace(service.prefix, other.prefix).replace(service.name, other.name)
-    for live in objects:
-        text = text.replace(live["metadata"]["uid"], str(uuid.uuid4()))
-    for live in json.loads(text):
-        kind, meta = live["kind"], live["metadata"]
-        del meta["resourceVersion"]
-        if kind == "Lease":
-            meta["name"] += f"-{number}"
-        group = "" if kind in BUILT_IN else live["apiVersion"].partition("/")[0] + "/"
-        put = {
-            "key": f"/management/{group}{kind.lower()}s/{meta['namespace']}/{meta['name']}",
-            "value": json.dumps(live),
-        }
-        yield {"requestPut": {field: base64.b64encode(value.encode()).decode() for field, value in put.items()}}
-
-
 async def test_the_watcher_stays_below_400_mib(register: Callable[..., Service], empty: Stack) -> None:
     service = register(catalog=catalog("public", "internal"), account=lambda name: account(name, "reader", "member"))
     await service.place()
@@ -79,24 +58,21 @@ async def test_the_watcher_stays_below_400_mib(register: Callable[..., Service],
 
     async with aiohttp.ClientSession(raise_for_status=True) as http:
         await stack.kill_part(empty, "management")
-        for number in range(SERVICES):
-            transaction = {"success": list(copies(service, objects, number))}
-            async with http.post(f"http://127.0.0.1:{empty.ports['etcd']}/v3/kv/txn", json=transaction) as answer:
-                await answer.read()
+        await Original(service.name, objects).store(empty, (f"service-{number}" for number in range(SERVICES)))
         await stack.start_part(empty, "management")
 
         began = time.monotonic()
         watcher = product.Program("watcher").process(empty)
-        note = processes.start(empty, "watcher", dataclasses.replace(watcher, env={**watcher.env, **FASTER}))
+        processes.start(empty, "watcher", dataclasses.replace(watcher, env={**watcher.env, **FASTER}))
         client = await Client.connect(temporal.address(empty))
         await until(client.count_workflows, lambda runs: runs.count == SERVICES, 400, pause=2)
-        print(f"\nall workflows started after {time.monotonic() - began:.0f} s, {_peak_mebibytes(note.pid)} MiB")
+        print(f"\nall workflows started after {time.monotonic() - began:.0f} s, {peak_mebibytes(empty, 'watcher')} MiB")
         async with http.get(f"http://127.0.0.1:{empty.ports['watcher']}/metrics") as answer:
             samples = [
                 each for family in text_string_to_metric_families(await answer.text()) for each in family.samples
             ]
 
-    peak = _peak_mebibytes(note.pid)
+    peak = peak_mebibytes(empty, "watcher")
     read = sum(each.value for each in samples if each.name == "c5c3_watcher_events_total")
     print(
         f"\n{SERVICES} orders of {len(objects)} objects and {len(json.dumps(objects)) >> 10} KiB each, {read:.0f} read;"
@@ -104,8 +80,3 @@ async def test_the_watcher_stays_below_400_mib(register: Callable[..., Service],
     )
     assert read >= SERVICES * sum(live["kind"] != "Lease" for live in objects)
     assert peak < 400
-
-
-def _peak_mebibytes(pid: int) -> int:
-    """The kernel's high-water mark of resident memory, which misses no peak between samples."""
-    return int(re.findall(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{pid}/status").read_text())[0]) >> 10

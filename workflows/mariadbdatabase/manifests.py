@@ -73,10 +73,6 @@ class Ordered(Model):
         return self.spec.effective_name(self.order.name)
 
     @property
-    def schema_hash(self) -> str:
-        return hashlib.sha256(self.schema_name.encode()).hexdigest()[:16]
-
-    @property
     def mariadb(self) -> str:
         """The shared MariaDB's name. The gates refuse a plane without one."""
         return self.plane.database.cluster_ref.name if self.plane.database else ""
@@ -121,6 +117,10 @@ def checking_role_name(order: OrderRef, plane_namespace: str) -> str:
 def creds_path(role: str) -> str:
     """The path that issues a credential, a new SQL user on every read. Leases are revoked by this prefix."""
     return f"{ENGINE}/creds/{role}"
+
+
+def schema_label(schema_name: str) -> dict[str, str]:
+    return {SCHEMA_HASH: hashlib.sha256(schema_name.encode()).hexdigest()[:16]}
 
 
 def marks(order: OrderRef, uid: str) -> Marks:
@@ -168,7 +168,7 @@ def database(want: Ordered, live: KorcObject | None = None) -> Body:
     meta = {
         "name": f"{prefix(want.order)}database",
         "namespace": want.plane.keystone_namespace,
-        "labels": ownership_labels(want.order) | ({SCHEMA_HASH: want.schema_hash} if indexed else {}),
+        "labels": ownership_labels(want.order) | (schema_label(want.schema_name) if indexed else {}),
     }
     return {"kind": "Database", "metadata": meta, "spec": spec}
 

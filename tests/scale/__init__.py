@@ -1,0 +1,1 @@
+"""`make scale`: the cost of the product among thousands of orders."""

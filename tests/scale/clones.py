@@ -1,0 +1,79 @@
+"""Copies of served orders with their children, claims and status, written straight into etcd.
+
+Creating an object through the API takes two requests, each with validation. A copy gets other names, uids and digests,
+so that the product finds nothing to change in it. It keeps the original's Keystone ids and SQL user.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import uuid
+from base64 import b64decode, b64encode
+from collections.abc import Iterable
+from itertools import groupby
+
+import aiohttp
+
+from activities.cluster import Object
+from deploy.local.part import Stack
+from workflows.mariadbdatabase.manifests import schema_label
+from workflows.reconcile.order import OrderRef
+from workflows.registry import REGISTRY
+
+
+def ref_of(order: Object) -> OrderRef:
+    meta = order["metadata"]
+    return OrderRef(kind=order["kind"], cluster="", namespace=meta["namespace"], name=meta["name"])
+
+
+class Original:
+    """Orders that have `stem` in all their names, and their objects."""
+
+    def __init__(self, stem: str, objects: Iterable[Object]) -> None:
+        self.stem = stem
+        self.objects = sorted(objects, key=lambda live: int(live["metadata"]["resourceVersion"]))
+        self._orders = [ref_of(live) for live in self.objects if live["kind"] in REGISTRY.resources]
+        self._text = json.dumps(self.objects)
+
+    def renamed(self, text: str, stem: str) -> str:
+        """The text with the names of a copy, including the hashes in its children's names."""
+        for ref in self._orders:
+            other = ref.model_copy(update={"name": ref.name.replace(self.stem, stem)})
+            old, new = (REGISTRY[ref.kind].marks(each, "").prefix.rstrip("-") for each in (ref, other))
+            text = text.replace(old, new)
+        return text.replace(self.stem, stem)
+
+    def copy(self, stem: str) -> list[Object]:
+        text = self.renamed(self._text, stem)
+        for live in self.objects:
+            text = text.replace(live["metadata"]["uid"], str(uuid.uuid4()))
+            data = live.get("data") or {}
+            for encoded in data.values():
+                if self.stem.encode() in (old := b64decode(encoded)):
+                    new, authority = self.renamed(old.decode(), stem).encode(), b64decode(data.get("cacert", ""))
+                    before, after = (hashlib.sha256(each + authority).hexdigest() for each in (old, new))
+                    text = text.replace(f'"{encoded}"', f'"{b64encode(new).decode()}"').replace(before, after)
+        copies: list[Object] = json.loads(text)
+        for live in copies:
+            del live["metadata"]["resourceVersion"]
+            if live["kind"] == "Lease":
+                live["metadata"]["name"] += f"-{stem}"
+            elif live["kind"] == "Database":
+                live["metadata"]["labels"] |= schema_label(live["spec"]["name"])
+        return copies
+
+    async def store(self, stack: Stack, stems: Iterable[str]) -> None:
+        """Stores one copy for each stem. An order stays newer than the children that were written before it."""
+        async with aiohttp.ClientSession(f"http://127.0.0.1:{stack.ports['etcd']}", raise_for_status=True) as etcd:
+            for stem in stems:
+                for _, objects in groupby(self.copy(stem), key=lambda live: live["kind"] in REGISTRY.resources):
+                    async with etcd.post("/v3/kv/txn", json={"success": [_put(live) for live in objects]}) as answer:
+                        await answer.read()
+
+
+def _put(live: Object) -> Object:
+    kind, meta = live["kind"], live["metadata"]
+    group = "" if kind in ("Secret", "Lease") else live["apiVersion"].partition("/")[0] + "/"
+    put = {"key": f"/management/{group}{kind.lower()}s/{meta['namespace']}/{meta['name']}", "value": json.dumps(live)}
+    return {"requestPut": {field: b64encode(value.encode()).decode() for field, value in put.items()}}

@@ -1,0 +1,155 @@
+"""Simulators of K-ORC, External Secrets and mariadb-operator, with a set delay and failure rate.
+
+They write what the manual controllers of the other tests write. They handle only objects that change while they run,
+and keep no Keystone, so their cost does not depend on the number of orders: a probe by name finds nothing, and every
+other resource exists. A failure is reported in the object's status and retried after a second.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+
+import hvac
+
+from activities.cluster import Cluster, Object
+from activities.errors import ClusterError
+from deploy.local import kube
+from deploy.local.parts.planes import secret
+from tests.e2e.stage import condition
+from tests.external_secrets_by_hand import ExternalSecretsByHand, version
+from tests.korc_by_hand import NO_CONNECTION, KorcByHand
+from tests.ordered import ready_on
+from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, KINDS, PUSH_SECRET, SECRET, VAULT_DYNAMIC_SECRET, Kind
+from workflows.api.korc import GROUP
+
+_KORC = tuple(kind for kind in KINDS.values() if kind.group == GROUP)
+_RETRY_SECONDS = 1.0
+
+
+@dataclass
+class Simulators:
+    """The three controllers for all namespaces.
+
+    bao       the real OpenBao, which issues the credentials of databases
+    delay     seconds before each reconciliation
+    failures  the share of reconciliations that fail
+    failed    the number of failures so far
+    """
+
+    cluster: Cluster
+    bao: hvac.Client
+    delay: float
+    failures: float
+    failed: int = 0
+    _pushed: dict[str, dict[str, str]] = field(default_factory=dict)
+    _random: random.Random = field(default_factory=lambda: random.Random(0))
+
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        async with asyncio.TaskGroup() as group:
+            tasks = []
+            for kind in (*_KORC, PUSH_SECRET, EXTERNAL_SECRET, DATABASE):
+                now = (await self.cluster.list(kind, "default"))["metadata"]["resourceVersion"]
+                tasks.append(group.create_task(self._watch(kind, now)))
+            yield
+            for task in tasks:
+                task.cancel()
+
+    async def _watch(self, kind: Kind, since: str) -> None:
+        locks: dict[str, asyncio.Lock] = {}
+        async with asyncio.TaskGroup() as group:
+            while True:
+                async for event in self.cluster.watch(kind, None, since, seconds=3600, silence=3600):
+                    meta = event["object"]["metadata"]
+                    since = meta["resourceVersion"]
+                    if event["type"] in ("ADDED", "MODIFIED") and _due(kind, event["object"]):
+                        group.create_task(self._reconcile(kind, meta, locks.setdefault(meta["uid"], asyncio.Lock())))
+
+    async def _reconcile(self, kind: Kind, meta: Object, lock: asyncio.Lock) -> None:
+        await asyncio.sleep(self.delay)
+        async with lock:
+            while True:
+                try:
+                    live = await self.cluster.get(kind, meta["namespace"], meta["name"])
+                    if live is None or not _due(kind, live):
+                        return
+                    await self._action(kind)(kind, live)
+                except ClusterError as error:
+                    if not error.passing and error.status != 404:
+                        raise
+                await asyncio.sleep(self.delay)
+
+    def _action(self, kind: Kind) -> Callable[[Kind, Object], Awaitable[None]]:
+        if self._random.random() < self.failures:
+            return self._fail
+        return self._korc if kind in _KORC else self._database if kind is DATABASE else self._external_secrets
+
+    async def _fail(self, kind: Kind, live: Object) -> None:
+        namespace, name = _place(live)
+        self.failed += 1
+        if kind in _KORC:
+            await KorcByHand(self.cluster, namespace, kind=kind).transient(name, NO_CONNECTION)
+        else:
+            await ready_on(self.cluster, kind, namespace, name, "False", "Failed")
+        await asyncio.sleep(_RETRY_SECONDS)
+
+    async def _korc(self, kind: Kind, live: Object) -> None:
+        namespace, name = _place(live)
+        korc, meta = KorcByHand(self.cluster, namespace, kind=kind), live["metadata"]
+        resource, by_id = live["spec"].get("resource") or {}, live["spec"].get("import", {}).get("id")
+        if "deletionTimestamp" in meta:
+            await korc.let_go(name)
+        elif name.endswith("-probe") and not by_id:
+            await korc.absent(name)
+        elif await self._resolved(namespace, resource):
+            applied = {"appliedPasswordRef": resource["passwordRef"]} if "passwordRef" in resource else {}
+            await korc.available(name, by_id, generation=meta["generation"], resource=applied)
+
+    async def _resolved(self, namespace: str, resource: Object) -> bool:
+        """True if the K-ORC objects that the resource refers to are available."""
+        for kind in _KORC:
+            name = resource.get(f"{kind.kind.lower()}Ref")
+            if name and not kube.condition("Available")(await self.cluster.get(kind, namespace, name)):
+                return False
+        return True
+
+    async def _database(self, kind: Kind, live: Object) -> None:
+        await ready_on(self.cluster, kind, *_place(live))
+
+    async def _external_secrets(self, kind: Kind, live: Object) -> None:
+        namespace, name = _place(live)
+        controller = ExternalSecretsByHand(self.cluster, namespace, self._pushed)
+        if "deletionTimestamp" in live["metadata"]:
+            await self.cluster.patch(kind, namespace, name, {"metadata": {"finalizers": None}})
+        elif kind is PUSH_SECRET:
+            await controller.push(name)
+        elif "data" in live["spec"]:
+            await controller.fetch(name)
+        elif generator := await self.cluster.get(VAULT_DYNAMIC_SECRET, namespace, name):
+            issued = await asyncio.to_thread(self.bao.adapter.get, f"/v1/{generator['spec']['path']}")
+            body = secret(namespace, name, **issued["data"])
+            body["metadata"]["labels"] = live["spec"]["target"]["template"]["metadata"]["labels"]
+            await self.cluster.apply(SECRET, body, force=True)
+            await controller._say(kind, live, "True", "SecretSynced", "secret synced", version(live))
+
+
+def _due(kind: Kind, live: Object) -> bool:
+    """True if the controller has yet to finish with this version of the object."""
+    if "deletionTimestamp" in live["metadata"]:
+        return True
+    if kind in _KORC:
+        last = condition(live, "Progressing")
+        return bool(
+            last.get("observedGeneration") != live["metadata"]["generation"] or last["reason"] == "TransientError"
+        )
+    if not kube.condition("Ready")(live):
+        return True
+    return kind is not DATABASE and live["status"].get("syncedResourceVersion") != version(live)
+
+
+def _place(live: Object) -> tuple[str, str]:
+    return live["metadata"]["namespace"], live["metadata"]["name"]

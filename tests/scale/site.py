@@ -1,0 +1,218 @@
+"""The installation that is measured: two planes, each with half of the orders in one tenant namespace.
+
+API server, Temporal, OpenBao and MariaDB are real. Orders come in sets with one order of each kind. The product serves
+the first set of each plane, and the other sets are copies of it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import json
+import os
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable
+from contextlib import aclosing, asynccontextmanager
+from dataclasses import dataclass, field
+
+import aiohttp
+from prometheus_client.parser import text_string_to_metric_families
+from temporalio.client import Client
+
+from activities.cluster import Cluster, Object
+from activities.clusters import connect_management
+from deploy.local import kube, processes, stack
+from deploy.local.part import Stack
+from deploy.local.parts import mariadb, openbao, planes, product, temporal
+from deploy.openbao.bootstrap import Bootstrap
+from deploy.openbao.layout import Tenant, tenant_store
+from tests.audit import OPERATOR, Audit, Request
+from tests.e2e.stage import until
+from tests.ordered import ready_on
+from tests.scale.clones import Original, ref_of
+from tests.scale.simulators import Simulators
+from workflows.api.kinds import CONTROL_PLANE, KINDS, MARIADB, SECRET_STORE, Kind
+from workflows.mariadbdatabase import manifests, schema
+from workflows.reconcile.order import OrderRef
+from workflows.registry import REGISTRY
+
+PLANES = {"openstack": "team-a", "openstack-ext": "team-b"}
+"""Each plane's namespace, and the namespace of its orders."""
+FIRST, SECOND = PLANES
+LONE = "default"
+"""Another namespace of the first plane. It has one order."""
+PATIENCE = 3600.0
+
+_ORIGINAL = "original"
+_QUIET_SECONDS = 6.0
+"""Longer than the watcher holds back an event of a child."""
+
+
+def specs(stem: str) -> dict[str, tuple[str, Object]]:
+    """Name and spec of one order of each kind. An order refers only to earlier ones."""
+    endpoints = [{"interface": each, "url": f"https://{stem}.example.com/{each}"} for each in ("public", "internal")]
+    registration = {
+        "catalog": {"serviceType": stem, "endpoints": endpoints},
+        "account": {"project": {"name": f"{stem}-service", "create": True}, "roles": ["reader", "member"]},
+    }
+    return {
+        "KeystoneProject": (f"{stem}-project", {}),
+        "KeystoneService": (f"{stem}-service", registration),
+        "MariaDBDatabase": (f"{stem}-db", {}),
+    }
+
+
+@dataclass
+class Site:
+    """The running installation. `copies` has the stems of each plane's copied sets."""
+
+    stack: Stack
+    admin: Cluster
+    temporal: Client
+    simulators: Simulators
+    copies: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
+    _originals: dict[str, Original] = field(default_factory=dict)
+
+    async def place(self, kind: str, stem: str, plane: str = FIRST, namespace: str = "") -> OrderRef:
+        name, spec = specs(stem)[kind]
+        body = {
+            "metadata": {"name": name, "namespace": namespace or PLANES[plane]},
+            "spec": {"controlPlaneRef": {"name": "cp", "namespace": plane}, **spec},
+        }
+        return ref_of(await self.admin.create(REGISTRY[kind].resource, body))
+
+    async def wait(self, kind: Kind, namespace: str, name: str, holds: Callable[[Object | None], object]) -> None:
+        """Watches one object until the predicate holds. It receives None while the object does not exist."""
+        async with asyncio.timeout(PATIENCE):
+            while True:
+                found = await self.admin.list(kind, namespace, name=name)
+                if holds(next(iter(found["items"]), None)):
+                    return
+                since = found["metadata"]["resourceVersion"]
+                async with aclosing(self.admin.watch(kind, namespace, since, name=name, seconds=30)) as events:
+                    async for event in events:
+                        if event["type"] != "BOOKMARK" and holds(
+                            None if event["type"] == "DELETED" else event["object"]
+                        ):
+                            return
+
+    async def ready(self, ref: OrderRef, status: str = "True") -> None:
+        await self.wait(REGISTRY[ref.kind].resource, ref.namespace, ref.name, kube.condition("Ready", status))
+
+    async def assign(self, *namespaces: str) -> None:
+        """Sets the namespaces of the first plane."""
+        await self.admin.patch(CONTROL_PLANE, FIRST, "cp", {"spec": _assignments(*namespaces)})
+
+    async def start(self, name: str) -> None:
+        """Starts worker or watcher, with any `C5C3_*` settings of this process."""
+        program = product.Program(name)
+        process = program.process(self.stack)
+        settings = {key: value for key, value in os.environ.items() if key.startswith("C5C3_")}
+        processes.start(self.stack, name, dataclasses.replace(process, env={**settings, **process.env}))
+        await until(lambda: program.ready(self.stack), bool, 600, pause=0.5)
+
+    async def metrics(self) -> dict[str, float]:
+        """The watcher's metrics, each summed over its labels."""
+        sums = defaultdict[str, float](float)
+        async with aiohttp.request("GET", f"http://127.0.0.1:{self.stack.ports['watcher']}/metrics") as answer:
+            for family in text_string_to_metric_families(await answer.text()):
+                for sample in family.samples:
+                    sums[sample.name] += sample.value
+        return dict(sums)
+
+    def mark(self) -> int:
+        return Audit(self.stack).mark()
+
+    def requests(self, mark: int) -> list[Request]:
+        """The product's requests in the namespaces of planes and orders since the mark."""
+        ours = {*PLANES, *PLANES.values(), LONE}
+        return [each for each in Audit(self.stack).since(mark, OPERATOR) if each.namespace in ours]
+
+    async def quiet(self) -> None:
+        """Waits until the product has stopped reading orders."""
+        async with asyncio.timeout(PATIENCE):
+            while True:
+                mark = self.mark()
+                await asyncio.sleep(_QUIET_SECONDS)
+                if not any(each.group == CONTROL_PLANE.group for each in self.requests(mark)):
+                    return
+
+    async def grow(self, orders: int) -> None:
+        """Adds copies until there are this many of them. Each call adds at least two sets to a plane."""
+        sets = -(-orders // (len(PLANES) * len(specs(""))))
+        for plane, original in self._originals.items():
+            have = len(self.copies[plane])
+            stems = [f"z{number:05}" for number in range(have, max(sets, have + 2))]
+            await original.store(self.stack, stems)
+            await asyncio.to_thread(self._copy_roles, plane, stems)
+            self.copies[plane] += stems
+
+    def _copy_roles(self, plane: str, stems: list[str]) -> None:
+        original = self._originals[plane]
+        (status,) = (live["status"] for live in original.objects if live["kind"] == "MariaDBDatabase")
+        for stem in stems:
+            name, database = (original.renamed(status[key], stem) for key in ("roleName", "databaseName"))
+            self.simulators.bao.write_data(f"{manifests.ENGINE}/roles/{name}", data=schema.role(database, plane))
+
+    async def serve_originals(self) -> None:
+        stems = {plane: f"{_ORIGINAL}{number}" for number, plane in enumerate(PLANES)}
+        async with self.simulators.running():
+            for plane in PLANES:
+                await self._supply(plane)
+            await self.assign(PLANES[FIRST], LONE)
+            await asyncio.gather(self.start("worker"), self.start("watcher"))
+            await self.ready(await self.place("KeystoneProject", "lone", namespace=LONE))
+            for plane, stem in stems.items():
+                for kind in specs(stem):
+                    await self.ready(await self.place(kind, stem, plane))
+            await self.quiet()
+        objects = [
+            {"kind": kind.kind, "apiVersion": kind.api_version, **live}
+            for kind in (*KINDS.values(), *REGISTRY.resources.values())
+            for live in (await self.admin.list(kind))["items"]
+        ]
+        for plane, stem in stems.items():
+            self._originals[plane] = Original(stem, (live for live in objects if stem in json.dumps(live["metadata"])))
+
+    async def _supply(self, namespace: str) -> None:
+        """Creates a plane and everything that its operator and cert-manager would supply."""
+        here, tenant, managed = self.stack, PLANES[namespace], planes.planes(self.stack)[0]
+        plane = planes.Plane("cp", namespace, {**managed.spec, **_assignments(tenant)}, (tenant,))
+        pair, authority = openbao.client_pair(here), openbao.authority_pair(here)
+        files = {"tls_crt": pair.certificate, "tls_key": pair.key, "ca_crt": authority.certificate}
+        client = planes.secret(namespace, manifests.CLIENT, **{key: file.read_text() for key, file in files.items()})
+        stores = [tenant_store(each, openbao.url(here))[-1] for each in (namespace, tenant)]
+        await kube.apply(here, "management", [*planes.supplied(here, plane), client, *stores])
+        for meta in (store["metadata"] for store in stores):
+            await ready_on(self.admin, SECRET_STORE, meta["namespace"], meta["name"])
+        await self.admin.create(MARIADB, {"metadata": {"name": planes.MARIADB, "namespace": namespace}, "spec": {}})
+        await ready_on(self.admin, MARIADB, namespace, planes.MARIADB)
+        good = {each: (each, "") for each in ("AdminCredentialReady", "DBCredentialsReady")}
+        await planes.set_conditions(here, "ControlPlane", namespace, "cp", good)
+        database = Tenant(namespace, namespace, f"127.0.0.1:{here.ports['mariadb']}")
+        await asyncio.to_thread(
+            Bootstrap(openbao.connection(here)).database_tenant, database, mariadb.root_password(here)
+        )
+
+
+def _assignments(*namespaces: str) -> Object:
+    return {"namespaceAssignments": [{"namespace": each} for each in namespaces]}
+
+
+@asynccontextmanager
+async def installed(instance: str, delay: float, failures: float) -> AsyncIterator[Site]:
+    """A new instance of the stack with the first orders. After an error its folder stays, for the logs."""
+    await stack.down(instance, forget=True)
+    try:
+        here = await stack.up(instance, ("crds", "operator", "temporal", "openbao", "mariadb"))
+        admin = await connect_management(kube.kubeconfig(here, "management"))
+        try:
+            simulators = Simulators(admin, openbao.connection(here).client(), delay, failures)
+            site = Site(here, admin, await Client.connect(temporal.address(here)), simulators)
+            await site.serve_originals()
+            yield site
+        finally:
+            await admin.close()
+    finally:
+        await stack.down(instance)
+    await stack.down(instance, forget=True)

@@ -1,0 +1,39 @@
+"""The report of `make scale`, and a rehearsal of its measurements."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.e2e.fixtures import instance
+from tests.scale.measure import measure
+from tests.scale.report import Figure, report
+from tests.scale.site import installed
+
+
+def test_growth_is_fitted() -> None:
+    table, kept = report({n: [Figure("flat", 5), Figure("linear", n / 10), Figure("none", 0)] for n in (10, 100, 1000)})
+    assert kept
+    assert [line.split() for line in table.splitlines()[1:]] == [
+        ["flat", "5", "5", "5", "0", "n^0.00"],
+        ["linear", "1", "10", "100", "100", "n^1.00"],
+        ["none", "0", "0", "0"],
+    ]
+
+
+@pytest.mark.parametrize(
+    ("limit", "growth", "kept"), [(13, None, True), (0, None, False), (None, 1.4, True), (None, 1.2, False)]
+)
+def test_a_limit_holds_at_every_size(limit: float | None, growth: float | None, kept: bool) -> None:
+    table, found = report({n: [Figure("cost", value, limit, growth)] for n, value in ((1, 10), (2, 13), (3, 10))})
+    assert (found, "MISSED" not in table) == (kept, kept)
+
+
+@pytest.mark.prove
+@pytest.mark.timeout(1200)
+async def test_only_changed_orders_are_written_while_controllers_fail() -> None:
+    async with installed(f"{instance()}-scale", delay=0.05, failures=0.1) as site:
+        figures = {each.what: each.value async for each in measure(site, 30, rounds=1)}
+    assert site.simulators.failed
+    assert figures["cold start: Ready orders"] >= 30
+    assert figures["cold start: writes for unchanged orders"] == 0
+    assert figures["plane edit: other orders reconciled"] == 0
