@@ -1,6 +1,6 @@
-"""The client for one Kubernetes API server. The official client serves only as its transport.
+"""The client for one Kubernetes API server.
 
-Objects are plain dicts, because the generated models reject unknown fields. Kinds come from a static table instead of
+Objects are plain dicts, because generated models reject unknown fields. Kinds come from a static table instead of
 discovery, and every request has a time limit. A 404 means "absent" only if the response names the object. Any other 404
 is an error.
 """
@@ -18,11 +18,12 @@ from typing import Any
 from urllib.parse import urlencode
 
 import aiohttp
-from kubernetes.aio.client import ApiClient
 from opentelemetry import trace
 
 from activities import slots
 from activities.errors import ClusterError, Conflict, NotServed, Outage
+from activities.overload import Pauses
+from activities.transport import Transport
 from activities.watches import Watches
 from workflows.api.kinds import Kind
 from workflows.reconcile import naming
@@ -33,6 +34,7 @@ FIELD_MANAGER = naming.FIELD_MANAGER
 """The field manager of every apply. It is the reference operator's, so that orders can move between the two."""
 
 REQUEST_SECONDS = 10.0
+_CONCURRENT_REQUESTS = 200  # watches do not count
 _APPLY = "application/apply-patch+yaml"
 
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
@@ -75,18 +77,20 @@ class Cluster:
     refused  a message if the last response rejected our credentials, otherwise empty
     """
 
-    def __init__(self, name: str, api: ApiClient, renew: Callable[[], Awaitable[ApiClient]] | None = None) -> None:
+    def __init__(self, name: str, api: Transport, renew: Callable[[], Awaitable[Transport]] | None = None) -> None:
         """`renew` builds a client with reloaded credentials, because files and plugins may have newer ones."""
         self.name = name
         self.refused = ""
         self._api = api
-        self._former: list[ApiClient] = []
+        self._former: list[Transport] = []
         self._renew = renew
         self._renewed_at = float("-inf")
         self._lists_first = False
         self._silences = 0
         self._silent_until = 0.0
         self._silent_since = 0.0
+        self._pauses = Pauses()
+        self._requests = asyncio.Semaphore(_CONCURRENT_REQUESTS)
         self.watches = Watches(self.watch)
         self.paging = asyncio.Semaphore(2)
 
@@ -146,6 +150,8 @@ class Cluster:
         more: str | None = ""
         while more is not None:
             page = await self._request("GET", kind, namespace, query=query, accept=accept)
+            if not isinstance(page.get("metadata"), dict):
+                raise _unreadable(f"listing {kind.plural}{_at(self.name)}", 200)
             more = page["metadata"].get("continue") or None
             query = {**query, "continue": more or ""}
             yield {**page, "items": page.get("items") or []}
@@ -240,24 +246,28 @@ class Cluster:
         doing = f"watching {kind.plural}{_at(self.name)}"
         accept = _METADATA.format("PartialObjectMetadata") if metadata_only else _WHOLE
         limit = aiohttp.ClientTimeout(total=None, sock_connect=5, sock_read=silence)
+        await self._pauses.wait(kind, doing, time.monotonic())
         try:
-            answer = await self._send("GET", kind.path(namespace), query, None, None, limit, accept)
-            async with answer.response as response:
+            async with await self._send("GET", kind.path(namespace), query, None, None, limit, accept) as response:
                 if response.status == 401:
                     await self._renew_login()
                 if response.status >= 400:
-                    raise _refusal(doing, response.status, await response.read())
+                    refusal = _refusal(doing, response.status, await response.read())
+                    self._pauses.record(kind, refusal, response.headers.get("Retry-After", ""))
+                    raise refusal
                 async for line in _lines(response.content):
                     event = json.loads(line)
                     if event["type"] == "ERROR":
                         status = event["object"]
                         code, reason = int(status.get("code") or 500), status.get("reason") or ""
-                        raise ClusterError(doing, code, reason, status.get("message") or "")
+                        refusal = ClusterError(doing, code, reason, status.get("message") or "")
+                        self._pauses.record(kind, refusal, str((status.get("details") or {}).get("retryAfterSeconds")))
+                        raise refusal
                     yield event
         except aiohttp.SocketTimeoutError:
             raise ClusterError(doing, 0, SILENT, f"nothing was heard for {silence:g} s") from None
         except (TimeoutError, aiohttp.ClientError, OSError) as error:
-            raise ClusterError(doing, 0, type(error).__name__, str(error)) from None
+            raise ClusterError(doing, 0, type(error).__name__, self._api.explain(error)) from None
 
     async def list_and_watch(
         self,
@@ -275,6 +285,8 @@ class Cluster:
         """
         which: dict[str, Any] = {"labels": labels, "name": name, "metadata_only": metadata_only}
         if not self._lists_first:
+            # A pause must not count as a missing bookmark.
+            await self._pauses.wait(kind, f"watching {kind.plural}{_at(self.name)}", time.monotonic())
             try:
                 events, initial = self.watch(kind, namespace, "", seconds=seconds, initial=True, **which), True
                 while True:
@@ -320,28 +332,40 @@ class Cluster:
         attributes = {"k8s.cluster": self.name or "management", "k8s.kind": kind.kind, "k8s.object": target}
         with _tracer.start_as_current_span(f"{method} {kind.plural}", attributes=attributes) as span:
             self._refuse_while_silent(doing)
-            limit = aiohttp.ClientTimeout(total=REQUEST_SECONDS, sock_connect=5)
+            limit = aiohttp.ClientTimeout(total=None, sock_connect=5)
             busy = ClusterError(doing, 0, "NoAnswer", "the cluster is slow, and other orders already wait for it")
             try:
                 path = path or kind.path(namespace, name, sub)
-                while True:
-                    async with slots.using(self.name, busy):
-                        answer = await self._send(method, path, query or {}, body, content_type, limit, accept)
-                        async with answer.response as response:
-                            data = await response.read()
-                    if response.status != 401 or not await self._renew_login():
-                        break
-            except (TimeoutError, aiohttp.ClientError, OSError) as error:
+                # Pauses count towards the time limit, which bounds how late a write can reach the server.
+                async with slots.using(self.name, busy), asyncio.timeout(REQUEST_SECONDS):
+                    began, repeat = time.monotonic(), True
+                    while repeat:
+                        async with self._requests:
+                            await self._pauses.wait(kind, doing, began)
+                            response = await self._send(method, path, query or {}, body, content_type, limit, accept)
+                            async with response:
+                                data = await response.read()
+                        repeat = await self._may_repeat(kind, response, data)
+            except (TimeoutError, aiohttp.ClientError, OSError, ValueError) as error:
                 self._silent_since = self._silent_since if self._silences else time.monotonic()
                 self._silences += 1
-                raise ClusterError(doing, 0, type(error).__name__, str(error)) from None
+                raise ClusterError(doing, 0, type(error).__name__, self._api.explain(error)) from None
             self._silences, self._silent_until = 0, 0.0
             span.set_attribute("http.response.status_code", response.status)
             self.refused = f"the API server{_at(self.name)} does not accept our login" if response.status == 401 else ""
             if response.status >= 400:
                 raise _refusal(doing, response.status, data)
-            result: Object = json.loads(data)
+            if (result := _object(data)) is None:
+                raise _unreadable(doing, response.status)
             return result
+
+    async def _may_repeat(self, kind: Kind, response: aiohttp.ClientResponse, data: bytes) -> bool:
+        """Renews the login or starts a pause. True if the request had no effect and may succeed after that."""
+        if response.status == 401:
+            return await asyncio.shield(self._renew_login())  # a login plugin may take longer than the request
+        pause = response.headers.get("Retry-After")
+        paused = pause is not None and self._pauses.record(kind, _refusal("", response.status, data), pause)
+        return paused and response.status == 429
 
     async def _renew_login(self) -> bool:
         """Reloads the credentials and returns True if it did. Open requests continue on the previous client."""
@@ -381,17 +405,13 @@ class Cluster:
         content_type: str | None,
         limit: aiohttp.ClientTimeout,
         accept: str,
-    ) -> Any:
-        headers = {"Accept": accept, **({"Content-Type": content_type or "application/json"} if body else {})}
-        serialized = await self._api.param_serialize(
-            method, path + ("?" + urlencode(query) if query else ""), header_params=headers, body=body,
-            auth_settings=["BearerToken"],
-        )  # fmt: skip
-        method, url, header_params, payload, _ = serialized
-        if content_type == _APPLY:
-            # The charset parameter keeps the client from serializing the payload again.
-            header_params["Content-Type"], payload = f"{_APPLY}; charset=utf-8", _yaml(body)
-        return await self._api.call_api(method, url, header_params, payload, None, _request_timeout=limit)
+    ) -> aiohttp.ClientResponse:
+        headers = {
+            "Accept": accept,
+            **({"Content-Type": content_type or "application/json"} if body is not None else {}),
+        }
+        payload = None if body is None else _yaml(body) if content_type == _APPLY else json.dumps(body).encode()
+        return await self._api.send(method, path + ("?" + urlencode(query) if query else ""), headers, payload, limit)
 
 
 def _yaml(body: Object | None) -> bytes:
@@ -422,16 +442,25 @@ async def _lines(content: aiohttp.StreamReader) -> AsyncGenerator[bytes]:
         await asyncio.sleep(0)
 
 
+def _object(data: bytes) -> Object | None:
+    try:
+        found = json.loads(data)
+    except ValueError:
+        return None
+    return found if isinstance(found, dict) else None
+
+
+def _unreadable(doing: str, status: int) -> ClusterError:
+    return ClusterError(doing, status, "Unreadable", "the response is not that of a Kubernetes API server")
+
+
 def _refusal(doing: str, status: int, data: bytes) -> ClusterError:
     """The server's refusal as an error; the only text taken from it is the Status' message."""
-    try:
-        body = json.loads(data)
-    except ValueError:
-        body = None
-    if not isinstance(body, dict) or body.get("kind") != "Status":
+    body = _object(data)
+    if body is None or body.get("kind") != "Status":
         if status == 404:
             return NotServed(doing, status, "NotServed", "the API server does not serve this kind; is its CRD there?")
-        return ClusterError(doing, status, "Unreadable", "")
+        return ClusterError(doing, status, "TooManyRequests", "") if status == 429 else _unreadable(doing, status)
     reason, message = body.get("reason") or "", body.get("message") or ""
     details = body.get("details") or {}
     if status == 404 and not details.get("name"):

@@ -1,48 +1,34 @@
 """Clients for the management cluster and for the target clusters that kubeconfig Secrets register.
 
-A target's kubeconfig must embed its credentials. Fields that run a program, read a local file or fetch a token are
-rejected, because the Secret's author must not gain access to this machine.
+A registration may have two lists: `namespaces`, where services are placed, and `assignedNamespaces`, those of tenants.
+Orders are served in both. Only a registration without lists covers the whole cluster. An invalid list is refused.
 """
 
 from __future__ import annotations
 
 import asyncio
-import base64
-import binascii
-import copy
-import os
+import re
 import time
-from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
-from urllib.parse import urlsplit
-from urllib.request import getproxies, proxy_bypass
 
-import yaml
-from kubernetes.aio.client import ApiClient, Configuration
-from kubernetes.aio.config import ConfigException, kube_config, load_incluster_config
-
+from activities import kubeconfig as kubeconfigs
+from activities import saved
 from activities.cluster import Cluster, Object
-from activities.keyfile import nameless
+from activities.kubeconfig import BadKubeconfig as BadKubeconfig
+from activities.transport import Transport
 from workflows.api.kinds import SECRET
 from workflows.reconcile.steps import POLL_START_TO_CLOSE
 
 REGISTRATION_LABEL = {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}
 """Label of a registration Secret. The Secret is named after the cluster and has the key `kubeconfig`."""
 
-_MEMORY = "/dev/shm" if os.path.isdir("/dev/shm") else None  # noqa: S108  mkstemp makes private files
+_PLACED, _ASSIGNED = "namespaces", "assignedNamespaces"
 
 _RECHECK_SECONDS = 30.0
 _LEFT_SECONDS = POLL_START_TO_CLOSE.total_seconds()
 """How long a replaced client stays open for the steps that still use it."""
-_USER_FIELDS = frozenset({"token", "client-certificate-data", "client-key-data", "username", "password"})
-_CLUSTER_FIELDS = frozenset(
-    {"server", "certificate-authority-data", "insecure-skip-tls-verify", "tls-server-name", "disable-compression"}
-)
-
-
-class BadKubeconfig(Exception):
-    """An unusable kubeconfig. The message gives the reason and never quotes the content."""
 
 
 class Unregistered(Exception):
@@ -51,48 +37,35 @@ class Unregistered(Exception):
 
 async def connect_management(kubeconfig: Path | None) -> Cluster:
     """Connects to the management cluster with a kubeconfig file, or else with the pod's ServiceAccount."""
-    if kubeconfig is None:
-        configuration = Configuration()
-        try:
-            load_incluster_config(client_configuration=configuration)
-        except ConfigException as error:
-            raise BadKubeconfig(
-                f"not running in a pod ({error}) and no kubeconfig given: set C5C3_KUBECONFIG to one"
-            ) from None
-        return Cluster("", _client(configuration))
 
-    async def log_in() -> ApiClient:
-        try:
-            content = yaml.safe_load(await asyncio.to_thread(kubeconfig.read_text))
-        except (OSError, UnicodeDecodeError, yaml.YAMLError) as error:
-            raise BadKubeconfig(f"the kubeconfig {kubeconfig} cannot be read: {type(error).__name__}") from None
-        return await _load(content, Configuration(), kubeconfig.parent)
+    async def log_in() -> Transport:
+        if kubeconfig is None:
+            return kubeconfigs.of_pod()
+        content = await asyncio.to_thread(kubeconfigs.read, kubeconfig)
+        return await kubeconfigs.trusted(content, f"the kubeconfig {kubeconfig}", kubeconfig.parent)
 
     return Cluster("", await log_in(), log_in)
 
 
 async def connect_person(kubeconfig: dict[str, Any], context: str | None) -> Cluster:
     """Connects with a user's own kubeconfig. Any login method is allowed, and paths must be absolute."""
-    return Cluster("", await _load(kubeconfig, Configuration(), None, context))
+    log_in = partial(kubeconfigs.trusted, kubeconfig, "the kubeconfig", Path(), context)
+    return Cluster("", await log_in(), log_in)
 
 
 async def connect_target(name: str, kubeconfig: bytes) -> Cluster:
     """A target cluster, from the bytes under `kubeconfig` of its registration Secret."""
-    try:
-        content = yaml.safe_load(kubeconfig)
-    except (yaml.YAMLError, UnicodeDecodeError):
-        raise BadKubeconfig(f"the kubeconfig of cluster {name} is not YAML") from None
-    _refuse_foreign_means(name, content)
-    return Cluster(name, await _load(content, Configuration(), None))
+    return Cluster(name, kubeconfigs.registered(name, kubeconfig))
 
 
 def kubeconfig_of(secret: Object) -> bytes:
-    """The kubeconfig that a registration Secret holds."""
-    name = secret["metadata"]["name"]
+    """The kubeconfig of a registration Secret. Raises `BadKubeconfig` if it is missing or a list is invalid."""
+    namespaces_of(secret)
+    data = secret.get("data") or {}
     try:
-        return base64.b64decode(secret["data"]["kubeconfig"], validate=True)
-    except (KeyError, TypeError, binascii.Error):
-        raise BadKubeconfig(f"the Secret {name} that registers a cluster has no readable key 'kubeconfig'") from None
+        return saved.from_base64(data["kubeconfig"] or "")
+    except (KeyError, saved.Unreadable):
+        raise _refused(secret, f"it has no readable key 'kubeconfig' (its keys: {', '.join(data) or 'none'})") from None
 
 
 class Registration(NamedTuple):
@@ -109,12 +82,45 @@ class Registration(NamedTuple):
 
 
 def namespaces_of(secret: Object) -> list[str] | None:
-    """The namespaces a registration is limited to (a comma list under the key `namespaces`); None for all."""
-    try:
-        text = base64.b64decode((secret.get("data") or {}).get("namespaces") or "").decode()
-    except (binascii.Error, UnicodeDecodeError):
+    """The namespaces of both lists, in which orders are served; None for all. Raises `BadKubeconfig`."""
+    placed, assigned = placed_namespaces_of(secret), _listed(secret, _ASSIGNED) or []
+    if placed is None:
+        if assigned:
+            raise _refused(secret, f"{_ASSIGNED} without {_PLACED}; add that key, or remove this one to serve all")
         return None
-    return sorted({part.strip() for part in text.split(",")} - {""}) or None
+    if both := sorted(set(placed) & set(assigned)):
+        raise _refused(secret, f"{both[0]!r} is under both {_PLACED} and {_ASSIGNED}; remove it from one list")
+    return sorted(placed + assigned)
+
+
+def placed_namespaces_of(secret: Object) -> list[str] | None:
+    """The namespaces in which a plane's services may be placed; None for all. Raises `BadKubeconfig`."""
+    return _listed(secret, _PLACED)
+
+
+def _listed(secret: Object, key: str) -> list[str] | None:
+    """The entries under a key, separated by commas or line ends. None if the key is absent."""
+    data = secret.get("data") or {}
+    if key not in data:
+        for other in data:  # a mistyped key must not mean the whole cluster
+            if re.sub(r"[-_]|s?(\.txt)?$", "", other.lower()) + "s" == key.lower():
+                raise _refused(secret, f"its key {other!r} has no effect; rename it to {key}")
+        return None
+    try:
+        lines = [line.strip() for line in saved.text(saved.from_base64(data[key] or "")).splitlines()]
+    except saved.Unreadable as error:
+        raise _refused(secret, f"{key} {error}") from None
+    entries = [entry.strip() for line in lines if line for entry in line.removesuffix(",").split(",")]
+    if not entries:
+        raise _refused(secret, f"{key} key present but empty; list the namespaces, or remove the key")
+    for entry in entries:
+        if not saved.NAMESPACE.fullmatch(entry):
+            raise _refused(secret, f"{key} entry {entry[:70]!r} is not a namespace name; write them as team-a,team-b")
+    return sorted(set(entries))
+
+
+def _refused(secret: Object, reason: str) -> BadKubeconfig:
+    return BadKubeconfig(f"the Secret that registers cluster {secret['metadata']['name']} is invalid: {reason}")
 
 
 class Clusters:
@@ -188,70 +194,3 @@ class Clusters:
 
 def _registers(secret: Object) -> bool:
     return REGISTRATION_LABEL.items() <= (secret["metadata"].get("labels") or {}).items()
-
-
-def _refuse_foreign_means(name: str, content: Any) -> None:
-    if not isinstance(content, dict):
-        raise BadKubeconfig(f"the kubeconfig of cluster {name} is not a kubeconfig")
-    for section, key, allowed in (("users", "user", _USER_FIELDS), ("clusters", "cluster", _CLUSTER_FIELDS)):
-        for entry in content.get(section) or []:
-            fields = entry.get(key) if isinstance(entry, dict) else None
-            foreign = sorted(set(fields or {}) - allowed)
-            if foreign:
-                raise BadKubeconfig(
-                    f"the kubeconfig of cluster {name} uses {', '.join(foreign)}: only credentials inside it are"
-                    f" accepted ({', '.join(sorted(allowed))})"
-                )
-
-
-async def _load(content: Any, configuration: Configuration, base: Path | None, context: str | None = None) -> ApiClient:
-    """Builds a client. Embedded keys are passed as anonymous files, or the loader would write them to disk."""
-    with ExitStack() as files:
-        try:
-            # The loader can store a login plugin's output only in a named file, so it gets a directory in memory.
-            loader = kube_config.KubeConfigLoader(
-                config_dict=_without_data(content, files),
-                config_base_path=base and str(base),
-                temp_file_path=_MEMORY,
-                active_context=context,
-            )
-            await loader.load_and_set(configuration)
-            return _client(configuration)
-        except (ConfigException, OSError, ValueError, TypeError, KeyError, AttributeError) as error:
-            text = str(error) if isinstance(error, ConfigException) else type(error).__name__
-            raise BadKubeconfig(f"the kubeconfig cannot be used: {text}") from None
-        finally:
-            # The loader remembers its files by content and would hand out the name of a removed one the next time.
-            kube_config._cleanup_temp_files()
-
-
-def _without_data(content: Any, files: ExitStack) -> Any:
-    """A copy of the kubeconfig with its embedded certificates and keys moved into anonymous files."""
-    content = copy.deepcopy(content)
-    for section, key, names in (
-        ("clusters", "cluster", ("certificate-authority",)),
-        ("users", "user", ("client-certificate", "client-key")),
-    ):
-        for entry in content.get(section) or []:
-            fields = entry.get(key) or {}
-            for name in names:
-                if data := fields.pop(f"{name}-data", None):
-                    fields[name] = files.enter_context(nameless(base64.b64decode(data)))
-    return content
-
-
-def _proxy_for(server: str) -> str | None:
-    """The proxy that the environment names for this server (HTTPS_PROXY, NO_PROXY), if any."""
-    url = urlsplit(server)
-    return None if proxy_bypass(url.netloc) else getproxies().get(url.scheme)
-
-
-def _client(configuration: Configuration) -> ApiClient:
-    configuration.connection_pool_maxsize = 500  # every watch and every request in flight holds a connection
-    # By default aiohttp looks up the proxy and ~/.netrc in threads on every request. That is three quarters of
-    # a request's cost, and could pick up unrelated credentials.
-    configuration.proxy = configuration.proxy or _proxy_for(configuration.host)
-    configuration.client_session_kwargs = {"trust_env": False}
-    api = ApiClient(configuration=configuration)
-    api.user_agent = "c5c3-orders"
-    return api

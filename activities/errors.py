@@ -8,6 +8,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from datetime import timedelta
 from types import MappingProxyType
 from typing import Any
 
@@ -56,6 +57,14 @@ class Outage(ClusterError):
 
     The workflow's back-off replaces the activity's quick retries, which would load the worker for each of its orders.
     """
+
+
+class Overloaded(ClusterError):
+    """The API server has requested a pause, which lasts for another `seconds`."""
+
+    def __init__(self, doing: str, seconds: float) -> None:
+        super().__init__(doing, 429, "TooManyRequests", "the API server has requested a pause (Retry-After)")
+        self.seconds = seconds
 
 
 class Conflict(ClusterError):
@@ -156,6 +165,9 @@ def at_boundary() -> Iterator[None]:
         raise ApplicationError(str(error), *_details(error), type="StepExpired") from None
     except ChangedBack as error:
         raise ApplicationError(str(error), *_details(error), type="ChangedBack", non_retryable=True) from None
+    except Overloaded as error:
+        delay = timedelta(seconds=error.seconds)
+        raise ApplicationError(str(error), *_details(error), type=error.reason, next_retry_delay=delay) from None
     except ClusterError as error:
         final = isinstance(error, Outage) or not error.passing
         raise ApplicationError(str(error), *_details(error), type=error.reason, non_retryable=final) from None

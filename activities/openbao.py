@@ -11,14 +11,16 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
-from activities import slots
+from activities import saved, slots
 from activities.errors import OpenBaoError, UsersStay
-from activities.openbao_connection import Body, OpenBaoConnection, tls
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase.manifests import ENGINE, creds_path
 from workflows.mariadbdatabase.schema import TAKEN
+
+if TYPE_CHECKING:
+    from activities.openbao_connection import Body, OpenBaoConnection
 
 TOKEN_FILE = Path("/var/run/secrets/kubernetes.io/serviceaccount/token")
 """Where a pod finds its ServiceAccount's token. The kubelet replaces it, so it is read for each login."""
@@ -54,13 +56,13 @@ class OpenBao:
                 await asyncio.shield(_in_thread(self._pool, connection.close))
 
     def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> OpenBaoConnection:
+        from activities.openbao_connection import OpenBaoConnection, tls  # hvac is slow to import
+
         try:
-            jwt = self._token_file.read_text().strip()
-        except (OSError, UnicodeDecodeError) as error:
-            text = f"the ServiceAccount token {self._token_file} cannot be read: {type(error).__name__}"
-            raise OpenBaoError(text, passing=False) from None
-        if not jwt:
-            raise OpenBaoError(f"the ServiceAccount token {self._token_file} is empty", passing=False)
+            jwt = saved.token(self._token_file.read_bytes())
+        except (OSError, saved.Unreadable) as error:
+            cause = f"cannot be read: {error.strerror}" if isinstance(error, OSError) else error
+            raise OpenBaoError(f"the ServiceAccount token {self._token_file} {cause}", passing=False) from None
         connection = OpenBaoConnection(bao, tls(pair), jwt, self._seconds, until)
         try:
             connection.login(bao.mount)

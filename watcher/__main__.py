@@ -1,137 +1,27 @@
-"""`python -m watcher`: loads the settings, runs the start checks, then leads or stands by until SIGTERM.
-
-An expected error prints one sentence to standard error and exits with 1. An unreachable server is retried. The process
-ends with `os._exit`, because normal interpreter shutdown can abort in the Temporal SDK's threads.
-"""
+"""`python -m watcher`."""
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
-import gc
-import logging
-import os
-import signal
-import socket
-import sys
-import uuid
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, NoReturn
 
-from temporalio.client import Client
-from temporalio.service import RPCError
-
-from activities.clusters import BadKubeconfig, connect_management
-from watcher import metrics
-from watcher.checks import CannotStart, check_cluster
-from watcher.engine import Engine
-from watcher.health import Health, serve
-from watcher.leader import Leader
 from watcher.settings import WatcherSettings
-from watcher.signals import TemporalSignaller
-from worker.settings import BadSettings, load
-from worker.telemetry import Telemetry, start
-from worker.temporal import TemporalUnusable, beside, check_search_attributes, connect, follow_credentials
-from workflows.reconcile.kind import Registry
-from workflows.registry import REGISTRY
+from worker import start
 
-_log = logging.getLogger("watcher")
-
-_END_SECONDS = 4.0
+if TYPE_CHECKING:
+    from workflows.reconcile.kind import Registry
 
 
-async def main(settings: WatcherSettings, registry: Registry, telemetry: Telemetry) -> None:
-    """Runs until SIGTERM or SIGINT. If it cannot start, it raises one of the errors that `run` reports."""
-    stop = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, stop.set)
-    health = Health()
-    metrics.expose(health.snapshot)
-    server = await serve(settings.http_bind, health, telemetry.prometheus_text)
-    work = asyncio.ensure_future(_work(settings, registry, telemetry, health))
-    waiting = asyncio.ensure_future(stop.wait())
-    await asyncio.wait([work, waiting], return_when=asyncio.FIRST_COMPLETED)
-    health.phase = "stopping"
-    waiting.cancel()
-    if work.done():
-        work.result()
-        return
-    _log.info("stopping")
-    work.cancel()
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(_END_SECONDS):
-            await asyncio.wait([work])
-            await server.cleanup()
-
-
-async def _work(settings: WatcherSettings, registry: Registry, telemetry: Telemetry, health: Health) -> None:
-    identity = f"watcher@{socket.gethostname()}#{uuid.uuid4().hex[:8]}"
-    management = await connect_management(settings.kubeconfig)
-    health.phase = "waiting for the management cluster"
-    await check_cluster(management, settings, registry)
-    health.phase = "waiting for Temporal"
-    client = await connect(settings, identity=identity, runtime=telemetry.runtime)
-    await _check_search_attributes(client)
-    # Everything loaded so far is permanent. Scanning it in each full collection would delay the signals.
-    gc.collect()
-    gc.freeze()
-
-    signaller = TemporalSignaller(client, settings.task_queue)
-
-    async def lead() -> None:
-        engine = Engine(management, signaller, settings.clusters_namespace, registry, rates=settings.rates)
-        health.engine = engine
-        try:
-            await engine.run()
-        finally:
-            health.engine = None
-
-    async with beside(follow_credentials(settings, client, signaller.use)):
-        if not settings.leader_election:
-            await lead()
-            return
-        health.leader = leader = Leader(management, settings.operator_namespace, identity)
-        try:
-            await leader.run(lead)
-        finally:
-            await leader.release()
-
-
-async def _check_search_attributes(client: Client) -> None:
-    while True:
-        try:
-            await check_search_attributes(client)
-            return
-        except RPCError as error:
-            _log.warning("waiting for Temporal: %s", error.message)
-            await asyncio.sleep(5)
-
-
-def run(registry: Registry = REGISTRY) -> int:
-    """Runs the watcher and returns the exit code."""
-    try:
-        settings = load(WatcherSettings)
-    except BadSettings as error:
-        print(error, file=sys.stderr)
-        return 1
-    telemetry = start(settings, "c5c3-watcher")
-    try:
-        asyncio.run(main(settings, registry, telemetry))
-    except (BadKubeconfig, CannotStart, TemporalUnusable) as error:
-        _log.error("cannot start: %s", error)
-        return 1
-    except OSError as error:
-        _log.error("cannot serve on %s: %s; set C5C3_HTTP_ADDRESS", settings.http_address, error.strerror or error)
-        return 1
-    except Exception:
-        _log.exception("the watcher failed; this is a defect")
-        return 1
-    finally:
-        telemetry.shutdown()
-    return 0
+def main(
+    argv: Sequence[str] | None = None, *, prog: str = "python -m watcher", registry: Registry | None = None
+) -> NoReturn:
+    """Runs the watcher and exits: 0 after a requested stop, 1 with a message after a failure."""
+    settings = start.configure(WatcherSettings, argv, prog, "Watches the clusters and signals the orders' workflows.")
+    with start.importing():
+        from watcher.program import run
+        from workflows.registry import REGISTRY
+    start.leave(run(settings, registry or REGISTRY))
 
 
 if __name__ == "__main__":
-    code = run()
-    logging.shutdown()
-    sys.stdout.flush()
-    sys.stderr.flush()
-    os._exit(code)
+    main()

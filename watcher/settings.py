@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from pydantic import Field
 
-from watcher.workqueue import Rates
 from worker.settings import ConnectionSettings
 
 
@@ -18,9 +17,3 @@ class WatcherSettings(ConnectionSettings):
         10.0, ge=0.1, le=1000, description="the number of Ready orders signalled per second after a start"
     )
     ring_concurrency: int = Field(10, ge=1, le=200, description="the maximum number of signals in flight")
-
-    @property
-    def rates(self) -> Rates:
-        return Rates(
-            per_second=self.rings_per_second, concurrency=self.ring_concurrency, cold=self.cold_rings_per_second
-        )

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import difflib
 import os
+import textwrap
 from pathlib import Path
 from typing import Annotated, Any, Literal, Self, TypeVar, get_args
 from urllib.parse import urlsplit
@@ -23,8 +24,6 @@ from pydantic import (
 )
 from pydantic.fields import FieldInfo
 from pydantic_settings import BaseSettings, SettingsConfigDict
-
-from worker.encryption import NONE, active_key, read_keys
 
 PREFIX = "C5C3_"
 _NOT_OURS = "C5C3_STACK_"  # the local stack's own settings, set beside ours on a developer's machine
@@ -82,7 +81,7 @@ class ConnectionSettings(BaseSettings):
         description="a folder with the payload encryption keys, one per file; without it payloads are not encrypted",
     )
     payload_key: str | None = Field(
-        None, description=f"the file name of the key for new payloads, where there are several; or {NONE}"
+        None, description="the file name of the key for new payloads, where there are several; or none"
     )
     log_level: Literal["debug", "info", "warning", "error"] = Field(
         "info", description="the least severe level that is logged"
@@ -103,6 +102,8 @@ class ConnectionSettings(BaseSettings):
         if self.temporal_api_key and self.temporal_api_key_file:
             raise ValueError("C5C3_TEMPORAL_API_KEY and C5C3_TEMPORAL_API_KEY_FILE say the same thing: set one of them")
         if self.payload_keys_dir:
+            from worker.encryption import active_key, read_keys  # imports the Temporal SDK, which --help does not need
+
             active_key(read_keys(self.payload_keys_dir), self.payload_key, self.payload_keys_dir)
         elif self.payload_key:
             raise ValueError("C5C3_PAYLOAD_KEY names a key of C5C3_PAYLOAD_KEYS_DIR, which is not set: set it")
@@ -182,6 +183,16 @@ def load(settings: type[S], **given: Any) -> S:
     if wrong:
         raise BadSettings("\n".join(wrong))
     return loaded
+
+
+def describe(settings: type[BaseSettings]) -> str:
+    """Each variable with its default and purpose, for --help."""
+    lines = []
+    for name, field in settings.model_fields.items():
+        default = str(field.default).lower() if isinstance(field.default, bool) else field.default
+        lines.append(f"  {PREFIX}{name.upper()}" + ("" if default is None else f" (default: {default})"))
+        lines += [f"      {line}" for line in textwrap.wrap(field.description or "", 74)]
+    return "\n".join(lines)
 
 
 def _is_unknown(name: str, settings: type[BaseSettings]) -> bool:

@@ -37,7 +37,6 @@ from temporalio.runtime import (
 from worker.core_metrics import CoreMetrics
 from worker.release import version
 from worker.settings import ConnectionSettings
-from worker.spans import Spans
 
 _REPEAT_SECONDS = 60.0
 _TEMPORAL_EXTRAS = (
@@ -105,6 +104,8 @@ def tracer_provider(otlp_endpoint: str | None, resource: Resource) -> TracerProv
     sampler = ALWAYS_ON if otlp_endpoint else ALWAYS_OFF
     provider = TracerProvider(sampler, resource, shutdown_on_exit=False)
     if otlp_endpoint:
+        from worker.spans import Spans  # the exporter is slow to import
+
         provider.add_span_processor(BatchSpanProcessor(Spans(otlp_endpoint)))
     return provider
 

@@ -70,7 +70,8 @@ class Known:
     async def registration(self, name: str) -> Object:
         if name not in self.clusters:
             raise Unregistered(name)
-        return {"data": {"namespaces": base64.b64encode(self._namespaces.get(name, "").encode()).decode()}}
+        listed = self._namespaces.get(name)
+        return {"data": {"namespaces": base64.b64encode(listed.encode()).decode()} if listed else {}}
 
     async def get(self, name: str) -> Cluster:
         return cast(Cluster, self.clusters[name])

@@ -14,9 +14,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from aiohttp import web
-from kubernetes.aio.client import ApiClient, Configuration
 
 from activities.cluster import Cluster
+from activities.transport import Transport
 from watcher.sources import sources_of
 from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, SECRET
 from workflows.registry import REGISTRY
@@ -191,4 +191,4 @@ async def serving() -> AsyncIterator[tuple[Server, Cluster]]:
 
 
 def client(url: str, name: str = "") -> Cluster:
-    return Cluster(name, ApiClient(configuration=Configuration(host=url)))
+    return Cluster(name, Transport(url))

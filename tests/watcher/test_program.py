@@ -155,8 +155,8 @@ async def test_what_cannot_work_ends_it_at_once_with_one_sentence(
         ({"C5C3_RING_CONCURRENCY": "0"}, "C5C3_RING_CONCURRENCY '0' cannot be used"),
         ({}, "no kubeconfig given: set C5C3_KUBECONFIG"),
         ({"C5C3_HTTP_ADDRESS": "192.0.2.1:1"}, "set C5C3_HTTP_ADDRESS"),
-        ({"C5C3_KUBECONFIG": str(tmp_path / "broken")}, "cannot be read: ParserError"),
-        ({"C5C3_KUBECONFIG": str(tmp_path / "strange")}, "the kubeconfig cannot be used"),
+        ({"C5C3_KUBECONFIG": str(tmp_path / "broken")}, "cannot be read: it is not valid YAML (line 1, column 2)"),
+        ({"C5C3_KUBECONFIG": str(tmp_path / "strange")}, "strange cannot be read: it has no clusters"),
     ]
     for one, sentence in [(program(**given), sentence) for given, sentence in wrong]:
         assert await one.ended(120) == 1

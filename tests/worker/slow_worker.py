@@ -13,8 +13,8 @@ from typing import Any, cast
 from temporalio import activity
 
 from tests.worker.toy import Toy
-from worker import __main__ as program
-from worker import assembly
+from worker import assembly, program
+from worker.__main__ import main
 from workflows.registry import REGISTRY
 
 
@@ -38,4 +38,4 @@ if __name__ == "__main__":
     assembly.activities_over = lambda *_, **__: [touch]
     if os.environ.get("TOY_STUBBORN"):
         program._AFTER_GRACE_SECONDS = -24  # 26 seconds are the shortest grace that can be set
-    program.main()
+    main()

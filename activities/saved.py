@@ -1,0 +1,65 @@
+"""Reads text, tokens and PEM data as editors and shells save them.
+
+A byte order mark, UTF-16 (the output of Windows PowerShell), the kind of line end and surrounding blanks make no
+difference. Errors never quote the content, because it may be secret.
+"""
+
+from __future__ import annotations
+
+import base64
+import codecs
+import re
+
+NAMESPACE = re.compile("[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
+"""The name of a namespace: an RFC 1123 label."""
+
+_BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----((?:(?!-----).)*)-----END \1-----", re.DOTALL)
+
+
+class Unreadable(ValueError):
+    """The message is a predicate, such as "is empty". The caller puts the file's or field's name before it."""
+
+
+def text(content: bytes | str, errors: str = "strict") -> str:
+    """The text without byte order marks, with `\\n` as line end."""
+    if isinstance(content, bytes):
+        wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        try:
+            content = content.decode("utf-16" if wide else "utf-8", errors)
+        except UnicodeDecodeError:
+            raise Unreadable("is not UTF-8 text") from None
+    return re.sub("\r\n?", "\n", content.replace("\ufeff", ""))
+
+
+def token(content: bytes | str) -> str:
+    """A token that is valid in an HTTP header."""
+    found = text(content).strip()
+    if not found:
+        raise Unreadable("is empty")
+    if "\n" in found:
+        raise Unreadable("has more than one line")
+    if not (found.isascii() and found.isprintable()):
+        raise Unreadable("has a character that is not printable ASCII")
+    return found
+
+
+def from_base64(content: bytes | str) -> bytes:
+    """Decodes base64, which may be wrapped or lack its padding."""
+    digits = "".join(text(content).split())
+    try:
+        return base64.b64decode(digits + "=" * (-len(digits) % 4), validate=True)
+    except ValueError:
+        raise Unreadable("is not base64") from None
+
+
+def pem(content: bytes | str) -> bytes:
+    """The PEM blocks in their standard form, without the text around them."""
+    blocks = []
+    for label, body in _BLOCK.findall(text(content, "replace")):
+        if "ENCRYPTED" in label or "Proc-Type:" in body:  # OpenSSL would ask for the passphrase on the terminal
+            raise Unreadable("is protected by a passphrase")
+        lines = re.findall(".{1,64}", base64.b64encode(from_base64(body)).decode())
+        blocks += [f"-----BEGIN {label}-----", *lines, f"-----END {label}-----"]
+    if not blocks:
+        raise Unreadable("is not in PEM format")
+    return "\n".join([*blocks, ""]).encode()

@@ -1,0 +1,135 @@
+"""The watcher: runs the start checks, then leads or stands by until SIGTERM.
+
+An expected error prints one sentence to standard error and exits with 1. An unreachable server is retried.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import gc
+import logging
+import resource
+import signal
+import socket
+import uuid
+
+from temporalio.client import Client
+from temporalio.service import RPCError
+
+from activities.clusters import BadKubeconfig, connect_management
+from watcher import metrics
+from watcher.checks import CannotStart, check_cluster
+from watcher.engine import Engine
+from watcher.health import Health, serve
+from watcher.leader import Leader
+from watcher.settings import WatcherSettings
+from watcher.signals import TemporalSignaller
+from watcher.workqueue import Rates
+from worker.telemetry import Telemetry, start
+from worker.temporal import TemporalUnusable, beside, check_search_attributes, connect, follow_credentials
+from workflows.reconcile.kind import Registry
+
+_log = logging.getLogger("watcher")
+
+_END_SECONDS = 4.0
+
+
+async def _serve(settings: WatcherSettings, registry: Registry, telemetry: Telemetry) -> None:
+    """Runs until SIGTERM or SIGINT. If it cannot start, it raises one of the errors that `run` reports."""
+    stop = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    health = Health()
+    metrics.expose(health.snapshot)
+    server = await serve(settings.http_bind, health, telemetry.prometheus_text)
+    work = asyncio.ensure_future(_work(settings, registry, telemetry, health))
+    waiting = asyncio.ensure_future(stop.wait())
+    await asyncio.wait([work, waiting], return_when=asyncio.FIRST_COMPLETED)
+    health.phase = "stopping"
+    waiting.cancel()
+    if work.done():
+        work.result()
+        return
+    _log.info("stopping")
+    work.cancel()
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(_END_SECONDS):
+            await asyncio.wait([work])
+            await server.cleanup()
+
+
+async def _work(settings: WatcherSettings, registry: Registry, telemetry: Telemetry, health: Health) -> None:
+    identity = f"watcher@{socket.gethostname()}#{uuid.uuid4().hex[:8]}"
+    management = await connect_management(settings.kubeconfig)
+    health.phase = "waiting for the management cluster"
+    await check_cluster(management, settings, registry)
+    health.phase = "waiting for Temporal"
+    client = await connect(settings, identity=identity, runtime=telemetry.runtime)
+    await _check_search_attributes(client)
+    # Everything loaded so far is permanent. Scanning it in each full collection would delay the signals.
+    gc.collect()
+    gc.freeze()
+
+    signaller = TemporalSignaller(client, settings.task_queue)
+    rates = Rates(
+        per_second=settings.rings_per_second, concurrency=settings.ring_concurrency, cold=settings.cold_rings_per_second
+    )
+
+    async def lead() -> None:
+        engine = Engine(management, signaller, settings.clusters_namespace, registry, rates=rates)
+        health.engine = engine
+        try:
+            await engine.run()
+        finally:
+            health.engine = None
+
+    async with beside(follow_credentials(settings, client, signaller.use)):
+        if not settings.leader_election:
+            await lead()
+            return
+        # The Lease has its own client, so that a Retry-After for the lists does not end the leadership.
+        elections = await connect_management(settings.kubeconfig)
+        health.leader = leader = Leader(elections, settings.operator_namespace, identity)
+        try:
+            await leader.run(lead)
+        finally:
+            await leader.release()
+            await elections.close()
+
+
+async def _check_search_attributes(client: Client) -> None:
+    while True:
+        try:
+            await check_search_attributes(client)
+            return
+        except RPCError as error:
+            _log.warning("waiting for Temporal: %s", error.message)
+            await asyncio.sleep(5)
+
+
+def _raise_file_limit() -> None:
+    """Each watch holds a connection, and the usual soft limit is 1,024 open files."""
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with contextlib.suppress(ValueError, OSError):  # macOS refuses an unlimited number
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+
+
+def run(settings: WatcherSettings, registry: Registry) -> int:
+    """Runs the watcher and returns the exit code."""
+    _raise_file_limit()
+    telemetry = start(settings, "c5c3-watcher")
+    try:
+        asyncio.run(_serve(settings, registry, telemetry))
+    except (BadKubeconfig, CannotStart, TemporalUnusable) as error:
+        _log.error("cannot start: %s", error)
+        return 1
+    except OSError as error:
+        _log.error("cannot serve on %s: %s; set C5C3_HTTP_ADDRESS", settings.http_address, error.strerror or error)
+        return 1
+    except Exception:
+        _log.exception("the watcher failed; this is a defect")
+        return 1
+    finally:
+        telemetry.shutdown()
+    return 0

@@ -1,0 +1,178 @@
+"""The worker: runs the startup checks, then serves orders until it is stopped.
+
+/healthz responds from the start, and the most basic problem is reported first. SIGTERM lets running steps finish.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import logging
+import os
+import signal
+import socket
+import threading
+from collections.abc import Coroutine
+from contextlib import AsyncExitStack
+from typing import Any, TypeVar
+
+from temporalio.client import Client
+from temporalio.service import RPCError
+from temporalio.worker import Worker
+
+from activities.clusters import BadKubeconfig, Clusters, connect_management
+from activities.errors import ClusterError
+from activities.openbao import OpenBao
+from worker import assembly, health, telemetry, temporal, versions
+from worker.checks import CannotStart, check_cluster
+from worker.settings import WorkerSettings
+from workflows.reconcile.kind import Registry
+
+_log = logging.getLogger("worker")
+T = TypeVar("T")
+
+_AFTER_GRACE_SECONDS = 10
+"""Time after the grace period for cancelling steps and disconnecting from Temporal."""
+
+
+class _Stopped(Exception):
+    """A stop was requested during startup."""
+
+
+def run(settings: WorkerSettings, registry: Registry) -> int:
+    """Runs the worker and returns the exit code."""
+    return asyncio.run(_run(settings, registry))
+
+
+async def _run(settings: WorkerSettings, registry: Registry) -> int:
+    providers = telemetry.start(settings, "c5c3-worker")
+    stop = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    try:
+        await _serve(settings, registry, providers, stop)
+    except _Stopped:
+        _log.info("stop requested during startup")
+    except (CannotStart, BadKubeconfig, ClusterError, temporal.TemporalUnusable) as error:
+        _log.critical("%s", error)
+        return 1
+    except RPCError as error:
+        _log.critical("Temporal at %s stopped answering: %s", settings.temporal_address, error.message)
+        return 1
+    except Exception:
+        _log.critical("the worker failed", exc_info=True)
+        return 1
+    finally:
+        await asyncio.to_thread(providers.shutdown)
+    return 0
+
+
+async def _serve(
+    settings: WorkerSettings, registry: Registry, providers: telemetry.Telemetry, stop: asyncio.Event
+) -> None:
+    identity = f"worker@{socket.gethostname()}:{os.getpid()}"
+    readiness = _Readiness()
+    async with AsyncExitStack() as held:
+        try:
+            runner = await health.serve(settings.http_bind, readiness, providers.prometheus_text)
+        except OSError as error:
+            raise CannotStart(f"cannot listen on {settings.http_address} ({error}): set C5C3_HTTP_ADDRESS") from None
+        held.push_async_callback(runner.cleanup)
+
+        readiness.set_step("checking the management cluster")
+        clusters = Clusters(await connect_management(settings.kubeconfig), settings.clusters_namespace)
+        held.push_async_callback(clusters.close)
+        await _unless(stop, check_cluster(clusters.management, settings, registry))
+
+        readiness.set_step(f"waiting for Temporal at {settings.temporal_address}")
+        client = await _unless(stop, temporal.connect(settings, identity=identity, runtime=providers.runtime))
+        await _unless(stop, temporal.check_search_attributes(client))
+
+        openbao = OpenBao(settings.service_account_token_file)
+        worker = assembly.build(
+            client, settings, registry.workflows, assembly.activities_over(clusters, openbao, registry)
+        )
+        polling = health.Polling(worker, identity)
+
+        async def why_not_ready() -> str:
+            return clusters.management.refused or await polling.why_not_ready()
+
+        readiness.set_check(why_not_ready)
+        # Objects loaded so far are permanent. Scanning them in each full collection would delay every step.
+        gc.collect()
+        gc.freeze()
+        for watching in _watching(settings, client, worker):
+            await held.enter_async_context(temporal.beside(watching))
+        _log.info("serving orders from task queue %s as %s", settings.task_queue, identity)
+        await _until_stopped(worker, stop, settings.graceful_shutdown_seconds)
+
+
+def _watching(settings: WorkerSettings, client: Client, worker: Worker) -> list[Coroutine[Any, Any, None]]:
+    """The background tasks that run alongside the worker."""
+
+    def use(renewed: Client) -> None:
+        worker.client = renewed
+
+    watching = [temporal.follow_credentials(settings, client, use)]
+    if settings.deployment_name and settings.build_id:
+        watching.append(versions.follow(lambda: worker.client, settings.deployment_name, settings.build_id))
+    return watching
+
+
+async def _until_stopped(worker: Worker, stop: asyncio.Event, grace: int) -> None:
+    """Runs the worker until it fails or `stop` is set. Running steps then get `grace` seconds to finish."""
+    running = asyncio.create_task(worker.run())
+    stopped = asyncio.create_task(stop.wait())
+    try:
+        await asyncio.wait({running, stopped}, return_when=asyncio.FIRST_COMPLETED)
+        if not running.done():
+            _log.info("stop requested: running steps have %d s to finish", grace)
+            _exit_after(grace + _AFTER_GRACE_SECONDS)
+            await worker.shutdown()
+        await running
+        _log.info("stopped, no step is running")
+    finally:
+        stopped.cancel()
+
+
+def _exit_after(seconds: float) -> None:
+    """Starts a timer thread that ends the process, in case a step ignores its cancellation."""
+
+    def leave() -> None:
+        _log.critical("steps did not end within %g s: leaving without them, Temporal starts them again", seconds)
+        os._exit(1)
+
+    timer = threading.Timer(seconds, leave)
+    timer.daemon = True
+    timer.start()
+
+
+async def _unless(stop: asyncio.Event, doing: Coroutine[Any, Any, T]) -> T:
+    """Returns the result of `doing`, or raises _Stopped if `stop` is set first."""
+    task = asyncio.create_task(doing)
+    stopped = asyncio.create_task(stop.wait())
+    try:
+        await asyncio.wait({task, stopped}, return_when=asyncio.FIRST_COMPLETED)
+        if task.done():
+            return task.result()
+        raise _Stopped
+    finally:
+        stopped.cancel()
+        task.cancel()
+
+
+class _Readiness:
+    """The reason for not being ready: the current startup step, later the result of the readiness check."""
+
+    def __init__(self) -> None:
+        self._step = "starting"
+        self._check: health.Why | None = None
+
+    def set_step(self, step: str) -> None:
+        self._step = step
+
+    def set_check(self, check: health.Why) -> None:
+        self._check = check
+
+    async def __call__(self) -> str:
+        return await self._check() if self._check else self._step
