@@ -126,11 +126,14 @@ class Cluster:
         *,
         labels: Mapping[str, str | None] | None = None,
         name: str | None = None,
+        fields: Mapping[str, str] | None = None,
         metadata_only: bool = False,
     ) -> Object:
         """The whole list object: `metadata.resourceVersion` and `items`."""
         items: list[Object] = []
-        async for page in self.pages(kind, namespace, labels=labels, name=name, metadata_only=metadata_only):
+        async for page in self.pages(
+            kind, namespace, labels=labels, name=name, fields=fields, metadata_only=metadata_only
+        ):
             items += page["items"]
         return {**page, "items": items}
 
@@ -141,11 +144,14 @@ class Cluster:
         *,
         labels: Mapping[str, str | None] | None = None,
         name: str | None = None,
+        fields: Mapping[str, str] | None = None,
         metadata_only: bool = False,
     ) -> AsyncGenerator[Object]:
         """Like `list`, in pages of 500 objects. The last page's `metadata` has no `continue`."""
         query = {"limit": "500", **({"labelSelector": selector(labels)} if labels else {})}
-        query |= {"fieldSelector": f"metadata.name={name}"} if name else {}
+        if fields := {**(fields or {}), **({"metadata.name": name} if name else {})}:
+            escaped = {path: re.sub(r"[\\,=]", r"\\\g<0>", value) for path, value in fields.items()}
+            query["fieldSelector"] = selector(escaped)
         accept = _METADATA.format("PartialObjectMetadataList") if metadata_only else _WHOLE
         more: str | None = ""
         while more is not None:

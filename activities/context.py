@@ -14,6 +14,7 @@ from activities.projection import Projection
 from workflows.api.controlplane import ControlPlane
 from workflows.reconcile.child import Seen
 from workflows.reconcile.kind import OrderKind
+from workflows.reconcile.manifests import Manifests
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.steps import StepInput
 
@@ -54,6 +55,11 @@ class StepContext:
     @property
     def marks(self) -> Marks:
         return self.kind.marks(self.inputs.ref, self.inputs.order.uid)
+
+    @property
+    def children(self) -> Manifests:
+        """Builds the children in the plane's namespace, without owner references."""
+        return Manifests(self.marks, self.plane)
 
     @property
     def log(self) -> dict[str, str]:

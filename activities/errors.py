@@ -129,6 +129,16 @@ def with_status(**fields: Any) -> Iterator[None]:
         raise
 
 
+@contextmanager
+def doing(purpose: str) -> Iterator[None]:
+    """Puts the purpose, if any, before the text of a `ClusterError` raised in the block."""
+    try:
+        yield
+    except ClusterError as error:
+        error.args = (f"{purpose}: {error}",) if purpose else error.args
+        raise
+
+
 def another_attempt(error: ClusterError) -> bool:
     """True if the error is transient and this is not the activity's last attempt."""
     return error.passing and activity.info().attempt < RETRY.maximum_attempts

@@ -7,32 +7,39 @@ from __future__ import annotations
 
 import logging
 from base64 import b64decode
-from datetime import UTC, datetime
 
 from temporalio.exceptions import ApplicationError
 
-from activities import stores
+from activities import credentials, stores
 from activities.cluster import Object
 from activities.context import StepContext
+from activities.delivery import Values, read_value, store_fault, with_password
 from activities.errors import ClusterError
-from activities.keystonecontext import Block, Decide, RegistrationContext, with_password
+from activities.keystonecontext import Block, Decide, RegistrationContext
 from activities.projection import Projection
-from workflows.api.kinds import EVENT, KEYSTONE_SERVICE, KORC_USER, SECRET, SECRET_STORE, STORE_KINDS
+from workflows.api.kinds import (
+    KORC_APPLICATION_CREDENTIAL,
+    KORC_USER,
+    SECRET,
+    STORE_KINDS,
+)
 from workflows.api.korc import KorcObject
-from workflows.api.meta import find, is_true
-from workflows.keystoneservice import delivery, manifests, preflight, reasons, sweep
-from workflows.keystoneservice.account import decide_account, generation_of, refusal
+from workflows.api.rotation import CredentialStatus
+from workflows.keystoneservice import delivery, manifests, preflight, reasons, rotation, sweep
+from workflows.keystoneservice.account import decide_account, refusal
 from workflows.keystoneservice.publish import Content, decide_publish
-from workflows.reconcile.child import Body, fingerprint, key
+from workflows.reconcile.backup import not_published
+from workflows.reconcile.child import Body, fingerprint
+from workflows.reconcile.clouds import CACERT
+from workflows.reconcile.generations import VALUE
+from workflows.reconcile.passwords import GENERATION, STEM, generation_of
 from workflows.reconcile.removal import held_pushes
 from workflows.reconcile.verdict import Decision, false
 
 _log = logging.getLogger(__name__)
 
-RECORDER = "keystoneservice-controller"
-"""The source component of the Kubernetes Event. It matches the reference operator's."""
 _PER_ROLE = (manifests.role_import, manifests.assignment)
-_KORCS = tuple(kind for kind in sweep.KINDS["account"] if kind != sweep.SECRETS)
+_KORCS = (KORC_APPLICATION_CREDENTIAL.kind, *(kind for kind in sweep.KINDS["account"] if kind != sweep.SECRETS))
 _UNDECLARED = (*_KORCS, *sweep.BESIDE_THE_ORDER, sweep.SECRETS)
 _SWEPT = (sweep.SECRETS, *_KORCS)
 """The kinds to sweep while an account is declared.
@@ -42,22 +49,25 @@ The only Secrets swept are a replaced user's passwords. They come first, so they
 
 
 async def nudge_account(shared: StepContext, generation: int) -> None:
-    """Requests the next password by emptying the User's annotation, as an operator would by hand.
+    """Requests the next credential. For a password it empties the User's annotation, as an operator would by hand.
 
     Does nothing unless the User is at `generation`, so a repeated request rotates only once.
     """
     ctx = RegistrationContext.of(shared)
+    if not ctx.account.delivers_password:
+        await credentials.request_credential(ctx, generation)
+        return
     namespace = ctx.plane.namespace
     name = manifests.user(ctx.reg, ctx.account, 1, None)["metadata"]["name"]
     raw = await ctx.management.get(KORC_USER, namespace, name)
     live = KorcObject.model_validate(raw) if raw else None
     if live is None or not ctx.marks.own(live.metadata):
         raise ApplicationError("the account has no user yet", type="NoUser", non_retryable=True)
-    if generation_of(live) != generation or live.metadata.annotations.get(manifests.GENERATION) == "":
+    if generation_of(live) != generation or live.metadata.annotations.get(GENERATION) == "":
         return
     if ctx.guard is not None:
         await ctx.guard.check()
-    mark = {"resourceVersion": live.metadata.resource_version, "annotations": {manifests.GENERATION: ""}}
+    mark = {"resourceVersion": live.metadata.resource_version, "annotations": {GENERATION: ""}}
     await ctx.management.patch(KORC_USER, namespace, name, {"metadata": mark})
     _log.info("asked for the next password", extra=ctx.log)
 
@@ -72,10 +82,7 @@ async def provision_account(shared: StepContext) -> Decision:
         return await _sweep(ctx, refused)
     async with ctx.projection(fill=with_password) as projection:
         decide, block = await _read(ctx, projection)
-        try:
-            decision = await ctx.ask(projection, decide)
-        finally:
-            await _record_deferred(ctx, projection)
+        decision = await ctx.ask(projection, decide)
         await ctx.release_former_claims(block, projection, decision)
     unchanged = (decision.fields.get("account") or {}).get("passwordGeneration") == ctx.status.password_generation
     if ctx.guard is not None and unchanged and preflight.failed(ctx.reg, projection.seen) and ctx.spec.account:
@@ -115,27 +122,13 @@ async def _refused(ctx: RegistrationContext) -> Decision | None:
 
 async def _store(ctx: RegistrationContext) -> Decision | None:
     """Requires a ready store in the order's namespace, so that an outage shows at once and not an hour later."""
-    ref = ctx.plane.store_ref
-    kind = STORE_KINDS.get(ref["kind"])
-    if kind is None:
-        message = f"ControlPlane {ctx.plane.key} names a store of kind {ref['kind']!r}, which is none."
-        return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, message))
-    namespace = ctx.inputs.ref.namespace if kind is SECRET_STORE else None
-    raw = await ctx.management.get(kind, namespace, ref["name"])
-    store = KorcObject.model_validate(raw) if raw else None
-    conditions = store.status.conditions if store else ()
-    going = store is not None and store.deleting
-    if is_true(conditions, "Ready") and not going:
+    if not (fault := await store_fault(ctx, ctx.inputs.ref.namespace)):
         return None
-    ready = find(conditions, "Ready")
-    words = f"External Secrets: {ready.reason}: {ready.message}" if ready else "External Secrets has not said so"
-    where = f"{ref['kind']} {namespace}/{ref['name']}" if namespace else f"{ref['kind']} {ref['name']}"
-    message = f"{where} is not ready ({words})." if raw else f"{where} does not exist."
-    if going:  # External Secrets silently skips a terminating store and leaves its status unchanged
-        message = f"{where} is being deleted; orders that push through it hold it."
+    if ctx.plane.store_ref["kind"] not in STORE_KINDS:
+        return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, fault))
     status = ctx.status.model_copy(update={"secret_name": delivery.consumer_name(ctx.inputs.ref)})
-    fields = {"account": status.model_dump(mode="json", by_alias=True, exclude_none=True)}
-    return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.STORE_NOT_READY, message), fields=fields)
+    verdict = false(reasons.ACCOUNT_READY, reasons.STORE_NOT_READY, fault)
+    return Decision(verdict=verdict, fields={"account": status.serialized()})
 
 
 async def _read(ctx: RegistrationContext, projection: Projection) -> tuple[Decide, Block]:
@@ -165,39 +158,44 @@ async def _read(ctx: RegistrationContext, projection: Projection) -> tuple[Decid
         live = projection.seen.of(user)
         current = delivery.password_secret(reg, generation_of(live) if live else 1)
         await projection.get(*([] if projection.seen.of(current) else [current]))
-        if live is not None and live.metadata.annotations.get(manifests.GENERATION) == "":
+        if live is not None and (
+            live.metadata.annotations.get(GENERATION) == ""
+            or rotation.due(reg, account, ctx.status, live, projection.seen.now)
+        ):
             await projection.get(*preflight.objects(reg, generation_of(live)))
     removal, status = ctx.removal(_UNDECLARED if account is None else _SWEPT, block, lost), ctx.status
     return lambda seen: decide_account(reg, account, status, seen, removal(seen), block.replaced(seen).was), block
 
 
-async def _record_deferred(ctx: RegistrationContext, projection: Projection) -> None:
-    """Emits the Event about scheduled rotation. It is tied to the User's creation, so it occurs at most once."""
-    account, order = ctx.spec.account, ctx.inputs.ref
-    if account is None or not account.scheduled:
-        return
-    user = manifests.user(ctx.reg, account, 1, None)["metadata"]
-    if key("User", user["namespace"], user["name"]) not in projection.created:
-        return
-    now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    about = {"apiVersion": KEYSTONE_SERVICE.api_version, "kind": KEYSTONE_SERVICE.kind, "name": order.name,
-             "namespace": order.namespace, "uid": ctx.inputs.order.uid}  # fmt: skip
-    event = {
-        "metadata": {"generateName": f"{order.name}.", "namespace": order.namespace},
-        "involvedObject": about,
-        "type": "Normal",
-        "reason": reasons.SCHEDULED_ROTATION_DEFERRED,
-        "message": "rotation.mode Scheduled is accepted, but passwords are not rotated on a schedule yet.",
-        "source": {"component": RECORDER},
-        "reportingComponent": RECORDER,
-        "firstTimestamp": now,
-        "lastTimestamp": now,
-        "count": 1,
-    }
-    try:
-        await ctx.management.create(EVENT, event)
-    except ClusterError as error:
-        _log.warning("the event could not be written: %s", error, extra={"order": order.workflow_id})
+async def provision_account_credential(shared: StepContext) -> Decision:
+    """Keeps the account's application credentials, or retires them once the order delivers the password again."""
+    ctx = RegistrationContext.of(shared)
+    series = rotation.series(ctx.reg, ctx.account, ctx.status)
+    status = ctx.status.application_credential or CredentialStatus()
+    if ctx.account.delivers_password:
+        decision = await credentials.retire(ctx, series, status, rotation.REPORTING)
+    elif isinstance(login := await _login(ctx), str):
+        return _wait(login)
+    else:
+        decision = await credentials.provision(ctx, series, status, login, rotation.REPORTING)
+    reported = CredentialStatus.model_validate(decision.fields) if decision.fields else None
+    account = ctx.status.model_copy(update={"application_credential": reported})
+    return decision.model_copy(update={"fields": {"account": account.serialized()}})
+
+
+async def _login(ctx: RegistrationContext) -> Values | str:
+    """The values of the login with which K-ORC makes application credentials, or the obstacle."""
+    if not (ctx.account.roles or ctx.account.adopt):
+        return "An application credential needs a role on its project: add one to spec.account.roles."
+    if not ctx.plane.service_auth_url:
+        return not_published(ctx.plane.key, ctx.inputs.ref.location)
+    if not (password := await _password(ctx)):
+        return "The account's password cannot be read, and K-ORC needs it to make application credentials."
+    return await credentials.login(ctx, delivery.clouds_yaml(ctx.reg, ctx.account, password).decode())
+
+
+def _wait(message: str) -> Decision:
+    return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message))
 
 
 # -- delivery -----------------------------------------------------------------------------------------------
@@ -207,6 +205,8 @@ async def publish_account(shared: StepContext) -> Decision:
     """Pushes the password to OpenBao, and waits until the delivered Secret has it."""
     ctx = RegistrationContext.of(shared)
     source = await _source(ctx)
+    if source is None and not ctx.account.delivers_password:
+        return _wait("The secret of the application credential is lost; the next generation is delivered.")
 
     def fill(body: Object) -> Object:
         return {**body, "data": source["data"]} if source is not None and body["kind"] == "Secret" else body
@@ -218,17 +218,17 @@ async def publish_account(shared: StepContext) -> Decision:
 
 
 async def _source(ctx: RegistrationContext) -> Object | None:
-    """The desired source Secret, or None if the password or its Secret is missing."""
-    name = delivery.password_name(ctx.inputs.ref, ctx.status.password_generation or 1)
-    raw = await ctx.management.get(SECRET, ctx.plane.namespace, name)
-    if raw is None or not ctx.marks.own(KorcObject.model_validate({"metadata": raw["metadata"]}).metadata):
-        return None
-    value = b64decode((raw.get("data") or {}).get("password") or "")
-    try:
-        password = value.decode()
-    except UnicodeDecodeError:
-        return None  # not our password, and unusable in clouds.yaml; the error would leak its bytes
-    return delivery.source(ctx.reg, ctx.account, password, await _authority(ctx)) if password else None
+    """The desired source Secret, or None if the password or the credential's secret is missing."""
+    if ctx.account.delivers_password:
+        secret, id_ = await _password(ctx), ""
+    else:
+        live = ctx.status.application_credential or CredentialStatus()
+        secret, id_ = await read_value(ctx, ctx.children, f"{VALUE}{live.generation}", "value"), live.id or ""
+    return delivery.source(ctx.reg, ctx.account, secret, await _authority(ctx), id_) if secret else None
+
+
+async def _password(ctx: RegistrationContext) -> str:
+    return await read_value(ctx, ctx.children, f"{STEM}{ctx.status.password_generation or 1}", "password")
 
 
 async def _authority(ctx: RegistrationContext) -> str:
@@ -237,7 +237,7 @@ async def _authority(ctx: RegistrationContext) -> str:
     raw = await ctx.management.get(SECRET, plane.namespace, plane.cred_ref["secretName"])
     if raw is None:
         raw = await ctx.management.get(SECRET, order.namespace, delivery.source_name(order))
-    return b64decode(((raw or {}).get("data") or {}).get(delivery.CACERT) or "").decode(errors="replace")
+    return b64decode(((raw or {}).get("data") or {}).get(CACERT) or "").decode(errors="replace")
 
 
 async def _delivered(ctx: RegistrationContext, projection: Projection, source: Object | None) -> Decide:
@@ -247,7 +247,12 @@ async def _delivered(ctx: RegistrationContext, projection: Projection, source: O
         return lambda seen: decide_publish(reg, generation, None, seen)
     values = {name: b64decode(value) for name, value in source["data"].items()}
     fingerprints = {name: fingerprint(value) for name, value in values.items()}
-    digest = delivery.digest(values["clouds.yaml"], values.get(delivery.CACERT, b""))
-    content = Content(digest=digest, source=fingerprints, expires=ctx.status.password_expires_at)
+    digest = delivery.digest(values["clouds.yaml"], values.get(CACERT, b""))
+    content = Content(
+        digest=digest,
+        source=fingerprints,
+        expires=ctx.status.password_expires_at,
+        rotates=ctx.status.next_password_rotation,
+    )
     await projection.get(*ctx.delivery_objects(), source, delivery.consumer(reg.order))
     return lambda seen: decide_publish(reg, generation, content, seen)

@@ -6,12 +6,12 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from activities import claims, passwords
-from activities.cluster import Object
+from activities import claims
 from activities.context import StepContext
 from activities.errors import Failure
 from activities.projection import Projection
 from workflows.api.keystoneservice import Account, AccountStatus, KeystoneServiceSpec
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL
 from workflows.keystoneservice import delivery, gates, identity, sweep
 from workflows.keystoneservice.identity import Replaced
 from workflows.keystoneservice.manifests import Registration
@@ -53,7 +53,7 @@ class RegistrationContext(StepContext):
         order = self.inputs.order
         return Registration(
             order=self.inputs.ref, uid=order.uid, namespace_uid=order.namespace_uid, plane=self.plane,
-            inherited=order.inherited,
+            inherited=order.inherited, paused=bool(order.paused),
         )  # fmt: skip
 
     @cached_property
@@ -103,6 +103,8 @@ class RegistrationContext(StepContext):
                 return Block(block)
         if not believed:
             await projection.list(self.plane.namespace, sweep.KINDS[block], contents=True)
+            if identity.may_have_credentials(self.inputs, projection.seen):
+                await projection.list(self.plane.namespace, (KORC_APPLICATION_CREDENTIAL.kind,))
         missing = [body for body in wanted if projection.seen.of(body) is None]
         await projection.get(*([] if believed else missing))
         asked = [probe for child in wanted if (probe := _probe_of(child, probes, projection.seen)) is not None]
@@ -142,7 +144,9 @@ class RegistrationContext(StepContext):
             def stays(name: str) -> bool:
                 if name in gone:
                     return False
-                return keeps(name) or (spec.account is not None and name == bound(seen))
+                if keeps(name) or (spec.account is not None and name == bound(seen)):
+                    return True
+                return not gone and sweep.shares_row(name, self.children, spec.catalog, seen)
 
             return decide_removal(kinds, self.marks, self.inputs.plane, seen, stays, self.inputs.order.deleted, lost)
 
@@ -190,8 +194,3 @@ def _probe_of(child: Body, probes: Mapping[str, Body], seen: Seen) -> Body | Non
     """The child's probe, if the child is missing or K-ORC has not reported its id."""
     live = seen.of(child)
     return probes.get(child["metadata"]["name"]) if live is None or not live.status.id else None
-
-
-def with_password(body: Object) -> Object:
-    """Adds a new password to a Secret's body just before the write."""
-    return {**body, "data": delivery.password_data(passwords.new())} if body["kind"] == "Secret" else body

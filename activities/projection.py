@@ -21,7 +21,7 @@ from temporalio.exceptions import ApplicationError
 
 from activities import claims, slots
 from activities.cluster import INITIAL_EVENTS_END, Cluster, Object
-from activities.errors import ChangedBack, ClusterError, Conflict, NotServed
+from activities.errors import ChangedBack, ClusterError, Conflict, NotServed, doing
 from activities.guard import WriteGuard
 from activities.watches import Event
 from workflows.api.kinds import KINDS, Kind
@@ -245,6 +245,12 @@ class Projection:
             await side_by_side(*map(self._act, alike))
 
     async def _act(self, write: Write) -> None:
+        with doing(write.doing):
+            await self._perform(write)
+        if write.log:
+            self._log_write(write.log, write.kind, write.namespace, write.name)
+
+    async def _perform(self, write: Write) -> None:
         await self._write_guard().check()
         kind, live = self._resources[write.kind], self._children.get(key(write.kind, write.namespace, write.name))
         match write.act:

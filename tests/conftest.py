@@ -24,14 +24,14 @@ from temporalio.testing import WorkflowEnvironment
 
 from deploy.local import stack
 from deploy.local.part import Stack
-from tests.e2e.fixtures import place, real_stack, register, whole_again
+from tests.e2e.fixtures import place, real_stack, register, tenants, whole_again
 from tests.product import Product, alone, over
 from tests.world import World, made
 from worker import telemetry
 from worker.settings import ConnectionSettings
 from workflows.reconcile.search import ALL
 
-__all__ = ["place", "real_stack", "register", "whole_again"]  # fixtures that are defined elsewhere
+__all__ = ["place", "real_stack", "register", "tenants", "whole_again"]  # fixtures that are defined elsewhere
 
 API_PARTS = ("crds", "operator", "controllers-management", "controllers-target", "temporal")
 

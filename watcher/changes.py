@@ -11,9 +11,8 @@ import json
 from typing import Any
 
 from activities.cluster import Object
-from workflows.keystoneservice.manifests import GENERATION
 from workflows.reconcile import korc
-from workflows.reconcile.kind import Reference
+from workflows.reconcile.passwords import GENERATION
 from workflows.reconcile.resource import KEYSTONE_ID
 from workflows.reconcile.times import seconds
 
@@ -132,12 +131,6 @@ def written(found: Object) -> object:
         desired = {**spec, "refreshInterval": every}
     marks = [meta.get(field) for field in ("labels", "annotations", "ownerReferences")]
     return [meta.get("uid"), desired, marks]
-
-
-def reference(declared: Reference, found: Object) -> object:
-    """An object that refers to an order: its uid and its target. It holds the target while it is terminating, too."""
-    spec = found.get("spec")
-    return [_meta(found).get("uid"), declared.source_key(spec if isinstance(spec, dict) else {})]
 
 
 def registration(found: Object) -> object:

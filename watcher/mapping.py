@@ -14,7 +14,7 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.mariadbdatabase.delivery import ca_secret
-from workflows.reconcile.kind import Keeps, Reference
+from workflows.reconcile.kind import Keeps
 from workflows.reconcile.naming import order_named
 from workflows.reconcile.order import OrderRef, finalizer
 
@@ -148,17 +148,6 @@ def by_owner(kind: Kind) -> Mapping:
     return orders
 
 
-def by_name_in_spec(reference: Reference) -> Mapping:
-    """An object that refers to an order concerns the order of that name in its own namespace and cluster."""
-
-    def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
-        (name,) = reference.source_key(found.get("spec") or {})
-        if name:
-            yield OrderRef(kind=reference.target.kind, cluster=cluster, namespace=_namespace(found), name=name)
-
-    return orders
-
-
 def by_plane(_: str, found: Object, index: Index) -> Iterable[OrderRef]:
     """A plane concerns every order that names it, wherever the order lives."""
     return index.of_plane((_namespace(found), found["metadata"]["name"]))
@@ -187,6 +176,8 @@ def references_of(found: Object) -> frozenset[Dependency]:
         (store["kind"], "", where, store["name"]),
         (SECRET.kind, "", plane.namespace, plane.cred_ref["secretName"]),
     }
+    if bundle := plane.keystone_bundle[1].name:
+        named.add((SECRET.kind, "", plane.namespace, bundle))
     if authority := ca_secret(plane):
         named.add((SECRET.kind, plane.keystone_cluster, plane.keystone_namespace, authority))
     return frozenset(named)

@@ -40,7 +40,7 @@ class References:
         if now:
             self._ends[ref] = now
         opposite = (end._replace(is_target=not end.is_target) for end, _ in before ^ now)
-        return {other for end in opposite for other in self._orders.get(end, ())}
+        return {other for end in opposite for other in self._orders.get(end, ())} - {ref}
 
     def _ends_of(self, ref: OrderRef, found: Object) -> Iterator[tuple[_End, bytes]]:
         spec, place = found.get("spec") or {}, (ref.cluster, ref.namespace)

@@ -29,7 +29,7 @@ _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]
 
 
 def sources_of(registry: Registry) -> tuple[Source, ...]:
-    """Orders, planes, secret stores, children, and the unserved kinds that hold deletions."""
+    """Orders, planes, secret stores and children."""
     children = dict.fromkeys(each.resource for kind in registry for each in kind.children)
     return (
         *map(_orders, registry),
@@ -39,10 +39,6 @@ def sources_of(registry: Registry) -> tuple[Source, ...]:
             for store in kinds.STORE_KINDS.values()
         ),
         *(_children(registry, resource) for resource in children),
-        *(
-            Source(each.source, partial(changes.reference, each), mapping.by_name_in_spec(each), on_targets=True)
-            for each in registry.unserved
-        ),
     )
 
 

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from activities.cluster import Object
 from watcher import changes, metrics
-from workflows.reconcile import gates, korc, steps
+from workflows.reconcile import backup, gates, korc, membership, steps
 from workflows.reconcile.conditions import ALL_READY, NOT_ALL_READY
 from workflows.reconcile.kind import Registry
 from workflows.reconcile.order import OrderRef
@@ -27,7 +27,7 @@ OTHER = "Other"
 
 def reasons_of(registry: Registry) -> frozenset[str]:
     """Every value of the metrics' label `reason`, except `OTHER`."""
-    modules = (gates, *(kind.reasons for kind in registry))
+    modules = (gates, backup, membership, *(kind.reasons for kind in registry))
     declared = (
         value for each in modules for name, value in vars(each).items() if name.isupper() and isinstance(value, str)
     )

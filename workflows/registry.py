@@ -1,14 +1,18 @@
 """The kinds that c5c3-orders serves. Worker, watcher and command line receive this registry as an argument."""
 
-from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT
-from workflows.keystoneproject.reasons import REFERENCED_BY_ASSIGNMENTS, REFERENCED_BY_CREDENTIALS
+from workflows.keystoneapplicationcredential.teardown import KeystoneApplicationCredentialTeardown
+from workflows.keystoneapplicationcredential.workflow import KeystoneApplicationCredential
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.keystoneproject.workflow import KeystoneProject
+from workflows.keystoneroleassignment.teardown import KeystoneRoleAssignmentTeardown
+from workflows.keystoneroleassignment.workflow import KeystoneRoleAssignment
 from workflows.keystoneservice.teardown import KeystoneServiceTeardown
 from workflows.keystoneservice.workflow import KeystoneService
+from workflows.keystoneuser.teardown import KeystoneUserTeardown
+from workflows.keystoneuser.workflow import KeystoneUser
 from workflows.mariadbdatabase.teardown import MariaDBDatabaseTeardown
 from workflows.mariadbdatabase.workflow import MariaDBDatabase
-from workflows.reconcile.kind import Reference, Registry
+from workflows.reconcile.kind import Registry
 
 REGISTRY = Registry(
     KeystoneProject,
@@ -17,10 +21,10 @@ REGISTRY = Registry(
     KeystoneServiceTeardown,
     MariaDBDatabase,
     MariaDBDatabaseTeardown,
-    unserved=(
-        Reference(KEYSTONE_ROLE_ASSIGNMENT, ("projectRef",), KEYSTONE_PROJECT, REFERENCED_BY_ASSIGNMENTS, "project"),
-        Reference(
-            KEYSTONE_APPLICATION_CREDENTIAL, ("projectRef",), KEYSTONE_PROJECT, REFERENCED_BY_CREDENTIALS, "project"
-        ),
-    ),
+    KeystoneUser,
+    KeystoneUserTeardown,
+    KeystoneRoleAssignment,
+    KeystoneRoleAssignmentTeardown,
+    KeystoneApplicationCredential,
+    KeystoneApplicationCredentialTeardown,
 )

@@ -111,10 +111,13 @@ class KeystoneAPI:
     async def login_with(self, clouds: str, cloud: str = "admin") -> Object | None:
         """Like `login`, with a delivered clouds.yaml whose Service address is mapped to this machine."""
         auth = yaml.safe_load(clouds)["clouds"][cloud]["auth"]
-        user_domain, project_domain = ({"name": auth[f"{owner}_domain_name"]} for owner in ("user", "project"))
-        account = {"name": auth["username"], "domain": user_domain, "password": auth["password"]}
-        project = {"name": auth["project_name"], "domain": project_domain}
-        return await self._login(account, project, reachable(self._stack, auth["auth_url"]).rstrip("/"))
+        url = reachable(self._stack, auth["auth_url"]).rstrip("/")
+        if "application_credential_id" in auth:
+            credential = {"id": auth["application_credential_id"], "secret": auth["application_credential_secret"]}
+            return await self._login(credential, None, url)
+        account = {"name": auth["username"], "domain": {"name": auth["user_domain_name"]}, "password": auth["password"]}
+        project = {"name": auth.get("project_name"), "domain": {"name": auth.get("project_domain_name")}}
+        return await self._login(account, project if project["name"] else None, url)
 
     async def request(
         self, method: str, path: str, body: object = None, params: Mapping[str, str] | None = None
@@ -140,12 +143,13 @@ class KeystoneAPI:
         try:
             return (await self._authenticate(account, project, url))[1]
         except KeystoneError as error:
-            if error.status == 401:
+            if error.status in (401, 404):  # 404 for a deleted application credential
                 return None
             raise
 
     async def _authenticate(self, account: Object, project: Object | None, url: str) -> tuple[str, Object]:
-        auth: Object = {"identity": {"methods": ["password"], "password": {"user": account}}}
+        method = {"application_credential": account} if "secret" in account else {"password": {"user": account}}
+        auth: Object = {"identity": {"methods": list(method), **method}}
         if project is not None:
             auth["scope"] = {"project": project}
         headers, body = await self._send("POST", url, "/auth/tokens", {"auth": auth})

@@ -118,10 +118,6 @@ rules:
   - apiGroups: [generators.external-secrets.io]
     resources: [vaultdynamicsecrets]
     verbs: [get, list, watch, create, patch, delete]
-  # Account: ScheduledRotationDeferred, once per user made with that mode.
-  - apiGroups: [""]
-    resources: [events]
-    verbs: [create]
   # Claim, in the plane's namespace: one Lease per identity in Keystone, create only; get names the holder; teardown deletes all that carry the
   # order's labels at once; patch takes them off the claim of a schema that stays. In our own namespace: the watcher's Lease, and at the worker's start the reference operator's
   # (c5c3.openstack.c5c3.io): while that is renewed, we do not run.

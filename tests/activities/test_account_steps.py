@@ -23,6 +23,7 @@ from tests.world import retried, run, until
 from workflows.api.kinds import CONTROL_PLANE, EVENT, KINDS, PUSH_SECRET, SECRET, SECRET_STORE
 from workflows.keystoneservice import delivery, manifests
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.passwords import GENERATION
 from workflows.reconcile.steps import RotationRequest, StepInput
 
 pytestmark = pytest.mark.api
@@ -41,7 +42,7 @@ async def ordered(registered: Registered, **account: Any) -> OrderRef:
 async def nudge(registered: Registered, ref: OrderRef, value: str = "") -> Object:
     """Requests a new password as a user would."""
     hand, name = registered.hand(ref, "user")
-    mark = {"metadata": {"annotations": {manifests.GENERATION: value}}}
+    mark = {"metadata": {"annotations": {GENERATION: value}}}
     return await registered.admin.patch(hand.kind, registered.world.plane_ns, name, mark)
 
 
@@ -468,7 +469,7 @@ async def test_a_password_is_made_once_and_a_nudge_makes_one_new(registered: Reg
         await registered.reconcile_until_ready(ref)
     assert await delivered(registered, ref) == second
     hand, name = registered.hand(ref, "user")
-    assert (await hand.there(name))["metadata"]["annotations"][manifests.GENERATION] == "2"
+    assert (await hand.there(name))["metadata"]["annotations"][GENERATION] == "2"
     assert (await registered.status(ref))["account"]["lastPasswordRotation"] == rotated
 
 
@@ -514,11 +515,11 @@ async def test_a_wrong_mark_is_ignored_and_a_missing_one_written(registered: Reg
         assert [each.partition("/")[0] for each, _ in changed] == ["User"]
         hand, name = registered.hand(ref, "user")
         await registered.admin.patch(
-            hand.kind, registered.world.plane_ns, name, {"metadata": {"annotations": {manifests.GENERATION: None}}}
+            hand.kind, registered.world.plane_ns, name, {"metadata": {"annotations": {GENERATION: None}}}
         )
         await registered.reconcile(ref)
         await registered.reconcile_until_ready(ref)
-        assert (await hand.there(name))["metadata"]["annotations"][manifests.GENERATION] == "1"
+        assert (await hand.there(name))["metadata"]["annotations"][GENERATION] == "1"
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 1
 
 
@@ -551,7 +552,7 @@ async def test_the_nudge_of_a_person_at_the_workflow_is_one_generation_however_o
     await retried(registered.through(meddled).nudge_account, ask)
     hand, name = registered.hand(ref, "user")
     live = await hand.there(name)
-    assert live["metadata"]["annotations"][manifests.GENERATION] == ""
+    assert live["metadata"]["annotations"][GENERATION] == ""
     assert live["status"]["conditions"][0]["reason"] == "TransientError"
 
 

@@ -19,9 +19,9 @@ from tests.registered import CATALOG, Registered
 from tests.runner import Runner
 from tests.world import REGISTRATIONS, run
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, PUSH_SECRET, Kind
-from workflows.keystoneservice import manifests
 from workflows.keystoneservice.kind import KIND
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.passwords import GENERATION
 from workflows.reconcile.steps import State
 
 pytestmark = pytest.mark.api
@@ -291,7 +291,7 @@ async def test_a_served_order_that_is_paused_is_looked_at_and_not_repaired_nor_r
     ref = await registered.ready()
     await pause(registered, ref, where)
     hand, user = registered.hand(ref, "user")
-    mark = {"metadata": {"annotations": {manifests.GENERATION: ""}}}
+    mark = {"metadata": {"annotations": {GENERATION: ""}}}
     await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
     await registered.edit(ref, catalog={**CATALOG, "endpoints": CATALOG["endpoints"][:1]})
     _, external = await registered.delivery(ref)

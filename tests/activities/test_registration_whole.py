@@ -33,6 +33,7 @@ from workflows.api.kinds import (
 from workflows.keystoneservice import delivery, manifests, sweep
 from workflows.keystoneservice.kind import KIND
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.passwords import GENERATION
 
 pytestmark = pytest.mark.api
 
@@ -417,7 +418,7 @@ async def test_a_worker_that_dies_in_a_rotation_makes_one_generation_of_it(
     at, generation = 0, 1
     async with registered.playing():
         while True:
-            mark = {"metadata": {"annotations": {manifests.GENERATION: ""}}}
+            mark = {"metadata": {"annotations": {GENERATION: ""}}}
             await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
             died = await killed_at(registered, ref, at, moment)
             generation += 1
@@ -706,7 +707,7 @@ async def test_a_registration_of_the_reference_is_carried_on_with_no_write_but_t
     # Rotation and deletion work as for our own orders.
     async with registered.playing():
         hand, user = registered.hand(ref, "user")
-        mark = {"metadata": {"annotations": {manifests.GENERATION: ""}}}
+        mark = {"metadata": {"annotations": {GENERATION: ""}}}
         await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
         await registered.reconcile(ref)
         await registered.reconcile_until_ready(ref)
@@ -811,7 +812,7 @@ async def test_no_value_of_a_secret_is_in_any_answer_status_event_or_log(
             await reconcile()
             if turn == 1:
                 hand, user = registered.hand(ref, "user")
-                mark = {"metadata": {"annotations": {manifests.GENERATION: ""}}}
+                mark = {"metadata": {"annotations": {GENERATION: ""}}}
                 await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
                 await reconcile()
                 await registered.reconcile(ref)

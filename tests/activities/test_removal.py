@@ -20,8 +20,9 @@ from tests.meddled import Call, Meddled
 from tests.runner import Runner
 from tests.world import REGISTRATIONS, TARGET, World, retried, run, until
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
-from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject import manifests
 from workflows.keystoneproject.kind import KIND
+from workflows.reconcile import membership
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.steps import Removal
@@ -102,7 +103,7 @@ async def test_references_hold_the_deletion_assignments_first(world: World, clus
     removal = await remove(world, ref)
     (verdict,) = removal.held
     assert (verdict.type, verdict.status, verdict.requeue_after) == ("ProjectReady", False, 60)
-    assert verdict.reason == reasons.REFERENCED_BY_ASSIGNMENTS
+    assert verdict.reason == membership.REFERENCED_BY_ASSIGNMENTS
     assert "'a', 'b'" in verdict.message
     assert "'c'" not in verdict.message
     assert "'other'" not in verdict.message
@@ -119,7 +120,7 @@ async def test_references_hold_the_deletion_assignments_first(world: World, clus
     assert "'a'." in (await remove(world, ref)).held[0].message
     await home.patch(KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, "a", {"metadata": {"finalizers": None}})
     held = (await remove(world, ref)).held
-    assert [v.reason for v in held] == [reasons.REFERENCED_BY_CREDENTIALS]
+    assert [v.reason for v in held] == [membership.REFERENCED_BY_CREDENTIALS]
     assert "'key'" in held[0].message
     assert await world.children() == before
     live = await home.get(KEYSTONE_APPLICATION_CREDENTIAL, ref.namespace, "key")

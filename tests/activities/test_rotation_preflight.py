@@ -8,7 +8,8 @@ from activities import projection
 from tests.activities.test_account_steps import nudge, password
 from tests.registered import Registered
 from workflows.api.kinds import EXTERNAL_SECRET
-from workflows.keystoneservice import delivery, preflight
+from workflows.keystoneservice import delivery
+from workflows.reconcile.external_secrets import PREFLIGHT
 from workflows.reconcile.order import OrderRef
 
 pytestmark = [pytest.mark.api, pytest.mark.row("A12")]
@@ -30,9 +31,9 @@ async def backdate(registered: Registered, ref: OrderRef) -> None:
     """Moves the request and the last fetch into the past."""
     _, external = await registered.delivery(ref)
     assert external is not None
-    uid, generation, _, synced = external["metadata"]["annotations"][preflight.PREFLIGHT].split("/")
+    uid, generation, _, synced = external["metadata"]["annotations"][PREFLIGHT].split("/")
     where = EXTERNAL_SECRET, ref.namespace, delivery.consumer_name(ref)
-    annotations = {preflight.PREFLIGHT: f"{uid}/{generation}/0/{synced}"}
+    annotations = {PREFLIGHT: f"{uid}/{generation}/0/{synced}"}
     await registered.admin.patch(*where, {"metadata": {"annotations": annotations}})
     await registered.admin.patch(*where, {"status": {"refreshTime": "2020-01-01T00:00:00Z"}}, sub="status")
 

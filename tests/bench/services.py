@@ -7,6 +7,7 @@ import secrets
 from collections.abc import Mapping, Sequence
 
 from activities.cluster import Object
+from activities.delivery import with_values
 from tests.bench.desk import LABEL, NAMESPACE, Desk, Snapshot, available
 from workflows.api.keystoneservice import KeystoneServiceSpec
 from workflows.api.kinds import (
@@ -58,7 +59,7 @@ class ServiceDesk(Desk):
         account = self._declared(reg).account
         assert account is not None
         password = secrets.token_urlsafe(32)
-        kept = {**delivery.password_secret(reg, 1), "data": delivery.password_data(password)}
+        kept = with_values(delivery.password_secret(reg, 1), {"password": password})
         roles = [manifests.role_import(reg, role) for role in account.roles]
         await asyncio.gather(
             self.gated(manifests.project_probe(reg, account), manifests.project(reg, account), labels, sights),

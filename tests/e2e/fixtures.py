@@ -12,6 +12,7 @@ import asyncio
 import os
 import time
 from collections.abc import AsyncIterator, Callable
+from typing import Any
 
 import pytest
 import pytest_asyncio
@@ -25,6 +26,7 @@ from deploy.local.parts import keystone, mariadb, operator, temporal
 from tests.e2e.collector import collector
 from tests.e2e.services import Service
 from tests.e2e.stage import CP, Object, Order, Plane, Stage, unique
+from tests.e2e.tenants import Tenant, Tenants
 
 PARTS = (
     "controllers-management",
@@ -139,3 +141,17 @@ async def register(real_stack: Stage) -> AsyncIterator[Callable[..., Service]]:
     await asyncio.gather(*(service.gone(120) for service in made))
     left = [name for service in made for name in await service.objects()]
     assert left == []
+
+
+@pytest_asyncio.fixture
+async def tenants(real_stack: Stage) -> AsyncIterator[Tenants]:
+    """A factory of unplaced tenants. Placed orders are deleted afterwards and must leave nothing behind."""
+    made: list[Tenant] = []
+
+    def one(stem: str = "tenant", **where: Any) -> Tenant:
+        made.append(Tenant(real_stack, unique(stem), **where))
+        return made[-1]
+
+    yield one
+    await _mend(real_stack)
+    await asyncio.gather(*(each.remove() for each in made))

@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, Self, TypeVar
+from typing import Any, Self, TypeVar
 
 from temporalio.client import Client, WorkflowExecution, WorkflowHandle
 from temporalio.service import RPCError, RPCStatusCode
@@ -93,7 +93,7 @@ class Placed:
     cluster  as the stack calls it: "management" or "target"
     """
 
-    resource: ClassVar[str]
+    resource: str
     stage: Stage
     name: str
     namespace: str

@@ -24,7 +24,7 @@ from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
 from workflows.keystoneproject.workflow import KeystoneProject
-from workflows.reconcile import search, steps
+from workflows.reconcile import membership, search, steps
 from workflows.reconcile.run_state import RunState
 from workflows.reconcile.steps import Removal, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
@@ -151,7 +151,7 @@ async def test_other_finalizers_stay_and_the_teardown_is_not_done_twice(serve: S
 
 async def test_what_refers_to_the_order_holds_its_deletion_and_is_looked_at_every_minute(serve: Serve) -> None:
     world = World("referred-to")
-    reason = reasons.REFERENCED_BY_ASSIGNMENTS
+    reason = membership.REFERENCED_BY_ASSIGNMENTS
     held = Verdict(
         type=reasons.PROJECT_READY, status=False, reason=reason, message="Deletion waits: 'a'", requeue_after=60
     )

@@ -51,7 +51,7 @@ MANAGEMENT: dict[tuple[str, str, str, str], set[str]] = {
     ("coordination.k8s.io", "leases", "", ANY): {"get", "create", "deletecollection", "patch"},
     ("coordination.k8s.io", "leases", "", "c5c3-system"): {"get", "create", "update", "deletecollection", "patch"},
     ("", "secrets", "", ANY): KEPT,
-    ("", "events", "", ANY): {"create"},
+    ("", "events", "", ANY): set(),
     ("", "namespaces", "", ""): {"get"},
     ("", "serviceaccounts", "token", "c5c3-system"): set(),
     ("apiextensions.k8s.io", "customresourcedefinitions", "", ""): set(),

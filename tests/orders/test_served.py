@@ -12,6 +12,7 @@ from tests.product import Product
 from tests.world import TARGET, until
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
 from workflows.keystoneproject import reasons
+from workflows.reconcile import membership
 
 pytestmark = pytest.mark.api
 
@@ -102,7 +103,7 @@ async def test_a_held_deletion_goes_on_by_itself(product: Product) -> None:
         meta = {"name": "member", "namespace": ref.namespace}
         assignment = await world.admin.create(KEYSTONE_ROLE_ASSIGNMENT, {"metadata": meta, "spec": spec})
         await world.delete(ref)
-        live = await product.reads(ref, reasons.REFERENCED_BY_ASSIGNMENTS)
+        live = await product.reads(ref, membership.REFERENCED_BY_ASSIGNMENTS)
         assert "deletionTimestamp" in live["metadata"]
         assert await world.names() == [world.project_of(ref)]
         await world.admin.delete(KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, "member", assignment["metadata"]["uid"])

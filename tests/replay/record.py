@@ -35,7 +35,7 @@ from workflows.keystoneproject import reasons
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.keystoneservice import reasons as service_reasons
 from workflows.mariadbdatabase import reasons as database_reasons
-from workflows.reconcile import steps
+from workflows.reconcile import membership, steps
 from workflows.reconcile.run import MANY_SIGNALS
 from workflows.reconcile.run_state import RunState
 from workflows.reconcile.steps import Removal
@@ -114,7 +114,7 @@ async def is_deleted(flow: Flow) -> None:
     await flow.send_signal()
     await flow.idle(1)
     world.delete()
-    reason = reasons.REFERENCED_BY_ASSIGNMENTS
+    reason = membership.REFERENCED_BY_ASSIGNMENTS
     held = Verdict(
         type=reasons.PROJECT_READY, status=False, reason=reason, message="Deletion waits: 'a'", requeue_after=60
     )

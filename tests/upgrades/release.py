@@ -18,4 +18,4 @@ CHANGED: dict[str, tuple[type, type]] = {
 
 if __name__ == "__main__":
     kept = tuple(each for each in REGISTRY.workflows if each not in (KeystoneProject, KeystoneProjectTeardown))
-    program.main(registry=Registry(*CHANGED[os.environ["RELEASE"]], *kept, unserved=REGISTRY.unserved))
+    program.main(registry=Registry(*CHANGED[os.environ["RELEASE"]], *kept))

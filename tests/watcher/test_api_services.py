@@ -29,8 +29,9 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, KINDS, KORC_PROJECT, KORC_USER, PUSH_SECRET, SECRET
 from workflows.keystoneservice import delivery, sweep
 from workflows.keystoneservice.kind import KIND
-from workflows.keystoneservice.manifests import GENERATION, Registration, prefix
+from workflows.keystoneservice.manifests import Registration, prefix
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.passwords import GENERATION
 
 pytestmark = [pytest.mark.api, pytest.mark.row("S21")]
 RATES = Rates(fold=0.2, fold_child=0.2, hold=0, cold=200, first_pause=0.05, longest_pause=0.5)

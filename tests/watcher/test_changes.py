@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 import pytest
 
 from tests.watcher.objects import Object, child, naming, order, part, plane, ready, says, secret, service
 from watcher import changes
-from workflows.keystoneservice.manifests import GENERATION
-from workflows.registry import REGISTRY
+from workflows.reconcile.passwords import GENERATION
 
 FACTS: dict[str, Callable[[Object], object]] = {
     "order": changes.order,
@@ -21,7 +19,6 @@ FACTS: dict[str, Callable[[Object], object]] = {
     "user": changes.user,
     "delivery": changes.delivery,
     "secret": changes.secret,
-    "reference": partial(changes.reference, REGISTRY.unserved[0]),
 }
 MADE: dict[str, Object] = {
     "order": ready(order(labels={"a": "b"}, annotations={"c5c3.io/x": "1"}, finalizers=["f"])),

@@ -25,7 +25,8 @@ from workflows.api.kinds import (
 )
 from workflows.keystoneservice import delivery
 from workflows.keystoneservice.kind import KIND
-from workflows.keystoneservice.manifests import GENERATION, prefix, role_slug
+from workflows.keystoneservice.manifests import prefix, role_slug
+from workflows.reconcile.passwords import GENERATION
 from workflows.registry import REGISTRY
 
 KORC = (

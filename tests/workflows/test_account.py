@@ -13,10 +13,10 @@ from tests.workflows.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, c
 from workflows.api.keystoneservice import Account, AccountStatus
 from workflows.api.korc import KorcObject
 from workflows.keystoneservice import delivery, manifests
-from workflows.keystoneservice.account import decide_account, generation_of, refusal
-from workflows.keystoneservice.manifests import GENERATION
+from workflows.keystoneservice.account import decide_account, refusal
 from workflows.reconcile.child import key
 from workflows.reconcile.korc import UNLATCHED_AT
+from workflows.reconcile.passwords import GENERATION, MAYBE_RECORDED, generation_of
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import Act, Decision
 
@@ -279,7 +279,7 @@ def test_a_password_made_before_the_order_was_to_adopt_is_made_anew() -> None:
     live.claims[manifests.user_claim(live.reg, adopting)] = live.me
     (write,) = decided(live, adopting).do
     assert (write.act, write.exact) == (Act.APPLY, True)
-    assert write.body["metadata"]["annotations"] == {delivery.MAYBE_RECORDED: "true"}
+    assert write.body["metadata"]["annotations"] == {MAYBE_RECORDED: "true"}
 
 
 def test_no_password_follows_while_a_role_blocks() -> None:

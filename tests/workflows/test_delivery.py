@@ -11,7 +11,9 @@ import yaml
 from tests.workflows.test_registration import LABELS, P, account, order, registration
 from tests.workflows.things import plane
 from workflows.api.controlplane import ControlPlane
+from workflows.api.korc import KorcObject
 from workflows.keystoneservice import delivery
+from workflows.reconcile.passwords import generation_of
 
 PASSWORD = "aZ09_-aZ09_-aZ09_-aZ09_-aZ09_-aZ09_-aZ09_-a"
 KEY = "openstack/keystone/team-a/images/service-accounts/credentials"
@@ -68,7 +70,8 @@ def test_names_and_the_path_in_openbao() -> None:
     ],
 )
 def test_the_generation_is_read_off_the_name(name: str, generation: int | None) -> None:
-    assert delivery.generation_of(name) == generation
+    user = KorcObject.model_validate({"metadata": {"name": "u"}, "spec": {"resource": {"passwordRef": name}}})
+    assert generation_of(user) == (generation or 1)
 
 
 def test_a_password_is_kept_beside_the_user() -> None:

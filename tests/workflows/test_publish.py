@@ -184,7 +184,7 @@ def test_the_authority_of_keystone_is_delivered_and_renewed() -> None:
     decision = decided(live, private)
     waits(decision, (Act.APPLY, FETCH))
     assert decision.do[0].body["spec"]["data"][-1]["secretKey"] == "cacert"
-    live.put(delivery.external_secret(live.reg, TWO, "1-b", authority=True), READY)
+    live.put(delivery.external_secret(live.reg, TWO, "1-b", ("password", "clouds.yaml", "cacert")), READY)
     waits(decided(live, private))
     data = {key: private.source[key] for key in ("password", "clouds.yaml", "cacert")}
     live.put({"kind": "Secret", "metadata": {"name": "images-credentials", "namespace": "team-a"}}, data=data)
@@ -304,7 +304,7 @@ def test_a_strangers_secret_of_the_name_is_not_handed_to_external_secrets() -> N
     put_push(live)
     put_consumer(live, "theirs")
     message = says(decided(live), "ServiceAccountError")
-    assert "Secret team-a/images-credentials exists and was not created by this order" in message
+    assert "Secret team-a/images-credentials: it was not created by this order" in message
     meta = {"name": "images-credentials", "namespace": "team-a", "labels": {}}
     for kind, name in (("ExternalSecret", "images"), ("Deployment", "images-credentials")):
         live.put({"kind": "Secret", "metadata": {**meta, "ownerReferences": [{"kind": kind, "name": name}]}})

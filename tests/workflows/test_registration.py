@@ -351,8 +351,8 @@ def test_names_of_others_are_never_swept() -> None:
 
 def test_dependents_go_first() -> None:
     kinds = tuple(dict.fromkeys(each.resource.kind for each in KIND.children))
-    assert kinds == ("RoleAssignment", "Role", "Endpoint", "Service", "User", "Project", "Domain",
-                     "PushSecret", "ExternalSecret", "Secret")  # fmt: skip
+    assert kinds == ("ApplicationCredential", "RoleAssignment", "Role", "Endpoint", "Service", "User", "Project",
+                     "Domain", "PushSecret", "ExternalSecret", "Secret")  # fmt: skip
     for block_kinds in sweep.KINDS.values():
         assert list(block_kinds) == sorted(block_kinds, key=kinds.index)
-    assert {*sweep.KINDS["catalog"], *sweep.KINDS["account"]} == set(kinds) - set(sweep.BESIDE_THE_ORDER)
+    assert {*sweep.KINDS["catalog"], *sweep.KINDS["account"]} == set(kinds[1:]) - set(sweep.BESIDE_THE_ORDER)

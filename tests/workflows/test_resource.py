@@ -18,6 +18,7 @@ from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.account import decide_account
 from workflows.keystoneservice.catalog import decide_catalog
 from workflows.reconcile.child import Body, Seen, key
+from workflows.reconcile.passwords import GENERATION, MAYBE_RECORDED
 from workflows.reconcile.removal import decide_removal
 from workflows.reconcile.resource import KEYSTONE_ID
 from workflows.reconcile.verdict import Act, Decision
@@ -242,7 +243,7 @@ def test_a_user_whose_name_was_taken_meanwhile_goes_and_the_order_collides() -> 
 
 def test_a_user_of_another_id_gets_no_role_and_no_password() -> None:
     live = with_project_and_password()
-    put_user(live, id_="u-2", annotations={KEYSTONE_ID: "u-1", manifests.GENERATION: ""})
+    put_user(live, id_="u-2", annotations={KEYSTONE_ID: "u-1", GENERATION: ""})
     wanted = account("reader", create=True)
     decision = decide_account(live.reg, wanted, AccountStatus(), live.seen, NOTHING_SWEPT)
     assert decision.verdict.reason == "ServiceAccountCollision"
@@ -252,7 +253,7 @@ def test_a_user_of_another_id_gets_no_role_and_no_password() -> None:
 
 def test_an_order_that_adopts_has_the_name_from_the_beginning_and_tries_a_conflict_again() -> None:
     """K-ORC could not list while Keystone was down, so it tried to create the resource instead of adopting it."""
-    live = with_project_and_password(**{delivery.MAYBE_RECORDED: "true"})
+    live = with_project_and_password(**{MAYBE_RECORDED: "true"})
     live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
     create = next(write for write in account_of(live, adopt=True).do if write.kind == "User")
     assert create.body["spec"]["resource"]["name"] == "images"

@@ -18,7 +18,10 @@ from workflows.reconcile.child import key
 from workflows.reconcile.removal import Removing, decide_pushed, decide_removal, held_pushes
 from workflows.reconcile.verdict import Act
 
-KINDS = tuple(dict.fromkeys(each.resource.kind for each in KIND.children))
+KINDS = tuple(
+    dict.fromkeys(each.resource.kind for each in KIND.children if each.resource.kind != "ApplicationCredential")
+)
+"""The kinds of an account that delivers its password."""
 ENTRY, USER = FULL
 LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
 

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
-from pydantic import Field
+from typing import Any
+
+from pydantic import ConfigDict, Field, model_validator
 
 from workflows.api.meta import Condition, Meta, Model, is_true
+
+BUILT_IN_SERVICES = ("glance", "placement", "barbican", "neutron", "cinder", "nova")
+"""The services whose user and project `service-<name>` the plane creates itself, enabled or not."""
 
 
 class ControlPlaneRef(Model):
@@ -36,6 +41,12 @@ class SecretRef(Model):
     """Names a Secret. The caller chooses the key."""
 
     name: str = ""
+
+
+class SecretKeyRef(SecretRef):
+    """Names a key of a Secret."""
+
+    key: str = ""
 
 
 class DatabaseTls(Model):
@@ -77,6 +88,7 @@ class ExternalKeystone(Model):
 
     auth_url: str = Field("", alias="authURL")
     endpoint_type: str = "public"
+    ca_bundle_secret_ref: SecretKeyRef = SecretKeyRef()
 
 
 class KeystoneSpec(Model):
@@ -88,24 +100,37 @@ class KeystoneSpec(Model):
     target_cluster_ref: ClusterRef = ClusterRef()
     public_endpoint: str = ""
     gateway: Gateway = Gateway()
+    ca_bundle_secret_ref: SecretKeyRef = SecretKeyRef()
     database_credentials_mode: str = ""
     dedicated_backing_services: DedicatedServices = DedicatedServices()
 
 
-class Service(Model):
-    """A service other than Keystone. Only its namespace is read."""
-
-    namespace: NamespaceRef = NamespaceRef()
-
-
 class Services(Model):
-    """The plane's services, as far as gates and children read them."""
+    """The plane's services. Of any other than Keystone only the namespace is kept."""
+
+    model_config = ConfigDict(extra="allow")
 
     keystone: KeystoneSpec = KeystoneSpec()
-    horizon: Service = Service()
-    glance: Service = Service()
-    placement: Service = Service()
-    barbican: Service = Service()
+
+    @model_validator(mode="before")
+    @classmethod
+    def _only_namespaces(cls, raw: Any) -> Any:
+        if not isinstance(raw, dict):
+            return raw
+        kept = {}
+        for service, spec in raw.items():
+            match service, spec:
+                case "keystone", _:
+                    kept[service] = spec
+                case _, {"namespace": {"name": str(name)}} if name:
+                    kept[service] = {"namespace": {"name": name}}
+        return kept
+
+    @property
+    def namespaces(self) -> set[str]:
+        """The namespaces that services have to themselves."""
+        others = (spec["namespace"]["name"] for spec in (self.model_extra or {}).values())
+        return {self.keystone.namespace.name, *others} - {""}
 
 
 class CloudCredentialsRef(Model):
@@ -149,6 +174,7 @@ class NamespaceAssignment(Model):
 
     namespace: str
     target_cluster_ref: ClusterRef = ClusterRef()
+    allowed_roles: tuple[str, ...] = ()
 
 
 class ControlPlaneSpec(Model):
@@ -236,14 +262,27 @@ class ControlPlane(Model):
 
     @property
     def service_auth_url(self) -> str:
-        """Keystone's URL for services on the management cluster; empty if the spec provides no address."""
+        """Keystone's URL on the management cluster."""
+        return self.auth_url_from("")
+
+    def auth_url_from(self, cluster: str) -> str:
+        """Keystone's URL for clients on this cluster; empty if the spec provides no address."""
         keystone = self.spec.services.keystone
         if self.external:
             return self.auth_url
-        if not keystone.target_cluster_ref.name:
+        if cluster == self.keystone_cluster:
             return f"http://{self.metadata.name}-keystone.{self.keystone_namespace}.svc:5000/v3"
         routed = f"https://{keystone.gateway.hostname}/v3" if keystone.gateway.hostname else ""
         return keystone.public_endpoint or routed
+
+    @property
+    def keystone_bundle(self) -> tuple[str, SecretKeyRef]:
+        """The field that names the CA of an External or a placed Keystone, and its value."""
+        keystone = self.spec.services.keystone
+        if self.external:
+            return "spec.services.keystone.external.caBundleSecretRef", keystone.external.ca_bundle_secret_ref
+        ref = keystone.ca_bundle_secret_ref if self.keystone_cluster else SecretKeyRef()
+        return "spec.services.keystone.caBundleSecretRef", ref
 
     @property
     def service_interface(self) -> str:
@@ -321,18 +360,18 @@ class ControlPlane(Model):
         status = self.status.model_copy(update={"conditions": conditions})
         return self.model_copy(update={"metadata": meta, "status": status})
 
+    def assignment(self, namespace: str, cluster: str) -> NamespaceAssignment | None:
+        """The entry of `spec.namespaceAssignments` for exactly this namespace on exactly this cluster."""
+        entries = (entry for entry in self.spec.namespace_assignments if entry.namespace == namespace)
+        return next((entry for entry in entries if entry.target_cluster_ref.name == cluster), None)
+
     def assigns(self, namespace: str, cluster: str) -> bool:
-        """Whether `spec.namespaceAssignments` has an entry for exactly this namespace on exactly this cluster."""
-        entries = self.spec.namespace_assignments
-        return any(entry.namespace == namespace and entry.target_cluster_ref.name == cluster for entry in entries)
+        return self.assignment(namespace, cluster) is not None
 
     def registers(self, namespace: str) -> bool:
         """Whether services of this namespace may be registered: the plane's own, its services', or a listed one."""
-        services = self.spec.services
-        every = (services.keystone, services.horizon, services.glance, services.placement, services.barbican)
-        dedicated = {service.namespace.name for service in every if service.namespace.name}
         allowed = self.spec.korc.service_registrations.allowed_namespaces
-        return namespace == self.namespace or namespace in dedicated or namespace in allowed
+        return namespace == self.namespace or namespace in self.spec.services.namespaces or namespace in allowed
 
 
 PAUSED = "c5c3.io/paused"

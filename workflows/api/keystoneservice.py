@@ -5,10 +5,14 @@ Defaults are derived on every read. The stored object keeps omitted fields empty
 
 from __future__ import annotations
 
+from datetime import timedelta
+from typing import Any
+
 from pydantic import Field
 
 from workflows.api.controlplane import ControlPlane, ControlPlaneRef
 from workflows.api.meta import Model
+from workflows.api.rotation import CredentialStatus, Schedule, Time
 
 
 class Endpoint(Model):
@@ -38,8 +42,8 @@ class AccountProject(Model):
     create: bool = False
 
 
-class Rotation(Model):
-    """`mode` is Manual or Scheduled; the latter is accepted and does nothing yet."""
+class Rotation(Schedule):
+    """`mode` is Manual or Scheduled. Only the latter reads `interval`."""
 
     mode: str = "Manual"
 
@@ -53,10 +57,21 @@ class Account(Model):
     project: AccountProject
     roles: tuple[str, ...] = ()
     rotation: Rotation = Rotation()
+    credential_type: str = "Password"
 
     @property
-    def scheduled(self) -> bool:
-        return self.rotation.mode == "Scheduled"
+    def delivers_password(self) -> bool:
+        return self.credential_type == "Password"
+
+    @property
+    def schedule(self) -> Schedule:
+        """The schedule of the delivered credential."""
+        manual = Schedule(interval=timedelta(), grace_period=self.rotation.grace_period)
+        return self.rotation if self.rotation.mode == "Scheduled" else manual
+
+    @property
+    def password_schedule(self) -> Schedule:
+        return self.schedule if self.delivers_password else Schedule(interval=timedelta())
 
     def effective_user(self, metadata_name: str) -> str:
         """The user's name in Keystone: `userName`, or the order's own name."""
@@ -90,7 +105,7 @@ class CatalogStatus(Model):
 
 
 class AccountStatus(Model):
-    """`status.account`. Times stay strings, so that copying them causes no status change."""
+    """`status.account`."""
 
     secret_name: str = ""
     user_id: str = Field("", alias="userID")
@@ -98,3 +113,9 @@ class AccountStatus(Model):
     password_generation: int | None = None
     password_expires_at: str | None = None
     last_password_rotation: str | None = None
+    next_password_rotation: Time | None = None
+    scheduled_from: Time | None = None
+    application_credential: CredentialStatus | None = None
+
+    def serialized(self) -> dict[str, Any]:
+        return self.model_dump(mode="json", by_alias=True, exclude_none=True)

@@ -31,11 +31,15 @@ KEYSTONE_ROLE_ASSIGNMENT = Kind("c5c3.io", "v1alpha1", "keystoneroleassignments"
 KEYSTONE_APPLICATION_CREDENTIAL = Kind(
     "c5c3.io", "v1alpha1", "keystoneapplicationcredentials", "KeystoneApplicationCredential"
 )
+KEYSTONE_USER = Kind("c5c3.io", "v1alpha1", "keystoneusers", "KeystoneUser")
 KEYSTONE_SERVICE = Kind("c5c3.io", "v1alpha1", "keystoneservices", "KeystoneService")
 MARIADB_DATABASE = Kind("c5c3.io", "v1alpha1", "mariadbdatabases", "MariaDBDatabase")
 MARIADB = Kind("k8s.mariadb.com", "v1alpha1", "mariadbs", "MariaDB")
 DATABASE = Kind("k8s.mariadb.com", "v1alpha1", "databases", "Database")
 CERTIFICATE = Kind("cert-manager.io", "v1", "certificates", "Certificate")
+KORC_APPLICATION_CREDENTIAL = Kind(
+    "openstack.k-orc.cloud", "v1alpha1", "applicationcredentials", "ApplicationCredential"
+)
 KORC_DOMAIN = Kind("openstack.k-orc.cloud", "v1alpha1", "domains", "Domain")
 KORC_ENDPOINT = Kind("openstack.k-orc.cloud", "v1alpha1", "endpoints", "Endpoint")
 KORC_PROJECT = Kind("openstack.k-orc.cloud", "v1alpha1", "projects", "Project")
@@ -59,6 +63,7 @@ EVENT = Kind("", "v1", "events", "Event")
 KINDS: Mapping[str, Kind] = {
     kind.kind: kind
     for kind in (
+        KORC_APPLICATION_CREDENTIAL,
         KORC_DOMAIN,
         KORC_ENDPOINT,
         KORC_PROJECT,

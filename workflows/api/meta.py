@@ -17,6 +17,12 @@ class Model(BaseModel):
     )
 
 
+class NameRef(Model):
+    """Names another order in the same namespace."""
+
+    name: str
+
+
 class Condition(Model):
     """A metav1.Condition; External Secrets and others leave `observedGeneration` out."""
 

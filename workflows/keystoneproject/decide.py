@@ -7,18 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import BUILT_IN_SERVICES, ControlPlane
 from workflows.api.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
 from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile import gated, korc
 from workflows.reconcile.child import Body, Phase, Seen
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.states import blocked
 from workflows.reconcile.steps import StepInput
 from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
-
-RESERVED_SERVICES = ("glance", "placement", "barbican", "neutron", "cinder", "nova")
-"""Built-in services whose project `service-<name>` the plane creates itself, enabled or not."""
 
 _REASONS = {
     Phase.REFUSED: reasons.ERROR,
@@ -69,11 +67,7 @@ def decide(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decis
         status = KeystoneProjectStatus(project_id=live.status.id, project_name=name, domain_name=plane.admin_domain)
         verdict = Verdict(type=reasons.PROJECT_READY, status=True, reason=reasons.PROVISIONED, message=message)
         return Decision(verdict=verdict, do=state.do, fields=status.model_dump(by_alias=True))
-    waits = state.phase in (Phase.PROBING, Phase.WAITING)
-    outage = state.phase is Phase.FAILED and korc.temporary(state.child)
-    classified = korc.classify_wait(plane, [state.child]) if (waits or outage) and state.child else None
-    verdict = false(reasons.PROJECT_READY, *(classified or (_REASONS[state.phase], state.message)))
-    return Decision(verdict=verdict, do=state.do, stays=waits and classified is None)
+    return blocked(reasons.PROJECT_READY, plane, state, _REASONS).model_copy(update={"do": state.do})
 
 
 def _project(order: OrderRef, name: str, plane: ControlPlane) -> gated.Gated:
@@ -92,5 +86,5 @@ def _project(order: OrderRef, name: str, plane: ControlPlane) -> gated.Gated:
 
 
 def _reserved(plane: ControlPlane, name: str) -> bool:
-    taken = (plane.admin_project, *(f"service-{service}" for service in RESERVED_SERVICES))
+    taken = (plane.admin_project, *(f"service-{service}" for service in BUILT_IN_SERVICES))
     return keystone_name_key(name) in {keystone_name_key(each) for each in taken}

@@ -11,18 +11,21 @@ from typing import Any, NamedTuple
 from workflows.api.keystoneservice import Account, AccountStatus
 from workflows.api.korc import KorcObject
 from workflows.api.meta import Model
-from workflows.keystoneservice import delivery, manifests, reasons
-from workflows.keystoneservice.blocks import applies, blocking, held, left_out, replaced, said, writes
+from workflows.api.rotation import CredentialStatus
+from workflows.keystoneservice import delivery, manifests, reasons, rotation
+from workflows.keystoneservice.blocks import held, left_out, replaced
 from workflows.keystoneservice.identity import bound_to, resource_of
 from workflows.keystoneservice.manifests import Registration
 from workflows.keystoneservice.preflight import decide_preflight
 from workflows.keystoneservice.roles import decide_roles
-from workflows.reconcile import gated, korc, resource
-from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child, key, the, write
+from workflows.reconcile import gated, korc, passwords, resource
+from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child, key, the
+from workflows.reconcile.generations import LOGIN
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.removal import Removing
-from workflows.reconcile.verdict import Act, Decision, Verdict, Write, false
+from workflows.reconcile.states import applies, blocked, blocking, writes
+from workflows.reconcile.verdict import Act, Decision, Verdict, false
 
 _REASONS = {
     Phase.REFUSED: reasons.ACCOUNT_ERROR,
@@ -69,44 +72,26 @@ def refusal(reg: Registration, account: Account, user: KorcObject | None, *, unk
     return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_COLLISION, message, requeue_after=None))
 
 
-def password(user: KorcObject | None, seen: Seen, reg: Registration, *, held: bool = False) -> Password:
+def password(
+    user: KorcObject | None, seen: Seen, reg: Registration, *, held: bool = False, scheduled: bool = False
+) -> Password:
     """The generation that the User refers to, or the next one if a rotation is due.
 
-    A rotation is due if the annotation was emptied, or if the applied password is lost. It is also due once after a
-    possible adoption, because K-ORC records an adopted user's first password without setting it.
+    A rotation is due by schedule, if the annotation was emptied, or if the applied password is unknown.
 
     No rotation is due before K-ORC has reported its first password, which it may only record, or while `held`, because
     the new password could not be delivered.
     """
     if user is None:
         return Password(generation=1, mark="1")
-    now = generation_of(user)
-    mark = user.metadata.annotations.get(manifests.GENERATION)
+    now = passwords.generation_of(user)
+    mark = user.metadata.annotations.get(passwords.GENERATION)
     kept = Password(generation=now, mark=str(now) if mark is None else mark)
-    if held or not applied_password(user):
+    if held or not passwords.applied_password(user):
         return kept
-    current = seen.of(delivery.password_secret(reg, now))
-    applied = applied_password(user) == delivery.password_name(reg.order, now)
-    lost = applied and not _has_password(current)
-    recorded_only = applied and current is not None and delivery.MAYBE_RECORDED in current.metadata.annotations
-    if mark == "" or lost or recorded_only:
+    if mark == "" or scheduled or passwords.unknown(reg.children, user, seen):
         return Password(generation=now + 1, mark=str(now + 1))
     return kept
-
-
-def _has_password(secret: KorcObject | None) -> bool:
-    """True if the Secret has a password. A Secret that was read without its data is assumed to have one."""
-    return secret is not None and (secret.partial or bool(secret.data.get("password")))
-
-
-def generation_of(user: KorcObject) -> int:
-    """The generation in the managed User's `passwordRef`; 1 if it cannot be parsed."""
-    return delivery.generation_of((user.spec.get("resource") or {}).get("passwordRef") or "") or 1
-
-
-def applied_password(user: KorcObject) -> str:
-    """The Secret whose password K-ORC has sent to Keystone."""
-    return str(user.status.resource.get("appliedPasswordRef") or "")
 
 
 def decide_account(
@@ -121,14 +106,14 @@ def decide_account(
     if account is None:
         return left_out("account", held(swept, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT))
     if was:
-        fields = {"account": _serialized(AccountStatus(secret_name=delivery.consumer_name(reg.order)))}
+        fields = {"account": AccountStatus(secret_name=delivery.consumer_name(reg.order)).serialized()}
         return replaced(swept, was, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, fields)
     reg = bound(reg, account, seen)
     domain = _decide_domain(reg, account, seen)
     if domain.phase is Phase.REFUSED:
         # Project and user would be created in the foreign domain.
         return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message), do=swept.do)
-    wanted = _wanted_password(reg, account, seen, sweeping=bool(swept.left))
+    wanted = _wanted_password(reg, account, live, seen, sweeping=bool(swept.left))
     states = _states(reg, account, wanted, domain, seen)
     decision = (
         _blocked(reg, states, wanted, seen.now)
@@ -139,7 +124,7 @@ def decide_account(
     do = (*writes([domain, states.secret, states.project, states.user, *states.roles]), *swept.do)
     do += wanted.preflight.do if wanted.preflight else ()
     if states.applied.ready or seen.of(manifests.user(reg, account, 1, None)) is None:
-        do = (*do, *_superseded(reg, wanted, seen))
+        do = (*do, *passwords.superseded(reg.children, wanted.generation, seen))
     return decision.model_copy(update={"do": do, "fields": {"account": _status(reg, account, wanted, live, seen)}})
 
 
@@ -158,10 +143,10 @@ def _states(reg: Registration, account: Account, wanted: Password, domain: Child
     project = _created_after(domain, _decide_project(reg, account, seen), manifests.project(reg, account), seen)
     user = _claims_after(project, _decide_user(reg, account, wanted, seen))
     ours = _own_user(reg, account, seen)
-    applied = _decide_applied(reg, wanted, ours, seen.now)
+    applied = passwords.decide_applied(reg.children, wanted.generation, ours, seen.now)
     secret = ChildState(phase=Phase.READY)
     if not _gate([project]) and (applies(user) or (ours is not None and not applied.ready)):
-        secret = _decide_secret(reg, account, wanted, ours, seen)
+        secret = passwords.decide_secret(reg.children, wanted.generation, ours, seen, adopt=account.adopt)
     user = _created_after(project, _written_after(project, secret, user), manifests.user(reg, account, 1, None), seen)
     # No role is bound until user and project are known to be the order's.
     undecided = _claims(project) or _claims(user) or _gate([project, user])
@@ -173,11 +158,13 @@ def _decide_domain(reg: Registration, account: Account, seen: Seen) -> ChildStat
     return decide_child(wanted, manifests.marks(reg.order, reg.uid), seen) if wanted else ChildState(phase=Phase.READY)
 
 
-def _wanted_password(reg: Registration, account: Account, seen: Seen, *, sweeping: bool) -> Password:
+def _wanted_password(
+    reg: Registration, account: Account, live: AccountStatus, seen: Seen, *, sweeping: bool
+) -> Password:
     """A rotation waits while the account is blocked, because the new password could not be delivered."""
     user = _own_user(reg, account, seen)
-    wanted = password(user, seen, reg)
-    if user is None or wanted.generation == generation_of(user):
+    wanted = password(user, seen, reg, scheduled=bool(user and rotation.due(reg, account, live, user, seen.now)))
+    if user is None or wanted.generation == passwords.generation_of(user):
         return wanted
     kept = password(user, seen, reg, held=True).model_copy(update={"delayed": True})
     if sweeping or blocking(decide_roles(reg, account, seen)):
@@ -205,9 +192,7 @@ def _blocked(reg: Registration, states: _States, wanted: Password, now: datetime
         return None
     waited_on = [states.project, states.user] if blocker in chain else [each for each in states.roles if not each.ready]
     waited_on = [blocker] if blocker.phase is Phase.PROBING else waited_on
-    reason, message, stays = said(reg.plane, blocker, _REASONS, waited_on)
-    message += _DELAYED if wanted.delayed else ""
-    return Decision(verdict=false(reasons.ACCOUNT_READY, reason, message), stays=stays)
+    return blocked(reasons.ACCOUNT_READY, reg.plane, blocker, _REASONS, waited_on, _DELAYED if wanted.delayed else "")
 
 
 def _provisioned(reg: Registration, account: Account) -> Decision:
@@ -313,71 +298,6 @@ def _domain_called(reg: Registration, handle: str, seen: Seen) -> str:
     return keystone_name_key(str(resource_of(live.spec).get("name") or "")) if live else ""
 
 
-def _decide_secret(
-    reg: Registration, account: Account, wanted: Password, user: KorcObject | None, seen: Seen
-) -> ChildState:
-    """The wanted generation's Secret must exist before a User refers to it. The write generates the password."""
-    # A User that waits for its first password may have come out of a backup, without its Secrets and its status.
-    taken_over = account.adopt if user is None else not applied_password(user)
-    body = delivery.password_secret(reg, wanted.generation, taken_over=taken_over)
-    live = seen.of(body)
-    if live is None:
-        message = f"Generation {wanted.generation} of the password is about to be made."
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.CREATE, body),))
-    if not manifests.marks(reg.order, reg.uid).own(live.metadata):
-        name = f"Secret {live.metadata.namespace}/{live.metadata.name}"
-        message = f"{name} exists and was not created by this order, so it is left alone; delete or rename it."
-        return ChildState(phase=Phase.REFUSED, message=message)
-    if user is None and taken_over and delivery.MAYBE_RECORDED not in live.metadata.annotations and not live.deleting:
-        # The Secret predates `adopt`, and K-ORC will only record its password.
-        message = f"{the(body)} is about to be made anew, for a user that is taken over."
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, body, exact=True),), child=live)
-    if not _has_password(live) and not live.deleting:
-        # A missing password cannot have been applied, so it is safe to fill in. An existing one is never overwritten.
-        message = f"{the(body)} has no password in it; one is about to be made."
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, body, exact=True),), child=live)
-    return ChildState(phase=Phase.READY)
-
-
-def _expired(expiry: datetime, user: KorcObject) -> ChildState:
-    message = (
-        f"Keystone refuses the user's password, which expired at {expiry:%Y-%m-%dT%H:%M:%SZ}, by a rule under"
-        " [security_compliance]. Exempt the user (openstack user set --ignore-password-expiry"
-        f" --ignore-change-password-upon-first-use {user.status.id}), and then ask for a new password"
-        " (c5c3-orders rotate)."
-    )
-    return ChildState(phase=Phase.FAILED, message=message, child=user)
-
-
-def _decide_applied(reg: Registration, wanted: Password, live: KorcObject | None, now: datetime) -> ChildState:
-    """K-ORC sends a password when the reference changes, and reports that. `live` is the order's managed User."""
-    name = delivery.password_name(reg.order, wanted.generation)
-    if live is not None and applied_password(live) == name:
-        expiry = korc.password_expiry(live)
-        return _expired(expiry, live) if expiry is not None and expiry <= now else ChildState(phase=Phase.READY)
-    detail = f": {korc.words(live)}" if live else "."
-    message = f"Generation {wanted.generation} of the password is not applied to the user yet (Secret {name}){detail}"
-    return ChildState(phase=Phase.WAITING, message=message, child=live)
-
-
-def _superseded(reg: Registration, wanted: Password, seen: Seen) -> tuple[Write, ...]:
-    """Deletes the Secrets of all other generations. Called once the wanted one is applied, or while there is no User.
-
-    This includes later generations, which a former User may have left. Future rotations must not reuse their passwords.
-    """
-    marks = manifests.marks(reg.order, reg.uid)
-    start = key("Secret", reg.plane.namespace, manifests.password_prefix(reg.order))
-    return tuple(
-        write(Act.DELETE, delivery.password_secret(reg, old))
-        for name, child in seen.children.items()
-        if name.startswith(start)
-        and marks.own(child.metadata)
-        and (old := delivery.generation_of(child.metadata.name)) is not None
-        and old != wanted.generation
-        and not child.deleting
-    )
-
-
 def _with_domain(chain: list[ChildState], domain: ChildState, now: datetime) -> list[ChildState]:
     """Appends the message of a failed or stalled domain import to every unready child of the chain."""
     if domain.ready:
@@ -411,9 +331,12 @@ def _status(reg: Registration, account: Account, wanted: Password, live: Account
         password_generation=wanted.generation if user else None,
         last_password_rotation=rotated,
         password_expires_at=f"{expiry.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" if expiry else None,
+        scheduled_from=rotation.scheduled_from(reg, account, live, seen.now)
+        if user and live.password_generation == wanted.generation
+        else None,
+        # The login outlives a lost status, and stays until the last application credential is gone.
+        application_credential=live.application_credential
+        or (CredentialStatus() if reg.children.own("Secret", LOGIN, seen) else None),
     )
-    return _serialized(status)
-
-
-def _serialized(status: AccountStatus) -> dict[str, Any]:
-    return status.model_dump(mode="json", by_alias=True, exclude_none=True)
+    upcoming = rotation.next_rotation(account, status, user) if user else None
+    return status.model_copy(update={"next_password_rotation": upcoming}).serialized()

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from workflows.api.keystoneservice import Catalog, CatalogStatus, EndpointStatus
 from workflows.keystoneservice import manifests, reasons
-from workflows.keystoneservice.blocks import blocking, held, left_out, replaced, said, writes
+from workflows.keystoneservice.blocks import held, left_out, replaced
 from workflows.keystoneservice.manifests import Registration
 from workflows.reconcile import gated, resource
 from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child
 from workflows.reconcile.removal import Removing
-from workflows.reconcile.verdict import Decision, Verdict, false
+from workflows.reconcile.states import blocked, blocking, writes
+from workflows.reconcile.verdict import Decision, Verdict
 
 _REASONS = {
     Phase.REFUSED: reasons.CATALOG_ERROR,
@@ -44,8 +45,8 @@ def decide_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept
     fields = {"catalog": _status(reg, catalog, seen, ours=ours)}
     blocker = blocking([service, *endpoints])
     if blocker is not None:
-        reason, message, stays = said(reg.plane, blocker, _REASONS, [blocker])
-        return Decision(verdict=false(reasons.CATALOG_READY, reason, message), do=do, fields=fields, stays=stays)
+        decision = blocked(reasons.CATALOG_READY, reg.plane, blocker, _REASONS)
+        return decision.model_copy(update={"do": do, "fields": fields})
     if sweeping is not None:
         return sweeping.model_copy(update={"do": do, "fields": fields})
     name = catalog.effective_name(reg.order.name)

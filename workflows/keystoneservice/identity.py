@@ -14,7 +14,8 @@ from workflows.api.korc import KorcObject
 from workflows.api.meta import Model
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile.child import Body, Seen
+from workflows.reconcile.child import Body, Seen, key
+from workflows.reconcile.generations import CREDENTIAL, LOGIN, VALUE
 from workflows.reconcile.naming import claim_name, keystone_name_key
 from workflows.reconcile.steps import StepInput
 
@@ -75,6 +76,11 @@ def may_have_domain(inputs: StepInput, seen: Seen) -> bool:
     return any(resource_of(each.spec).get("domainRef") == own for each in seen.children.values())
 
 
+def may_have_credentials(inputs: StepInput, seen: Seen) -> bool:
+    """True if the order has the login for application credentials. It is made before them and deleted after them."""
+    return key("Secret", inputs.order.plane_namespace, f"{manifests.prefix(inputs.ref)}{LOGIN}") in seen.children
+
+
 def _replaced_catalog(reg: Registration, catalog: Catalog, seen: Seen, claims: Claims) -> Replaced:
     """The service under another name or type, with its endpoints."""
     wanted = manifests.service(reg, catalog)
@@ -104,7 +110,9 @@ def _replaced_account(reg: Registration, account: Account, seen: Seen, claims: C
     was += _another(_own(reg, user, seen), user, same=same_user, known=known, cascade=bool(was))
     if not was:
         return Replaced()
-    return Replaced(names=_names(reg, seen, *names, "user", "password-v", "assign-"), was=", ".join(was))
+    return Replaced(
+        names=_names(reg, seen, *names, "user", "password-v", "assign-", CREDENTIAL, VALUE, LOGIN), was=", ".join(was)
+    )
 
 
 def bound_to(reg: Registration, account: Account, seen: Seen) -> str:

@@ -7,7 +7,7 @@ from functools import partial
 
 from workflows.api import kinds
 from workflows.api.keystoneservice import KeystoneServiceSpec
-from workflows.keystoneservice import delivery, gates, identity, manifests, reasons, sweep
+from workflows.keystoneservice import delivery, gates, identity, manifests, reasons, rotation, sweep
 from workflows.reconcile.kind import RELEASE_CLAIMS, Beside, Children, ConditionType, Delete, OrderKind, Step
 
 _CATALOG = ConditionType(
@@ -23,9 +23,17 @@ _ACCOUNT = ConditionType(
     undeclared=partial(gates.left_out, "account"),
 )
 _PROVISION_ACCOUNT = Step("provision_account", "provision the account of {order}", _ACCOUNT)
+_PROVISION_CREDENTIAL = Step(
+    "provision_account_credential",
+    "provision the application credential of {order}",
+    _ACCOUNT,
+    after=_PROVISION_ACCOUNT,
+    when=rotation.has_credentials,
+)
 
 # Dependents first. K-ORC's finalizers would enforce this order too, but with a failed attempt for each child.
 _CHILDREN = (
+    Children(kinds.KORC_APPLICATION_CREDENTIAL, optional=True, possible=identity.may_have_credentials),
     Children(kinds.KORC_ROLE_ASSIGNMENT, optional=True),
     Children(kinds.KORC_ROLE),
     Children(kinds.KORC_ENDPOINT),
@@ -50,7 +58,8 @@ KIND = OrderKind(
     steps=(
         Step("provision_catalog", "provision the catalog of {order}", _CATALOG),
         _PROVISION_ACCOUNT,
-        Step("publish_account", "publish the account of {order}", _ACCOUNT, after=_PROVISION_ACCOUNT),
+        _PROVISION_CREDENTIAL,
+        Step("publish_account", "publish the account of {order}", _ACCOUNT, after=_PROVISION_CREDENTIAL),
     ),
     children=_CHILDREN,
     marks=manifests.marks,

@@ -15,12 +15,11 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneservice import Account, Catalog, Endpoint
 from workflows.api.meta import Model
 from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.manifests import Manifests
 from workflows.reconcile.naming import claim_name, keystone_name_key
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks, owners
-
-GENERATION = "cobaltcore.c5c3.io/password-generation"
-"""Annotation of the managed User. Emptying it requests a new password."""
+from workflows.reconcile.passwords import GENERATION, STEM
 
 Body = dict[str, Any]
 
@@ -37,6 +36,12 @@ class Registration(Model):
     plane: ControlPlane
     bound: str = ""
     inherited: Inherited = Inherited()
+    paused: bool = False
+
+    @property
+    def children(self) -> Manifests:
+        """Builds the children in the plane's namespace."""
+        return Manifests(marks(self.order, self.uid), self.plane, _owners(self, self.plane.namespace))
 
 
 def prefix(order: OrderRef) -> str:
@@ -68,33 +73,38 @@ def marks(order: OrderRef, uid: str) -> Marks:
 
 def password_prefix(order: OrderRef) -> str:
     """The name of a password Secret without its generation."""
-    return f"{prefix(order)}password-v"
+    return f"{prefix(order)}{STEM}"
 
 
 def metadata(reg: Registration, name: str, namespace: str, annotations: dict[str, str] | None = None) -> Body:
-    """A child's metadata. Only children beside the order have owner references, which cannot cross namespaces."""
     meta: Body = {"name": name, "namespace": namespace, "labels": labels(reg.order)}
     if annotations:
         meta["annotations"] = annotations
-    if namespace == reg.order.namespace:
-        meta["ownerReferences"] = owners("KeystoneService", namespace, reg.order.name, reg.uid, reg.namespace_uid)
+    if references := _owners(reg, namespace):
+        meta["ownerReferences"] = references
     return meta
+
+
+def _owners(reg: Registration, namespace: str) -> list[Body]:
+    """Only children beside the order have owner references, which cannot cross namespaces."""
+    beside = namespace == reg.order.namespace
+    return owners("KeystoneService", namespace, reg.order.name, reg.uid, reg.namespace_uid) if beside else []
 
 
 def service_probe(reg: Registration, catalog: Catalog) -> Body:
     filter_ = {"type": catalog.service_type, "name": catalog.effective_name(reg.order.name)}
-    return _import(reg, "Service", "service-probe", filter_)
+    return reg.children.imported("Service", "service-probe", filter_)
 
 
 def service(reg: Registration, catalog: Catalog) -> Body:
     resource = {"type": catalog.service_type, "name": catalog.effective_name(reg.order.name), "enabled": True}
-    return _managed(reg, "Service", "service", resource)
+    return reg.children.managed("Service", "service", resource)
 
 
 def endpoint(reg: Registration, declared: Endpoint) -> Body:
     service_ref = f"{prefix(reg.order)}service"
     resource = {"interface": declared.interface, "url": declared.url, "serviceRef": service_ref, "enabled": True}
-    return _managed(reg, "Endpoint", f"endpoint-{declared.interface}", resource)
+    return reg.children.managed("Endpoint", f"endpoint-{declared.interface}", resource)
 
 
 def service_claim(reg: Registration, catalog: Catalog) -> str:
@@ -113,7 +123,7 @@ def domain(reg: Registration, account: Account) -> Body | None:
     own = domain_name(reg.order)
     if domain_handle(reg, account) != own:
         return None
-    return _import(reg, "Domain", "domain", {"name": account.effective_domain(reg.plane)})
+    return reg.children.imported("Domain", "domain", {"name": account.effective_domain(reg.plane)})
 
 
 def domain_handle(reg: Registration, account: Account) -> str:
@@ -132,18 +142,18 @@ def domain_name(order: OrderRef) -> str:
 
 def project_probe(reg: Registration, account: Account) -> Body:
     """Only for a project that is to be created."""
-    return _import(reg, "Project", "project-probe", _project(reg, account))
+    return reg.children.imported("Project", "project-probe", _project(reg, account))
 
 
 def project(reg: Registration, account: Account) -> Body:
     """The managed Project, or the import of a referenced project, which is never deleted."""
     if account.project.create:
-        return _managed(reg, "Project", "project", _project(reg, account))
-    return _import(reg, "Project", "project", _project(reg, account))
+        return reg.children.managed("Project", "project", _project(reg, account))
+    return reg.children.imported("Project", "project", _project(reg, account))
 
 
 def user_probe(reg: Registration, account: Account) -> Body:
-    return _import(reg, "User", "user-probe", _user(reg, account))
+    return reg.children.imported("User", "user-probe", _user(reg, account))
 
 
 def user(reg: Registration, account: Account, generation: int, mark: str | None) -> Body:
@@ -156,7 +166,7 @@ def user(reg: Registration, account: Account, generation: int, mark: str | None)
         "defaultProjectRef": f"{prefix(reg.order)}project",
         "passwordRef": f"{password_prefix(reg.order)}{generation}",
     }
-    return _managed(reg, "User", "user", resource, {} if mark is None else {GENERATION: mark})
+    return reg.children.managed("User", "user", resource, {} if mark is None else {GENERATION: mark})
 
 
 def user_claim(reg: Registration, account: Account) -> str:
@@ -187,13 +197,13 @@ def role_slug(role: str) -> str:
 
 def role_import(reg: Registration, role: str) -> Body:
     """Roles are global, so the filter has no domain. Imports are not shared, so no order deletes another's."""
-    return _import(reg, "Role", f"role-{role_slug(role)}", {"name": role})
+    return reg.children.imported("Role", f"role-{role_slug(role)}", {"name": role})
 
 
 def assignment(reg: Registration, role: str) -> Body:
     start, slug = prefix(reg.order), role_slug(role)
     resource = {"roleRef": f"{start}role-{slug}", "userRef": f"{start}user", "projectRef": f"{start}project"}
-    return _managed(reg, "RoleAssignment", f"assign-{slug}", resource)
+    return reg.children.managed("RoleAssignment", f"assign-{slug}", resource)
 
 
 def _project(reg: Registration, account: Account) -> Body:
@@ -202,21 +212,3 @@ def _project(reg: Registration, account: Account) -> Body:
 
 def _user(reg: Registration, account: Account) -> Body:
     return {"name": account.effective_user(reg.order.name), "domainRef": domain_handle(reg, account)}
-
-
-def _import(reg: Registration, kind: str, suffix: str, filter_: Body) -> Body:
-    spec = {
-        "cloudCredentialsRef": reg.plane.cred_ref,
-        "managementPolicy": "unmanaged",
-        "import": {"filter": filter_},
-    }
-    meta = metadata(reg, f"{prefix(reg.order)}{suffix}", reg.plane.namespace)
-    return {"kind": kind, "metadata": meta, "spec": spec}
-
-
-def _managed(
-    reg: Registration, kind: str, suffix: str, resource: Body, annotations: dict[str, str] | None = None
-) -> Body:
-    spec = {"cloudCredentialsRef": reg.plane.managed_cred_ref, "managementPolicy": "managed", "resource": resource}
-    meta = metadata(reg, f"{prefix(reg.order)}{suffix}", reg.plane.namespace, annotations)
-    return {"kind": kind, "metadata": meta, "spec": spec}

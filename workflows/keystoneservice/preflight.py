@@ -1,28 +1,16 @@
-"""Delays a requested rotation until a fresh fetch has shown that a password can be delivered.
-
-Keystone drops the old password as soon as it has the new one, and a store can read Ready throughout an outage. So an
-annotation first makes the ExternalSecret fetch. It records the version that was synced before, and any other synced
-version proves a later fetch. The proof is valid for one generation of one User, and only briefly.
-"""
+"""Delays a rotation until a fresh fetch has shown that a password can be delivered. `external_secrets` explains it."""
 
 from __future__ import annotations
-
-import re
-from datetime import datetime
 
 from workflows.api.korc import KorcObject
 from workflows.api.meta import is_true
 from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.manifests import Registration
-from workflows.keystoneservice.publish import ready_detail
-from workflows.reconcile import korc
+from workflows.reconcile import korc, passwords
 from workflows.reconcile.child import Body, Seen, annotate, the
+from workflows.reconcile.external_secrets import preflight, ready_detail
 from workflows.reconcile.verdict import Decision, Write, false
 
-PREFLIGHT = "c5c3.io/rotation-preflight"
-"""Annotation of the ExternalSecret: `<User's uid>/<generation>/<Unix time>/<version synced before>`."""
-
-_VALID_SECONDS = 60
 _RETRY_SECONDS = 5
 """Shorter than the poll interval, so each poll repeats a failed fetch. External Secrets would back off for minutes."""
 
@@ -43,7 +31,8 @@ def decide_preflight(reg: Registration, user: KorcObject, generation: int, seen:
     """The wait before `generation` is replaced. None if the fetch has succeeded, or no working login is at stake."""
     secret, push, fetch, consumer = objects(reg, generation)
     current, external, delivered = seen.of(secret), seen.of(fetch), seen.of(consumer)
-    if current is None or not _valid(current, user, seen.now):
+    expiry = korc.password_expiry(user)
+    if current is None or passwords.unknown(reg.children, user, seen) or (expiry is not None and expiry <= seen.now):
         return None
     if not seen.has_read(fetch):  # the request arrived during this step, and causes another reconciliation
         return _wait(fetch, "")
@@ -52,31 +41,19 @@ def decide_preflight(reg: Registration, user: KorcObject, generation: int, seen:
         return None
     if delivered is None or delivered.data.get("password") != current.data.get("password"):
         return None
-    subject, now = f"{user.metadata.uid}/{generation}", int(seen.now.timestamp())
-    synced = external.status.synced_resource_version
-    request = annotate(fetch, PREFLIGHT, f"{subject}/{now}/{synced}")
-    asked = re.fullmatch(rf"{subject}/([0-9]{{1,12}})/(.*)", external.metadata.annotations.get(PREFLIGHT, ""))
+    check = preflight(fetch, external, user, seen.now)
     silent = " (External Secrets has not fetched yet)"
-    if asked is None:
-        return _wait(fetch, silent, request)
+    if check.age is None:
+        return _wait(fetch, silent, check.request)
     if failed(reg, seen):
         # The push is repeated too, because OpenBao may have lost its copy.
-        pushed = seen.of(push)
-        again = [annotate(push, delivery.PUSH_AGAIN, str(now))] if pushed and marks.own(pushed.metadata) else []
-        due = now - int(asked[1]) >= _RETRY_SECONDS
-        return _wait(fetch, ready_detail(external), *((*again, request) if due else ()))
-    if synced == asked[2]:
+        pushed, stamp = seen.of(push), str(int(seen.now.timestamp()))
+        again = [annotate(push, delivery.PUSH_AGAIN, stamp)] if pushed and marks.own(pushed.metadata) else []
+        due = check.age >= _RETRY_SECONDS
+        return _wait(fetch, ready_detail(external), *((*again, check.request) if due else ()))
+    if check.pending:
         return _wait(fetch, silent, stays=True)
-    at = external.status.refresh_time
-    fetched = max(int(asked[1]), datetime.fromisoformat(at).timestamp() if at else 0)
-    return None if now - fetched < _VALID_SECONDS else _wait(fetch, silent, request)
-
-
-def _valid(secret: KorcObject, user: KorcObject, now: datetime) -> bool:
-    """False if the password is lost, expired, or possibly only recorded."""
-    expiry = korc.password_expiry(user)
-    present = secret.partial or bool(secret.data.get("password"))
-    return present and delivery.MAYBE_RECORDED not in secret.metadata.annotations and (expiry is None or expiry > now)
+    return None if check.passed else _wait(fetch, silent, check.request)
 
 
 def _wait(fetch: Body, detail: str, *do: Write, stays: bool = False) -> Decision:

@@ -12,17 +12,12 @@ from workflows.api.meta import Model, find
 from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.manifests import Registration
 from workflows.reconcile.child import Body, Phase, Seen, annotate, as_declared, state_before_spec, the, write
+from workflows.reconcile.external_secrets import ready_detail, source_deleted
 from workflows.reconcile.inherited import Inherited, outdated
 from workflows.reconcile.ownership import includes, refusal
 from workflows.reconcile.verdict import Act, Decision, Verdict, Write, false
 
-SOURCE_DELETED = "SourceDeleted"
-"""The reason of a PushSecret that stopped because its source was missing (External Secrets chart 2.3 and later)."""
-
 _STALE_PAUSE = timedelta(seconds=10)
-
-_FETCHED = ("password", "clouds.yaml", delivery.CACERT)
-"""The keys that show whether the consumer Secret is current. The CA certificate can change on its own."""
 
 
 class Content(Model):
@@ -31,11 +26,13 @@ class Content(Model):
     digest   of `clouds.yaml` and the CA certificate, as in the annotations
     source   the fingerprint of each value of the source Secret
     expires  when Keystone stops accepting the password
+    rotates  when the schedule replaces the password
     """
 
     digest: str
     source: dict[str, str]
     expires: str | None = None
+    rotates: datetime | None = None
 
 
 def decide_publish(reg: Registration, generation: int, content: Content | None, seen: Seen) -> Decision:
@@ -68,7 +65,7 @@ def _push(reg: Registration, content: Content, seen: Seen) -> Decision | None:
         return decision
     pushed, external = seen.of(push), seen.of(delivery.external_secret(reg, "", ""))
     assert pushed is not None
-    if _source_deleted(pushed):
+    if source_deleted(pushed):
         # This PushSecret never reads its source again. Deleting it is safe, because it has nothing left in OpenBao.
         message = (
             f"{the(push)} is deleted and made anew, for its source Secret was gone for a time{ready_detail(pushed)}"
@@ -94,11 +91,9 @@ def _fetch(reg: Registration, content: Content, seen: Seen) -> Decision | None:
     push = delivery.push_secret(reg, content.digest)
     pushed = seen.of(push)
     assert pushed is not None
-    authority = delivery.CACERT in content.source
-    fetch = delivery.external_secret(
-        reg, content.digest, pushed.status.synced_resource_version, authority=authority
-    )  # fmt: skip
-    current = consumer is not None and all(consumer.data.get(key) == content.source.get(key) for key in _FETCHED)
+    keys = [key for key in delivery.KEYS if key in content.source]
+    fetch = delivery.external_secret(reg, content.digest, pushed.status.synced_resource_version, keys)
+    current = consumer is not None and all(consumer.data.get(key) == content.source.get(key) for key in delivery.KEYS)
     if not (_deferred(reg, seen) and current and external is not None and not outdated(external.metadata, fetch)):
         fetch = reg.inherited.onto(fetch)
     if (decision := _unless_declared(reg, fetch, seen)) is not None:
@@ -113,7 +108,8 @@ def _fetch(reg: Registration, content: Content, seen: Seen) -> Decision | None:
 
 def _delivered(reg: Registration, content: Content) -> Decision:
     message = f"The account can log in with Secret {reg.order.namespace}/{delivery.consumer_name(reg.order)}."
-    until = datetime.fromisoformat(content.expires) if content.expires else None
+    expiry = datetime.fromisoformat(content.expires) if content.expires else None
+    until = min(filter(None, (expiry, None if reg.paused else content.rotates)), default=None)
     verdict = Verdict(
         type=reasons.ACCOUNT_READY, status=True, reason=reasons.ACCOUNT_PROVISIONED, message=message, until=until
     )
@@ -199,20 +195,6 @@ def _fresh(pushed: KorcObject, before: str, digest: str) -> bool:
         return False
     content, _, push = before.partition("/")
     return content in ("", digest) or synced != push
-
-
-def _source_deleted(pushed: KorcObject) -> bool:
-    """True if External Secrets found the source missing and deleted the copy in OpenBao."""
-    ready = find(pushed.status.conditions, "Ready")
-    return ready is not None and ready.status == "False" and ready.reason == SOURCE_DELETED
-
-
-def ready_detail(child: KorcObject | None) -> str:
-    """The object's `Ready` condition, as a suffix for a message."""
-    ready = find(child.status.conditions, "Ready") if child else None
-    if ready is None:
-        return " (External Secrets has not reported on it yet)"
-    return f" (External Secrets: {ready.reason}: {ready.message})"
 
 
 def _wait(message: str) -> Decision:

@@ -25,6 +25,3 @@ STORE_NOT_READY = "SecretStoreNotReady"
 WAITING_FOR_ACCOUNT = "WaitingForServiceAccounts"
 ACCOUNT_FAILED = "ServiceAccountsFailed"
 ACCOUNT_ERROR = "ServiceAccountError"
-
-# Events
-SCHEDULED_ROTATION_DEFERRED = "ScheduledRotationDeferred"

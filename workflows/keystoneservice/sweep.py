@@ -4,15 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from workflows.api.keystoneservice import KeystoneServiceSpec
+from workflows.api.keystoneservice import Catalog, KeystoneServiceSpec
 from workflows.keystoneservice.delivery import backup_name, consumer_name, source_name
-from workflows.keystoneservice.manifests import password_prefix, prefix, role_slug, roles
+from workflows.keystoneservice.manifests import prefix, role_slug, roles
+from workflows.reconcile import korc
+from workflows.reconcile.child import Seen
+from workflows.reconcile.generations import CREDENTIAL, LOGIN, VALUE
+from workflows.reconcile.manifests import Manifests
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.passwords import STEM
 
 BESIDE_THE_ORDER = ("PushSecret", "ExternalSecret")
 SECRETS = "Secret"
 """Removed last: in the order's namespace, and then in the plane's if that differs."""
 
+_GENERATIONS = (STEM, CREDENTIAL, VALUE, LOGIN)
 
 KINDS = {
     "catalog": ("Endpoint", "Service"),
@@ -22,9 +28,21 @@ KINDS = {
 
 
 def keeps(order: OrderRef, spec: KeystoneServiceSpec) -> Callable[[str], bool]:
-    """Selects the children that stay, by name. The account step deletes passwords once K-ORC has applied the next."""
-    names, passwords = declared(order, spec), password_prefix(order)
-    return lambda name: name in names or (spec.account is not None and name.startswith(passwords))
+    """Selects the children that stay, by name. The account's steps delete superseded generations themselves."""
+    names, start = declared(order, spec), prefix(order)
+    generations = _GENERATIONS if spec.account is not None else ()
+    return lambda name: name in names or (name.startswith(start) and name.startswith(generations, len(start)))
+
+
+def shares_row(name: str, children: Manifests, catalog: Catalog | None, seen: Seen) -> bool:
+    """True for the reference operator's Endpoint with a region, while ours may be the same row in Keystone."""
+    theirs = children.own("Endpoint", name.removeprefix(children.marks.prefix), seen)
+    resource = (theirs.spec.get("resource") or {}) if theirs else {}
+    interfaces = {each.interface for each in catalog.endpoints} if catalog else set()
+    if theirs is None or not resource.get("regionRef") or resource.get("interface") not in interfaces:
+        return False
+    ours = children.own("Endpoint", f"endpoint-{resource['interface']}", seen)
+    return ours is None or not korc.up_to_date(ours) or ours.status.id == theirs.status.id
 
 
 def declared(order: OrderRef, spec: KeystoneServiceSpec) -> frozenset[str]:

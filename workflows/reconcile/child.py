@@ -234,7 +234,8 @@ def _outlived(
     """
     for field, other in joins.items():
         live, was = seen.of(other), child.status.resource.get(field)
-        now = live.status.id if live is not None and marks.own(live.metadata) else ""
+        foreign = live is not None and live.metadata.name.startswith(marks.prefix) and not marks.own(live.metadata)
+        now = live.status.id if live is not None and not foreign else ""
         if was and now and was != now:
             message = (
                 f"{the(wanted)} is of a {other['kind']} that is no more in Keystone ({field} {was}), for"
@@ -264,10 +265,17 @@ def cleared(child: KorcObject, wanted: Body, now: datetime) -> ChildState:
     )
 
 
-def write(act: Act, wanted: Body, *, exact: bool = False) -> Write:
+def write(act: Act, wanted: Body, *, exact: bool = False, log: str = "", doing: str = "") -> Write:
     meta = wanted["metadata"]
     return Write(
-        act=act, kind=wanted["kind"], namespace=meta["namespace"], name=meta["name"], body=dict(wanted), exact=exact
+        act=act,
+        kind=wanted["kind"],
+        namespace=meta["namespace"],
+        name=meta["name"],
+        body=dict(wanted),
+        exact=exact,
+        log=log,
+        doing=doing,
     )
 
 

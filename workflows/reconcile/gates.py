@@ -51,11 +51,10 @@ def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> G
         return plane_not_found(plane_key)
     if plane is not None and plane.assigns(order.namespace, order.cluster):
         return None
-    where = f"cluster {order.cluster!r}" if order.cluster else "the management cluster"
     return Gate(
         reason=NAMESPACE_NOT_ASSIGNED,
         message=f"No entry of spec.namespaceAssignments on ControlPlane {plane_key} assigns namespace"
-        f" {order.namespace!r} on {where}; the order is frozen until one does.",
+        f" {order.namespace!r} on {order.location}; the order is frozen until one does.",
         requeue_after=FROZEN_SECONDS,
     )
 

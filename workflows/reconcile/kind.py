@@ -6,7 +6,7 @@ from it, the watcher its event sources, and the command line its kinds. docs/add
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import Enum
 from types import ModuleType
@@ -77,6 +77,7 @@ class Step:
     after    the step whose condition has to be True first. Steps without one run side by side
     skipped  its verdict while that step is not True; not needed if both report on one condition
     despite  True if it runs although that step is not True
+    when     False if the order does not need it; the steps after it then follow the step before it
     errors   the error types that `condition` reports, by default all. `Ready` reports the others
     reads    the objects to read. It is called again with the result until it names no new ones
     decide   the verdict and the next writes. It is called again after every write until it wants none
@@ -88,6 +89,7 @@ class Step:
     after: Step | None = None
     skipped: Callable[[Verdict], Verdict] | None = None
     despite: Callable[[StepInput], bool] = lambda _inputs: False
+    when: Callable[[StepInput], bool] = lambda _inputs: True
     errors: tuple[str, ...] | None = None
     reads: Callable[[StepInput, Seen], Iterable[Body | Children]] = lambda _inputs, _seen: ()
     decide: Callable[[StepInput, Seen], Decision] | None = None
@@ -117,11 +119,12 @@ RELEASE_CLAIMS = Call("release_claims")
 
 @dataclass(frozen=True)
 class Reference:
-    """A reference from one order to another in the same namespace. It holds the target's deletion.
+    """A reference from one order to another in the same namespace.
 
     fields  one field of the spec that names the target, or several whose values both orders have in common
-    hold    the reason on the target's first condition while its deletion waits
+    hold    the reason on the target's first condition while its deletion waits; empty if it does not wait
     noun    the target in that message: "their project"
+    why     a sentence for that message
     """
 
     source: Kind
@@ -129,6 +132,7 @@ class Reference:
     target: Kind
     hold: str
     noun: str
+    why: str = ""
 
     def source_key(self, spec: Spec) -> tuple[str, ...]:
         """Equals the `target_key` of the orders that this spec refers to."""
@@ -226,16 +230,12 @@ class KindWorkflow(Protocol):
 
 
 class Registry:
-    """The kinds that a program serves, given by their workflow classes.
+    """The kinds that a program serves, given by their workflow classes."""
 
-    unserved  references from kinds that are defined but have no workflow; they hold deletions too
-    """
-
-    def __init__(self, *workflows: type[KindWorkflow], unserved: Sequence[Reference] = ()) -> None:
+    def __init__(self, *workflows: type[KindWorkflow]) -> None:
         self.workflows = workflows
-        self.unserved = tuple(unserved)
         self._kinds = {each.kind.name: each.kind for each in workflows}
-        self.references = (*unserved, *(reference for kind in self for reference in kind.references))
+        self.references = tuple(reference for kind in self for reference in kind.references)
 
     def __iter__(self) -> Iterator[OrderKind]:
         return iter(self._kinds.values())
@@ -250,5 +250,4 @@ class Registry:
 
     def definitions(self, *, on_target: bool = False) -> tuple[Kind, ...]:
         """The resources that the management cluster, or a target cluster, has to serve."""
-        served = (kind.resource for kind in self if kind.on_targets or not on_target)
-        return tuple(dict.fromkeys((*served, *(reference.source for reference in self.unserved))))
+        return tuple(kind.resource for kind in self if kind.on_targets or not on_target)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import re
 from collections.abc import Iterable
 from datetime import datetime, timedelta
@@ -11,6 +10,7 @@ from enum import Enum
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import GROUP, KorcObject
 from workflows.api.meta import find
+from workflows.reconcile.times import share
 
 PENDING_EXTERNAL = "Waiting for OpenStack resource to be created externally"
 AMBIGUOUS = "found more than one matching OpenStack resource during import"
@@ -157,6 +157,9 @@ def stalled(child: KorcObject, now: datetime) -> bool:
 
 def words(child: KorcObject) -> str:
     """K-ORC's latest message on an object that is not Available, or a placeholder."""
+    progressing = find(child.status.conditions, "Progressing")
+    if progressing is not None and progressing.reason == "Success" and not idle(child):
+        return "K-ORC has not reported on its latest change yet"
     for type_ in ("Progressing", "Available"):
         condition = find(child.status.conditions, type_)
         if condition is not None and condition.message:
@@ -244,8 +247,7 @@ def unlatch_due(child: KorcObject, now: datetime) -> bool:
     stamp = _time(child.metadata.annotations.get(UNLATCHED_AT, ""))
     if stamp is None or stamp > now:
         return True
-    share = int.from_bytes(hashlib.sha256(child.metadata.uid.encode()).digest()[:4], "big") / 2**32
-    pause = UNLATCH_BACKOFF * (1 + share) * (1 << min(_unlatches(child) - 1, 8))
+    pause = UNLATCH_BACKOFF * (1 + share(child.metadata.uid)) * (1 << min(_unlatches(child) - 1, 8))
     return now - stamp > min(pause, UNLATCH_LONGEST)
 
 
@@ -271,6 +273,12 @@ def latched_since(child: KorcObject) -> datetime | None:
 def password_expiry(user: KorcObject) -> datetime | None:
     """When Keystone stops accepting the user's password, as K-ORC has read it; None if it never does."""
     return _time(str(user.status.resource.get("passwordExpiresAt") or ""))
+
+
+def credential_expiry(credential: KorcObject) -> datetime | None:
+    """When an application credential expires, as K-ORC reports it or else as it was requested."""
+    requested = (credential.spec.get("resource") or {}).get("expiresAt")
+    return _time(str(credential.status.resource.get("expiresAt") or requested or ""))
 
 
 def _time(text: str) -> datetime | None:

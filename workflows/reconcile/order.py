@@ -43,6 +43,11 @@ class OrderRef(Model):
         """`namespace/name`."""
         return f"{self.namespace}/{self.name}"
 
+    @property
+    def location(self) -> str:
+        """The order's cluster in messages."""
+        return f'target cluster "{self.cluster}"' if self.cluster else "the management cluster"
+
     @classmethod
     def parse(cls, workflow_id: str) -> OrderRef:
         """The reverse of `workflow_id`. Raises ValueError with the form that is expected."""

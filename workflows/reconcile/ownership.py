@@ -81,8 +81,9 @@ def owners(kind: str, namespace: str, name: str, uid: str, namespace_uid: str) -
 def refusal(kind: str, namespace: str, name: str) -> str:
     """The message for a foreign object that has a child's name."""
     return (
-        f"{kind} {namespace}/{name} exists and was not created by this order, so it is left alone: order under another"
-        " name, or delete it if nobody needs what it stands for. If it was this order's, put back its labels."
+        f"The order is refusing to adopt pre-existing {kind} {namespace}/{name}: it was not created by this order, so"
+        " it is left alone. Order under another name, or delete it if nobody needs what it stands for. If it was this"
+        " order's, put back its labels."
     )
 
 

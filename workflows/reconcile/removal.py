@@ -14,8 +14,8 @@ from typing import Any
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import GROUP, KorcObject
 from workflows.api.meta import Model, find
-from workflows.reconcile import korc, resource
-from workflows.reconcile.child import ChildState, Phase, Seen, credited, decide_declared, let_go, the, write
+from workflows.reconcile import generations, korc, resource, revocation
+from workflows.reconcile.child import ChildState, Phase, Seen, credited, let_go, the, write
 from workflows.reconcile.gated import Gated, ask
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.verdict import Act, Write
@@ -26,8 +26,6 @@ CREATE_GRACE = timedelta(seconds=30)
 STORE_GRACE = timedelta(seconds=30)
 """How long a PushSecret's deletion may take before its store is checked. A missing store may be recreated by then."""
 
-RESPONSE_TRUST = timedelta(seconds=30)
-"""How long a response to a probe counts as proof that Keystone is up."""
 
 PUSHED = "PushSecret"
 _NOT_KORCS = {
@@ -70,7 +68,10 @@ def decide_removal(
     do: list[Write] = []
     left: list[str] = []
     needed: set[str] = set()
-    for kind, child in _ours(kinds, marks, seen, keep):
+    ours = _ours(kinds, marks, seen, keep)
+    if plane is not None and any(kind == generations.KIND for kind, _ in ours):
+        ours = [(kind, child) for kind, child in ours if not revocation.needs(kind, child.metadata.name)]
+    for kind, child in ours:
         body = _body(kind, child)
         if child.deleting:
             stranded = _bound(kind, child) and child.metadata.name in lost
@@ -84,10 +85,11 @@ def decide_removal(
             continue  # a probe or an import that a remaining child needs
         found = _may_go(kind, child, body, marks, plane, seen, since)
         refs = child.spec.get("resource") or {}
-        # Keystone removes the assignments of a deleted user by itself.
-        if found.ready and plane and kind == "RoleAssignment" and keep(refs.get("userRef", "")):
-            found = _keystone_responds(child, body, marks, plane, seen)
-            needed.update(() if found.ready else (refs["roleRef"],))
+        # Keystone removes the assignments and credentials of a deleted user by itself.
+        user_stays = keep(user := refs.get("userRef", "")) or not user.startswith(marks.prefix)
+        if found.ready and plane and kind in revocation.PROBED and user_stays and not _kept(child):
+            found = revocation.decide_revocation(child, body, probe_name(child), marks, plane, seen)
+            needed.update(() if found.ready else (refs.get("roleRef", ""),))
         if found.ready:
             do.append(write(Act.DELETE, body))
             left.append(_to_be_gone(body, child))
@@ -129,6 +131,8 @@ def _credentials(kind: str, child: KorcObject, plane: ControlPlane | None) -> di
     """K-ORC's credentials for the child; empty without a plane, or for another controller's kind."""
     if plane is None or kind in _NOT_KORCS:
         return {}
+    if kind == generations.KIND and not revocation.login_refused(child):
+        return {"cloudCredentialsRef": {**child.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}}
     return {"cloudCredentialsRef": plane.cred_ref if _unmanaged(child) else plane.managed_cred_ref}
 
 
@@ -207,33 +211,6 @@ def _before_keystone(child: KorcObject, body: dict[str, Any], seen: Seen) -> Chi
             message = f"{the(body)} is being created at this moment: {korc.words(child)}"
             return ChildState(phase=Phase.WAITING, message=message, child=child)
     return None
-
-
-def _keystone_responds(
-    child: KorcObject, body: dict[str, Any], marks: Marks, plane: ControlPlane, seen: Seen
-) -> ChildState:
-    """READY once a fresh import of the assignment's role has reached Keystone.
-
-    K-ORC lists an assignment before deleting it and takes a failed list for an empty one. A RoleAssignment that is
-    deleted during an outage disappears, and the user keeps the role.
-    """
-    role = child.status.resource.get("roleID")
-    if not role:
-        return ChildState(phase=Phase.READY)
-    wanted = {
-        "kind": "Role",
-        "metadata": {**body["metadata"], "name": probe_name(child), "labels": marks.labels},
-        "spec": {"cloudCredentialsRef": plane.cred_ref, "managementPolicy": "unmanaged", "import": {"id": role}},
-    }
-    message = "the role stays granted until Keystone responds"
-    found = decide_declared(wanted, marks, seen)
-    if not found.ready or found.child is None:
-        return found.model_copy(update={"message": f"{message}: {found.message}"})
-    if korc.read_probe(found.child) is korc.Probe.PENDING:
-        return ChildState(phase=Phase.WAITING, message=f"{message} (K-ORC: {korc.words(found.child)})")
-    if seen.now - (korc.latched_since(found.child) or seen.now) > RESPONSE_TRUST:
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, wanted),))
-    return found
 
 
 def _freed(kind: str, child: KorcObject, body: dict[str, Any]) -> list[Write]:

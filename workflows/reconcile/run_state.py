@@ -38,3 +38,16 @@ class Described(Model):
     note: str = ""
     left: tuple[str, ...] = ()
     next_look_seconds: float | None = None
+
+
+class Rotated(Model):
+    """The result of `rotate`.
+
+    generation  the generation of the password or application credential
+    delivered   the delivered Secret holds that generation
+    waits_on    the obstacle, if it is not delivered
+    """
+
+    generation: int
+    delivered: bool
+    waits_on: str = ""

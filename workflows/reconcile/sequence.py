@@ -23,6 +23,8 @@ async def run_steps(kind: OrderKind, inputs: StepInput, execute: Execute) -> Out
         return Outcome.merged(await side_by_side(*branches) if len(branches) > 1 else [await each for each in branches])
 
     async def branch(step: Step, inputs: StepInput, blocker: Verdict | None) -> Outcome:
+        if not step.when(inputs):
+            return await following(step, inputs, blocker)
         if blocker and not step.despite(inputs):
             outcome = Outcome(verdicts=(step.skipped(blocker),) if step.skipped else ())
         else:
@@ -30,6 +32,22 @@ async def run_steps(kind: OrderKind, inputs: StepInput, execute: Execute) -> Out
             blocker = next((verdict for verdict in outcome.verdicts if not verdict.status), None)
         if step.condition.undeclared(inputs.order.spec):
             return outcome
-        return Outcome.merged([outcome, await following(step, inputs.with_status(outcome.fields), blocker)])
+        later = await following(step, inputs.with_status(outcome.fields), blocker)
+        verdicts = tuple(_continuing(outcome, verdict) for verdict in later.verdicts)
+        return Outcome.merged([outcome, later.model_copy(update={"verdicts": verdicts})])
 
     return await following(None, inputs, None)
+
+
+def _continuing(earlier: Outcome, verdict: Verdict) -> Verdict:
+    """A later verdict on a condition keeps the date, the requeue and the message of an earlier True one that waits."""
+    before = next((each for each in earlier.verdicts if each.type == verdict.type and each.status), None)
+    if before is None or not (before.until or before.requeue_after):
+        return verdict
+    return verdict.model_copy(
+        update={
+            "until": min(filter(None, (before.until, verdict.until)), default=None),
+            "requeue_after": verdict.requeue_after or before.requeue_after,
+            "message": f"{verdict.message} {before.message}" if verdict.status else verdict.message,
+        }
+    )

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
+from datetime import datetime
 
 _COUNT = "[0-9]{1,15}"
 """Long enough for any duration. Bounded because the input is untrusted and `int` rejects thousands of digits."""
@@ -26,3 +28,13 @@ def seconds(value: object) -> int | None:
 def doubled(first: float, times: int, longest: float) -> float:
     """Exponential back-off up to `longest`. The exponent is capped, because days of failures would overflow it."""
     return min(first * 2.0 ** min(times, 16), longest)
+
+
+def share(uid: str) -> float:
+    """A number from 0 to below 1 that is fixed for each object. It spreads the times of many objects."""
+    return int.from_bytes(hashlib.sha256(uid.encode()).digest()[:4], "big") / 2**32
+
+
+def nearest(now: datetime, *dates: datetime | None) -> datetime | None:
+    """The earliest date that is still to come."""
+    return min((date for date in dates if date is not None and date > now), default=None)

@@ -83,6 +83,8 @@ class Write(Model):
     """A write that a decision requests. `namespace` and `name` identify the child; a claim has the Lease's name.
 
     exact  the write is refused if the object has changed since it was read
+    log    a line to log after the write
+    doing  introduces the error if the write fails
     """
 
     act: Act
@@ -91,6 +93,8 @@ class Write(Model):
     namespace: str = ""
     body: dict[str, Any] = Field(default_factory=dict)
     exact: bool = False
+    log: str = ""
+    doing: str = ""
 
 
 class Decision(Model):

@@ -1,0 +1,31 @@
+"""KeystoneUser: a user in the admin domain of a ControlPlane, and its password (deploy/crds/)."""
+
+from __future__ import annotations
+
+from pydantic import Field
+
+from workflows.api.controlplane import ControlPlaneRef
+from workflows.api.meta import Model
+from workflows.api.rotation import Generation, Schedule, Time
+
+
+class KeystoneUserSpec(Model):
+    """`spec`. `passwordGeneration` is the lowest generation to hold."""
+
+    control_plane_ref: ControlPlaneRef
+    user_name: str = ""
+    password_generation: Generation = 1
+    rotation: Schedule = Schedule()
+
+    def effective_name(self, metadata_name: str) -> str:
+        """The user's name in Keystone: `userName`, or the order's own name."""
+        return self.user_name or metadata_name
+
+
+class KeystoneUserStatus(Model):
+    """The fields of `status` about the user. `passwordGeneration` is the generation that Keystone holds."""
+
+    user_id: str | None = Field(None, alias="userID")
+    password_generation: int | None = None
+    last_password_rotation: Time | None = None
+    next_password_rotation: Time | None = None

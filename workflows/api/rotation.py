@@ -1,0 +1,55 @@
+"""The `rotation` block of a spec, and the status fields of an application credential."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime, timedelta
+from typing import Annotated, Any
+
+from pydantic import AfterValidator, BeforeValidator, Field
+
+from workflows.api.meta import Model
+
+_SECONDS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
+_PART = rf"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(_SECONDS)})"
+
+
+def _duration(value: Any) -> Any:
+    """Parses Go's notation, such as `1.5h` or `720h0m0s`, to whole seconds. A negative duration counts as zero."""
+    if not isinstance(value, str) or not re.fullmatch(rf"[+-]?(0|({_PART})+)", value):
+        return value
+    total = sum(float(count) * _SECONDS[unit] for count, unit in re.findall(_PART, value))
+    return timedelta(seconds=0 if value.startswith("-") else round(total))
+
+
+def whole_seconds(time: datetime) -> datetime:
+    return time.astimezone(UTC).replace(microsecond=0)
+
+
+Duration = Annotated[timedelta, BeforeValidator(_duration)]
+Time = Annotated[datetime, AfterValidator(whole_seconds)]
+Generation = Annotated[int, AfterValidator(lambda number: max(number, 1))]
+
+
+class Schedule(Model):
+    """An `interval` of zero turns the schedule off. Passwords have no grace period."""
+
+    interval: Duration = timedelta(hours=720)
+    grace_period: Duration = timedelta(hours=24)
+
+    def after(self, last: datetime | None) -> datetime | None:
+        """The time of the rotation that follows the one at `last`."""
+        return last + self.interval if last and self.interval else None
+
+
+class CredentialStatus(Model):
+    """The live application credential, and the previous one during its grace period."""
+
+    id: str | None = Field(None, alias="credentialID")
+    generation: int | None = Field(None, alias="credentialGeneration")
+    expires_at: Time | None = Field(None, alias="credentialExpiresAt")
+    last_rotation: Time | None = None
+    next_rotation: Time | None = None
+    previous_id: str | None = Field(None, alias="previousCredentialID")
+    previous_generation: int | None = Field(None, alias="previousCredentialGeneration")
+    previous_delete_at: Time | None = Field(None, alias="previousCredentialDeleteAt")

@@ -1,0 +1,1 @@
+"""KeystoneApplicationCredential: a login that is rotated with an overlap."""

@@ -1,0 +1,15 @@
+"""KeystoneApplicationCredential's first condition and its reasons.
+
+`workflows.reconcile.membership` has those of the references, and `workflows.reconcile.backup` those of the delivery.
+"""
+
+from __future__ import annotations
+
+CREDENTIAL_READY = "CredentialReady"
+
+MINTED = "CredentialMinted"
+NO_ROLE = "NoRoleOnProject"
+WAITING_FOR_CA = "WaitingForCABundle"
+WAITING = "WaitingForCredential"
+FAILED = "CredentialFailed"
+ERROR = "CredentialError"

@@ -1,0 +1,1 @@
+"""KeystoneRoleAssignment: one role of an ordered user on an ordered project."""

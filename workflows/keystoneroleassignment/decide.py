@@ -1,0 +1,105 @@
+"""Decides on a KeystoneRoleAssignment. The refusals precede every write, and leave an existing assignment in place."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+
+from workflows.keystoneroleassignment import manifests, reasons
+from workflows.reconcile import binding, membership
+from workflows.reconcile.child import Body, Phase, Seen, decide_child
+from workflows.reconcile.manifests import Manifests
+from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.states import blocked, blocking, writes
+from workflows.reconcile.steps import StepInput
+from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
+
+LONGEST_ROLE = 64
+"""K-ORC's limit for the name of a role."""
+
+_REASONS = {Phase.REFUSED: reasons.ERROR, Phase.FAILED: reasons.FAILED, Phase.WAITING: reasons.WAITING}
+
+References = Mapping[str, Sequence[Body]]
+
+
+def not_allowed(inputs: StepInput) -> Verdict | None:
+    """The role must be in `allowedRoles` of the order's entry, spelled exactly."""
+    ref, plane, role = inputs.ref, inputs.admitted_plane, inputs.order.spec["role"]
+    entry = plane.assignment(ref.namespace, ref.cluster)
+    allowed = entry.allowed_roles if entry else ()
+    if role in allowed:
+        return None
+    admitted, refused = (json.dumps(roles, ensure_ascii=False) for roles in (allowed, [role]))
+    return _refuse(
+        reasons.NOT_ALLOWED,
+        f'ControlPlane {plane.key} admits roles {admitted} for namespace "{ref.namespace}" on {ref.location}, not'
+        f" {refused}; the order is frozen until allowedRoles of that entry in spec.namespaceAssignments has the role.",
+    )
+
+
+def refusal(inputs: StepInput, references: References) -> Verdict | None:
+    return (
+        membership.refusal(reasons.ASSIGNMENT_READY, inputs, references)
+        or _duplicate(inputs, references)
+        or _too_long(inputs.order.spec["role"])
+    )
+
+
+def decide(role: str, children: Manifests, member: membership.Membership, seen: Seen) -> Decision:
+    """The order's condition, status and next writes."""
+    if binding.ASSIGNMENT in seen.unserved:
+        return Decision(verdict=false(reasons.ASSIGNMENT_READY, reasons.ERROR, f"Role {role!r} {binding.UNSERVED}."))
+    wanted, joined = manifests.assignment(children, member), manifests.joined(children, member)
+    assignment = decide_child(wanted, children.marks, seen, joined if seen.of(wanted) else None)
+    states = binding.decide_binding(manifests.role(children, role), wanted, assignment, children.marks, seen)
+    if blocker := blocking(states):
+        decision = blocked(reasons.ASSIGNMENT_READY, children.plane, blocker, _REASONS)
+        return decision.model_copy(update={"do": writes(states)})
+    bound = assignment.child.status.resource if assignment.child else {}
+    message = f"Role {role!r} is assigned to {member}."
+    return Decision(
+        verdict=Verdict(type=reasons.ASSIGNMENT_READY, status=True, reason=reasons.ASSIGNED, message=message),
+        fields={field: bound[field] for field in joined if bound.get(field)},
+    )
+
+
+def bound_by_another(inputs: StepInput, references: References) -> bool:
+    """True if an order that stays has bound the same role.
+
+    Creation times have whole seconds, so an order that has bound its role can become the duplicate of a later one.
+    """
+    return any(
+        (each.get("status") or {}).get("roleID")
+        and each["metadata"]["name"] != inputs.ref.name
+        and not each["metadata"].get("deletionTimestamp")
+        for each in _same_role(inputs, references)
+    )
+
+
+def _same_role(inputs: StepInput, references: References) -> list[Body]:
+    role = keystone_name_key(inputs.order.spec["role"])
+    return [each for each in references["siblings"] if keystone_name_key(each["spec"]["role"]) == role]
+
+
+def _duplicate(inputs: StepInput, references: References) -> Verdict | None:
+    """The oldest order binds, because deleting either of two would unbind the role for both."""
+    ages = (
+        (each["metadata"]["creationTimestamp"], each["metadata"]["name"]) for each in _same_role(inputs, references)
+    )
+    _, oldest = min(ages, default=("", inputs.ref.name))
+    if oldest == inputs.ref.name:
+        return None
+    return _refuse(
+        reasons.DUPLICATE,
+        f"KeystoneRoleAssignment {inputs.ref.namespace}/{oldest} is older and names the same user, project and role;"
+        " delete one of the two.",
+    )
+
+
+def _too_long(role: str) -> Verdict | None:
+    message = f"spec.role has {len(role)} characters, and K-ORC accepts at most {LONGEST_ROLE}; order another role."
+    return _refuse(reasons.ERROR, message) if len(role) > LONGEST_ROLE else None
+
+
+def _refuse(reason: str, message: str) -> Verdict:
+    return false(reasons.ASSIGNMENT_READY, reason, message, REFRESH_SECONDS)

@@ -1,0 +1,12 @@
+"""KeystoneRoleAssignment's condition and its reasons. `workflows.reconcile.membership` has those of the references."""
+
+from __future__ import annotations
+
+ASSIGNMENT_READY = "AssignmentReady"
+
+ASSIGNED = "RoleAssigned"
+NOT_ALLOWED = "RoleNotAllowed"
+DUPLICATE = "DuplicateRoleAssignment"
+WAITING = "WaitingForServiceAccounts"
+FAILED = "RoleAssignmentFailed"
+ERROR = "RoleAssignmentError"

@@ -1,0 +1,70 @@
+"""The schedule of an account's password, and the account's input for `workflows.reconcile.credentials`."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from workflows.api.keystoneservice import Account, AccountStatus
+from workflows.api.korc import KorcObject
+from workflows.keystoneservice import delivery, manifests, reasons
+from workflows.keystoneservice.manifests import Registration
+from workflows.reconcile import passwords
+from workflows.reconcile.child import Phase
+from workflows.reconcile.credentials import Reporting
+from workflows.reconcile.generations import Series
+from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.steps import StepInput
+from workflows.reconcile.times import share
+
+REPORTING = Reporting(
+    reasons.ACCOUNT_READY,
+    {
+        Phase.REFUSED: reasons.ACCOUNT_ERROR,
+        Phase.FAILED: reasons.ACCOUNT_FAILED,
+        Phase.WAITING: reasons.WAITING_FOR_ACCOUNT,
+        Phase.READY: reasons.ACCOUNT_PROVISIONED,
+    },
+)
+
+
+def scheduled_from(reg: Registration, account: Account, live: AccountStatus, now: datetime) -> datetime | None:
+    """The start of the first interval of an account that existed before its schedule.
+
+    It lies in the past by a share of the interval that depends on the order, so an upgrade does not rotate all at once.
+    """
+    interval = account.password_schedule.interval
+    if not interval or not live.password_generation:
+        return None
+    return live.scheduled_from if live.next_password_rotation else now - interval * share(reg.uid)
+
+
+def next_rotation(account: Account, status: AccountStatus, user: KorcObject) -> datetime | None:
+    last = datetime.fromisoformat(status.last_password_rotation) if status.last_password_rotation else None
+    return account.password_schedule.after(status.scheduled_from or last or user.metadata.creation_timestamp)
+
+
+def due(reg: Registration, account: Account, live: AccountStatus, user: KorcObject, now: datetime) -> bool:
+    """True if the schedule wants a new password. The times of a status that lags behind the User do not count."""
+    current, at = passwords.generation_of(user), next_rotation(account, live, user)
+    settled = live.password_generation == current and passwords.is_applied(reg.children, user, current)
+    return settled and not reg.paused and bool(live.next_password_rotation) and at is not None and at <= now
+
+
+def has_credentials(inputs: StepInput) -> bool:
+    """True if the account declares application credentials, or still has some."""
+    declared, status = (each.get("account") or {} for each in (inputs.order.spec, inputs.order.status))
+    return declared.get("credentialType") == "ApplicationCredential" or "applicationCredential" in status
+
+
+def series(reg: Registration, account: Account, status: AccountStatus) -> Series:
+    """Keystone fixes a credential's roles at its creation, so other roles need another credential."""
+    return Series(
+        children=reg.children,
+        title=f"{reg.order.kind} {reg.order.key}",
+        holder=f"user {account.effective_user(reg.order.name)!r} on project {account.project.name!r}",
+        user_ref=reg.children.name("user"),
+        scope=(status.user_id, status.project_id, *sorted(map(keystone_name_key, manifests.roles(account)))),
+        delivered=delivery.consumer(reg.order),
+        schedule=account.schedule,
+        paused=reg.paused,
+    )

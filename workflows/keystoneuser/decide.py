@@ -1,0 +1,145 @@
+"""Decides on a KeystoneUser's managed User and its password, as a pure function of the observed children."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import cached_property
+
+from workflows.api.controlplane import BUILT_IN_SERVICES
+from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from workflows.api.korc import KorcObject
+from workflows.keystoneuser import manifests, reasons, schedule
+from workflows.reconcile import gated, korc, passwords, resource
+from workflows.reconcile.child import ChildState, Phase, Seen
+from workflows.reconcile.manifests import Manifests
+from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.states import applies, blocked, blocking
+from workflows.reconcile.steps import StepInput
+from workflows.reconcile.times import nearest
+from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
+
+RESERVED = (*BUILT_IN_SERVICES, "neutron-nova", "hypervisor-operator")
+"""The users that the plane creates itself, whether or not their service is enabled."""
+
+_REASONS = {
+    Phase.REFUSED: reasons.ERROR,
+    Phase.COLLISION: reasons.COLLISION,
+    Phase.PROBING: reasons.PROBING,
+    Phase.FAILED: reasons.FAILED,
+    Phase.WAITING: reasons.WAITING,
+}
+
+Delays = Callable[[KorcObject, Seen], schedule.Delay | None]
+"""The obstacle to a due rotation of this User's password."""
+
+
+@dataclass(frozen=True)
+class OrderedUser:
+    """A step's input, parsed."""
+
+    inputs: StepInput
+
+    @cached_property
+    def spec(self) -> KeystoneUserSpec:
+        return KeystoneUserSpec.model_validate(self.inputs.order.spec)
+
+    @cached_property
+    def status(self) -> KeystoneUserStatus:
+        return KeystoneUserStatus.model_validate(self.inputs.order.status)
+
+    @cached_property
+    def children(self) -> Manifests:
+        return Manifests(manifests.marks(self.inputs.ref, self.inputs.order.uid), self.inputs.admitted_plane)
+
+    @property
+    def name(self) -> str:
+        return self.spec.effective_name(self.inputs.ref.name)
+
+    def lowest(self, seen: Seen) -> int:
+        return schedule.lowest(self.children, self.spec, self.status, seen)
+
+    def due(self, seen: Seen) -> bool:
+        return not self.inputs.order.paused and schedule.due(self.children, self.spec, self.status, seen)
+
+
+def reserved(order: OrderedUser) -> Verdict | None:
+    """Refuses the plane's own users, in any spelling that Keystone treats as equal."""
+    plane = order.children.plane
+    if keystone_name_key(order.name) not in map(keystone_name_key, (plane.admin_user, *RESERVED)):
+        return None
+    remedy = (
+        "This order has made the user, and deleting the order would delete it: give the plane's"
+        " spec.korc.adminCredential another userName first."
+        if order.status.user_id
+        else "Delete this order and create one with another userName."
+    )
+    message = (
+        f"User {order.name!r} in domain {plane.admin_domain!r} is reserved by ControlPlane {plane.key}, as its admin"
+        f" identity or as a built-in service account. {remedy}"
+    )
+    return false(reasons.USER_READY, reasons.COLLISION, message, REFRESH_SECONDS)
+
+
+def decide(order: OrderedUser, delays: Delays, seen: Seen) -> Decision:
+    """The order's condition, status and next writes."""
+    children, wanted, delay = order.children, order.lowest(seen), None
+    live = children.own("User", "user", seen)
+    if live is not None and order.due(seen) and (delay := delays(live, seen)) is None:
+        wanted += 1
+    user = gated.decide_gated(order.inputs.ref, _user(order, wanted), seen)
+    applied = passwords.decide_applied(children, wanted, live, seen.now)
+    secret = ChildState(phase=Phase.READY)
+    if applies(user) or (live is not None and not applied.ready):
+        secret = passwords.decide_secret(children, wanted, live, seen)
+    do = (*secret.do, *(user.do if secret.ready or not applies(user) else ()), *(delay.do if delay else ()))
+    if applied.ready or seen.of(children.child("User", "user")) is None:
+        do += passwords.superseded(children, wanted, seen)
+    status = _status(order, live, seen)
+    if blocker := blocking([secret, user, applied]):
+        decision = blocked(reasons.USER_READY, children.plane, blocker, _REASONS)
+    else:
+        decision = _provisioned(order, status, live, delay, seen)
+    return decision.model_copy(update={"do": do, "fields": status.model_dump(mode="json", by_alias=True)})
+
+
+def _user(order: OrderedUser, generation: int) -> gated.Gated:
+    children = order.children
+    return gated.Gated(
+        child=manifests.user(children, order.name, generation),
+        probe=manifests.probe(children, order.name),
+        claim=manifests.claim(children.plane, order.name),
+        marks=children.marks,
+        named=f"user {order.name!r}",
+        where=f"domain {children.plane.admin_domain!r}",
+        remedy="An order never takes over a user: delete this order and pick another userName.",
+        recreate="Delete this order and create it anew.",
+        blind=True,
+    )
+
+
+def _status(order: OrderedUser, live: KorcObject | None, seen: Seen) -> KeystoneUserStatus:
+    applied = live is not None and passwords.is_applied(order.children, live, passwords.generation_of(live))
+    last = schedule.last_rotation(order.children, order.status, seen)
+    return KeystoneUserStatus(
+        user_id=resource.reported_id("User", live, seen.ids) or None,
+        password_generation=passwords.generation_of(live) if live and applied else order.status.password_generation,
+        last_password_rotation=last,
+        next_password_rotation=order.spec.rotation.after(last),
+    )
+
+
+def _provisioned(
+    order: OrderedUser, status: KeystoneUserStatus, live: KorcObject | None, delay: schedule.Delay | None, seen: Seen
+) -> Decision:
+    waits = f"; the scheduled password rotation waits until {delay.until}" if delay else ""
+    verdict = Verdict(
+        type=reasons.USER_READY,
+        status=True,
+        reason=reasons.PROVISIONED,
+        message=f"User {order.name!r} exists in domain {order.children.plane.admin_domain!r} with password generation"
+        f" {status.password_generation}{waits}.",
+        requeue_after=delay.requeue_after if delay else None,
+        until=nearest(seen.now, status.next_password_rotation, korc.password_expiry(live) if live else None),
+    )
+    return Decision(verdict=verdict, stays=delay is not None and delay.stays)

@@ -1,0 +1,44 @@
+"""Names and manifests of a KeystoneUser's children."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+from workflows.api.controlplane import ControlPlane
+from workflows.api.keystoneuser import KeystoneUserSpec
+from workflows.keystoneuser import reasons
+from workflows.reconcile import passwords
+from workflows.reconcile.backup import Layout
+from workflows.reconcile.clouds import DOCUMENT
+from workflows.reconcile.delivery import delivering_marks
+from workflows.reconcile.manifests import Manifests
+from workflows.reconcile.naming import claim_name
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import OrderSeen
+
+LAYOUT = Layout(keys=(DOCUMENT, "password"), leaf="credentials", waiting=reasons.WAITING)
+
+marks = partial(delivering_marks, "user")
+
+
+def probe(children: Manifests, name: str) -> dict[str, Any]:
+    return children.imported("User", "user-probe", {"name": name, "domainRef": children.plane.domain_handle})
+
+
+def user(children: Manifests, name: str, generation: int) -> dict[str, Any]:
+    password = children.name(f"{passwords.STEM}{generation}")
+    resource = {"name": name, "domainRef": children.plane.domain_handle, "passwordRef": password}
+    return children.managed("User", "user", resource, {passwords.GENERATION: str(generation)})
+
+
+def claim(plane: ControlPlane, name: str) -> str:
+    """The Lease that claims this user name. The account of a KeystoneService competes for it."""
+    return claim_name(plane.key, "User", plane.admin_domain, name)
+
+
+def reported_claim(ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> str:
+    """The Lease for the user in the order's status; empty if the status has no user."""
+    if plane is None or not order.status.get("userID"):
+        return ""
+    return claim(plane, KeystoneUserSpec.model_validate(order.spec).effective_name(ref.name))

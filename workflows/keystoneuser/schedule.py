@@ -1,0 +1,85 @@
+"""Which generation of a KeystoneUser's password is wanted, and what a scheduled rotation waits for.
+
+The old password ends at once. So the schedule waits until nothing depends on it and the new one can be delivered. A
+raised generation and a lost password do not wait.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from workflows.api.korc import KorcObject
+from workflows.reconcile import passwords
+from workflows.reconcile.backup import Delivery, decide_delivery
+from workflows.reconcile.child import Seen, the
+from workflows.reconcile.external_secrets import preflight
+from workflows.reconcile.manifests import Manifests, requested
+from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict, Write
+
+
+@dataclass(frozen=True)
+class Delay:
+    """Why a due rotation waits. `until` completes "the scheduled password rotation waits until"."""
+
+    until: str
+    requeue_after: float = WAIT_SECONDS
+    do: tuple[Write, ...] = ()
+    stays: bool = False
+
+
+def lowest(children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, seen: Seen) -> int:
+    """The wanted generation, apart from the schedule."""
+    user = children.own("User", "user", seen)
+    if user is None:
+        return max(spec.password_generation, status.password_generation or 1)
+    current = passwords.generation_of(user)
+    if not passwords.applied_password(user):  # K-ORC may only record the first password that it reads
+        return current
+    return max(spec.password_generation, requested(user), current + passwords.unknown(children, user, seen))
+
+
+def due(children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, seen: Seen) -> bool:
+    """True if only the schedule wants a new password. The times of a status that lags behind the User do not count."""
+    user, at = children.own("User", "user", seen), spec.rotation.after(status.last_password_rotation)
+    if user is None or at is None or at > seen.now:
+        return False
+    current = passwords.generation_of(user)
+    settled = status.password_generation == current and passwords.is_applied(children, user, current)
+    return settled and lowest(children, spec, status, seen) == current
+
+
+def delay(
+    namespace: str, deleting: Sequence[str], delivery: Delivery | Verdict, user: KorcObject, seen: Seen
+) -> Delay | None:
+    """The obstacle to a due rotation.
+
+    deleting  the user's application credentials that are being deleted
+    delivery  of the current password, or the reason why there is none
+    """
+    if deleting:
+        names = ", ".join(f'"{name}"' for name in sorted(deleting))
+        until = f'KeystoneApplicationCredential(s) {names} in namespace "{namespace}" are deleted'
+        return Delay(f"{until}, because their teardown logs in with the current password", FROZEN_SECONDS)
+    verdict = delivery if isinstance(delivery, Verdict) else decide_delivery(delivery, seen).verdict
+    if isinstance(delivery, Verdict) or not verdict.status or (pushed := seen.of(delivery.push())) is None:
+        return Delay(f"the current password is delivered ({verdict.reason})", verdict.requeue_after or WAIT_SECONDS)
+    check = preflight(delivery.push(), pushed, user, seen.now)
+    if check.passed:
+        return None
+    do = () if check.pending else (check.request,)
+    return Delay(f"{the(delivery.push())} has reached OpenBao again", do=do, stays=True)
+
+
+def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Seen) -> datetime | None:
+    """Set when the User is pointed at a password, and again when K-ORC has applied it."""
+    user, last = children.own("User", "user", seen), status.last_password_rotation
+    if user is None:
+        return last
+    current = passwords.generation_of(user)
+    if passwords.is_applied(children, user, current):
+        return last if last and status.password_generation == current else seen.now
+    made = seen.of(passwords.secret(children, current))
+    return made.metadata.creation_timestamp if made and last and status.password_generation != current else last

@@ -1,0 +1,204 @@
+"""The generations of an application credential: which one is live, which comes next, and when.
+
+The next generation is made beside the live one. Once it works, the status switches and the old generation stays for a
+grace period. A rotation that falls due meanwhile waits, so at most two generations are valid. Everything follows from
+the status, the children and the delivered Secret, so a rotation that was cut off continues.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import datetime
+from functools import cached_property
+from typing import Any, Self
+
+from workflows.api.korc import KorcObject
+from workflows.api.rotation import CredentialStatus, Schedule, whole_seconds
+from workflows.reconcile import korc
+from workflows.reconcile.child import Body, Seen, fingerprint
+from workflows.reconcile.clouds import CREDENTIAL_ID
+from workflows.reconcile.manifests import Manifests, requested
+
+KIND = "ApplicationCredential"
+CREDENTIAL = "credential-v"
+VALUE = "secret-v"
+LOGIN = "mint-cloud"
+"""The Secret with the user's password login. Keystone lets only the user create the user's credentials."""
+
+SCOPE = "c5c3.io/credential-scope"
+"""Annotation of a credential: the digest of `Series.scope` at its creation."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Series:
+    """The application credentials that an order declares.
+
+    title      the order in a credential's description
+    holder     user and project in messages
+    user_ref   the K-ORC User
+    scope      the ids and roles that a credential is bound to; a credential for others is replaced
+    delivered  the Secret beside the order
+    declared   the lowest generation to hold
+    """
+
+    children: Manifests
+    title: str
+    holder: str
+    user_ref: str
+    scope: tuple[str, ...]
+    delivered: Body
+    schedule: Schedule
+    declared: int = 1
+    paused: bool = False
+
+    @property
+    def scope_digest(self) -> str:
+        return fingerprint("\0".join(self.scope).encode())[:16]
+
+    def secret(self, number: int) -> dict[str, Any]:
+        return self.children.child("Secret", f"{VALUE}{number}")
+
+    def credential(self, number: int, seen: Seen) -> dict[str, Any]:
+        """The description has the order's uid, so K-ORC never adopts a credential that an earlier order has left."""
+        due = self.schedule.after(whole_seconds(seen.now))
+        resource = {
+            "description": f"{self.title} generation {number} {seen.uid}",
+            "userRef": self.user_ref,
+            "unrestricted": False,
+            "secretRef": self.children.name(f"{VALUE}{number}"),
+            **({"expiresAt": f"{due + self.schedule.grace_period:%Y-%m-%dT%H:%M:%SZ}"} if due else {}),
+        }
+        body = self.children.managed(KIND, f"{CREDENTIAL}{number}", resource, {SCOPE: self.scope_digest})
+        body["spec"]["cloudCredentialsRef"]["secretName"] = self.children.name(LOGIN)
+        return body
+
+
+@dataclass(frozen=True)
+class Generations:
+    """A series with its status and its observed children. Generation 0 means that there is no credential."""
+
+    series: Series
+    status: CredentialStatus
+    seen: Seen
+
+    @cached_property
+    def credentials(self) -> dict[int, KorcObject]:
+        return self.series.children.generations(KIND, CREDENTIAL, self.seen)
+
+    @property
+    def live(self) -> int:
+        return self.status.generation or 0
+
+    @property
+    def previous(self) -> int:
+        return self.status.previous_generation or 0
+
+    @cached_property
+    def delivered(self) -> int:
+        """The generation in the delivered Secret, if it still works."""
+        secret = self.seen.of(self.series.delivered)
+        held = secret.data.get(CREDENTIAL_ID) if secret else None
+        matching = (n for n, each in self.credentials.items() if held and fingerprint(each.status.id.encode()) == held)
+        return next((number for number in matching if not self._ended(number)), 0)
+
+    @property
+    def declared(self) -> int:
+        return max(self.series.declared, requested(self.series.children.own("Secret", LOGIN, self.seen)))
+
+    @property
+    def replace_at(self) -> datetime | None:
+        """The schedule's time, but at least one grace period before the expiry, even without a schedule."""
+        schedule, expiry = self.series.schedule, self.status.expires_at
+        times = (schedule.after(self.status.last_rotation), expiry - schedule.grace_period if expiry else None)
+        return min(filter(None, times), default=None)
+
+    @property
+    def due(self) -> bool:
+        scheduled = self.replace_at is not None and self.replace_at <= self.seen.now
+        return scheduled or self.declared > self.live or not self.has_secret(self.live)
+
+    @property
+    def in_grace(self) -> bool:
+        end = self.status.previous_delete_at
+        return end is not None and end > self.seen.now
+
+    @property
+    def wanted(self) -> int:
+        """The generation to work towards."""
+        if not self.live:
+            return max(self.declared, self.previous + 1)
+        if self.series.paused:
+            return self.live
+        begun = max((number for number, each in self.credentials.items() if not each.deleting), default=0)
+        if begun > self.live and not (failed(self.credentials[begun]) and self.declared > begun):
+            return begun
+        # The previous generation stays while it is delivered, so waiting for its end would never deliver another.
+        undeliverable = self.delivered == self.previous and not self.has_secret(self.live)
+        if self.defect or undeliverable or (self.due and not self.previous):
+            return max(self.declared, self.live + 1)
+        return self.live
+
+    @property
+    def defect(self) -> str:
+        """Why the live generation does not give the declared access; empty if it does."""
+        if ended := self._ended(self.live):
+            return ended
+        scope = self.credentials[self.live].metadata.annotations.get(SCOPE)
+        return "" if scope in (None, self.series.scope_digest) else "was made for another user, project or set of roles"
+
+    def has_secret(self, number: int) -> bool:
+        secret = self.series.children.own("Secret", f"{VALUE}{number}", self.seen)
+        return secret is not None and bool(secret.data.get("value"))
+
+    def expired(self, number: int) -> bool:
+        reported = self.status.expires_at if number == self.live else None
+        expiry = reported or korc.credential_expiry(self.credentials[number])
+        return expiry is not None and expiry <= self.seen.now
+
+    def recovered(self) -> Self:
+        """Restores a lost status from the delivered Secret, and forgets a previous generation that is gone."""
+        if self.delivered > max(self.live, self.previous):
+            older = max((number for number in self.credentials if number < self.delivered), default=0)
+            made = None if self.live else self.credentials[self.delivered].metadata.creation_timestamp
+            return self._with(generation=older).switched(self.delivered, made or self.seen.now)
+        return self if self.previous in self.credentials else self._superseding(0, self.seen.now)
+
+    def switched(self, number: int, at: datetime) -> Self:
+        """With this generation as the live one. The old one's grace period begins, unless it was never delivered."""
+        kept = self if self.previous and self.delivered == self.previous else self._superseding(self.live, at)
+        if not number:
+            return kept._with(generation=None, id=None, expires_at=None, last_rotation=None)
+        child = self.credentials[number]
+        return kept._with(
+            generation=number, id=child.status.id, expires_at=korc.credential_expiry(child), last_rotation=at
+        )
+
+    def reported(self) -> CredentialStatus:
+        """The status to write. K-ORC may have recreated the live credential, with the same secret and another id."""
+        child = self.credentials.get(self.live)
+        return self._with(
+            id=(child.status.id if child else "") or self.status.id,
+            next_rotation=self.replace_at if self.series.schedule.interval else None,
+        ).status
+
+    def _ended(self, number: int) -> str:
+        child = self.credentials.get(number)
+        if child is None or child.deleting or korc.vanished(child) or failed(child):
+            return "is gone from Keystone"
+        return "has expired" if self.expired(number) else ""
+
+    def _superseding(self, number: int, at: datetime) -> Self:
+        if number not in self.credentials:
+            return self._with(previous_generation=None, previous_id=None, previous_delete_at=None)
+        end = at + self.series.schedule.grace_period
+        return self._with(
+            previous_generation=number, previous_id=self.credentials[number].status.id, previous_delete_at=end
+        )
+
+    def _with(self, **fields: object) -> Self:
+        return replace(self, status=CredentialStatus.model_validate(dict(self.status) | fields))
+
+
+def failed(credential: KorcObject) -> bool:
+    """True if Keystone has refused the credential, so that only a higher generation helps."""
+    return not korc.temporary(credential) and not korc.vanished(credential)
