@@ -101,7 +101,10 @@ class Cluster:
 
     async def server_version(self) -> str:
         """The API server's version, such as `v1.37.2`."""
-        answer = await self._request("GET", Kind("", "", "version", "version"), None, path="/version")
+        try:
+            answer = await self._request("GET", Kind("", "", "version", "version"), None, path="/version")
+        except NotServed:
+            raise _unreadable(f"reading the version{_at(self.name)}", 404) from None
         return str(answer.get("gitVersion", ""))
 
     async def get(self, kind: Kind, namespace: str | None, name: str) -> Object | None:

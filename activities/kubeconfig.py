@@ -111,8 +111,9 @@ def _reported(failure: str) -> Iterator[None]:
 def _document(text: str) -> object:
     with suppress(ValueError, RecursionError):
         return json.loads(text)  # JSON may be indented with tabs, which YAML forbids
+    text = "\n".join(line.rstrip() for line in text.split("\n"))  # PyYAML refuses trailing tabs
     try:
-        return next((each for each in yaml.safe_load_all(re.sub(r"(?m)(?<!\t)\t+$", "", text)) if each), {})
+        return next((each for each in yaml.safe_load_all(text) if each), {})
     except Exception as error:  # PyYAML raises built-in errors for malformed dates and tagged values
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1}, column {mark.column + 1})" if mark else ""

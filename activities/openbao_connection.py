@@ -6,6 +6,7 @@ anonymous in-memory file only while OpenSSL reads it.
 
 from __future__ import annotations
 
+import base64
 import http.client
 import json
 import logging
@@ -22,6 +23,7 @@ import requests.adapters
 import urllib3
 from opentelemetry import trace
 
+from activities import saved
 from activities.errors import OpenBaoError
 from activities.instrument import openbao_request
 from activities.keyfile import nameless
@@ -36,13 +38,13 @@ _NO_ROUTE = "no handler for route"
 _ASK_THERE = (307, 308)
 """The redirects that preserve the method. Others may turn a write into a read, so they are not followed."""
 _BOOTSTRAP = (
-    "OpenBao lets in whom setup-auth.sh, setup-policies.sh and setup-database-tenant.sh have let in (here: python -m"
+    "Access to OpenBao is granted by setup-auth.sh, setup-policies.sh and setup-database-tenant.sh (here: python -m"
     " deploy.openbao): "
 )
 
 _NO_REVIEW = (
-    "OpenBao refuses every login while it cannot have the API server review a token, for example after its reviewer's"
-    " token has ended (python -m deploy.openbao setup-auth --reviewer-token-file). "
+    "Every login also fails while the API server does not review tokens for OpenBao, for example after its reviewer's"
+    " token has expired (python -m deploy.openbao setup-auth --reviewer-token-file). "
 )
 _OLD_POLICY = (
     "Policy c5c3-operator in OpenBao does not let the product ask the MariaDB whose a schema is: run `python -m"
@@ -81,10 +83,10 @@ class OpenBaoConnection:
             token="",
             verify=True,
             session=self._session,
-            namespace=bao.namespace or None,
             allow_redirects=False,
             ignore_exceptions=True,
         )
+        self._bao = bao
         self._jwt = jwt
         self._seconds = self._default_seconds = seconds
         self._until = until
@@ -95,7 +97,8 @@ class OpenBaoConnection:
         except OpenBaoError as error:
             if error.status != 403:
                 raise
-            raise OpenBaoError(f"{_NO_REVIEW}{error}", error.status, passing=True) from None
+            role = f"OpenBao's role {ROLE} must accept the worker's token{_claims(self._jwt)}. "
+            raise OpenBaoError(f"{role}{_NO_REVIEW}{error}", error.status, passing=True) from None
         token = (answer.get("auth") or {}).get("client_token")
         if not isinstance(token, str) or not token:
             raise OpenBaoError(f"OpenBao answered POST auth/{mount}/login without a token", passing=False)
@@ -135,6 +138,8 @@ class OpenBaoConnection:
 
     def _answer(self, method: str, path: str, body: Body | None) -> tuple[int, bytes]:
         """Returns status and body. Follows one redirect from a standby node to the active node."""
+        at_login = path.startswith("auth/") and self._bao.auth_namespace is not None
+        self._adapter.namespace = (self._bao.auth_namespace if at_login else self._bao.namespace) or None
         status, data = 0, b""
         for _ in range(2):
             left = min(self._seconds, self._until - time.monotonic())
@@ -204,13 +209,30 @@ def tls(pair: Mapping[str, bytes]) -> ssl.SSLContext:
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # a company's issuer is an intermediate, without its root
     try:
-        context.load_verify_locations(cadata=pair["ca.crt"].decode("ascii"))
-        with nameless(pair["tls.crt"] + b"\n" + pair["tls.key"]) as file:
+        context.load_verify_locations(cadata=_pem(pair, "ca.crt").decode())
+        with nameless(_pem(pair, "tls.crt") + _pem(pair, "tls.key")) as file:
             context.load_cert_chain(file)
     except (ssl.SSLError, ValueError) as error:
         reason = getattr(error, "reason", None) or type(error).__name__
         raise OpenBaoError(f"the client certificate for OpenBao cannot be used: {reason}", passing=False) from None
     return context
+
+
+def _pem(pair: Mapping[str, bytes], key: str) -> bytes:
+    try:
+        return saved.pem(pair[key])
+    except saved.Unreadable as error:
+        raise OpenBaoError(f"the client certificate for OpenBao cannot be used: {key} {error}", passing=False) from None
+
+
+def _claims(jwt: str) -> str:
+    """The token's subject and audience, to which a role is bound. Neither is secret."""
+    try:
+        claims = json.loads(base64.urlsafe_b64decode(jwt.split(".")[1] + "=="))
+        audience = claims.get("aud") or "none"
+        return f" (subject {claims['sub']}, audience {audience if isinstance(audience, str) else ', '.join(audience)})"
+    except (ValueError, LookupError, TypeError, AttributeError):
+        return ""
 
 
 def _hint(status: int, path: str, words: str) -> str:

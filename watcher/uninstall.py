@@ -21,7 +21,7 @@ from activities.clusters import (
 )
 from activities.errors import ClusterError, NotServed
 from watcher.settings import WatcherSettings
-from worker.settings import BadSettings, load
+from worker import start
 from workflows.api.kinds import SECRET
 from workflows.registry import REGISTRY
 
@@ -40,6 +40,7 @@ async def orders_left(settings: WatcherSettings) -> list[str]:
             try:
                 target = await connect_target(name, kubeconfig_of(secret))
                 try:
+                    await target.server_version()  # another server's 404 would read as a cluster without orders
                     obstacles += await _on(target, namespaces_of(secret) or [None])
                 finally:
                     await target.close()
@@ -69,14 +70,16 @@ async def _on(cluster: Cluster, namespaces: Sequence[str | None]) -> list[str]:
     return obstacles
 
 
-def main() -> int:
+def main(argv: Sequence[str] | None = None) -> int:
     """Prints the obstacles and returns the exit code."""
+    purpose = "Exits with 1 while any cluster has orders. It changes nothing."
+    settings = start.configure(WatcherSettings, argv, "python -m watcher.uninstall", purpose)
     try:
-        obstacles = asyncio.run(orders_left(load(WatcherSettings)))
-    except (BadSettings, BadKubeconfig, ClusterError) as error:
+        obstacles = asyncio.run(orders_left(settings))
+    except (BadKubeconfig, ClusterError) as error:
         obstacles = [str(error)]
     if obstacles:
-        print("c5c3-orders stays: nobody else would serve or release these.", *obstacles, sep="\n", file=sys.stderr)
+        print("c5c3-orders stays: without it, orders cannot be deleted.", *obstacles, sep="\n", file=sys.stderr)
     return 1 if obstacles else 0
 
 

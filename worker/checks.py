@@ -66,7 +66,7 @@ async def _answers(cluster: Cluster, settings: WorkerSettings, patience: float) 
             if error.status == 403:
                 raise _forbidden(LEASE, error) from None
             if error.status == 401:
-                raise CannotStart(f"the management cluster does not know us (401): check {where}") from None
+                raise CannotStart(f"the management cluster rejects the login (401): check {where}") from None
             if not error.passing or asyncio.get_running_loop().time() >= end:
                 raise CannotStart(f"the management cluster cannot be used: {error}; check {where}") from None
             _log.warning("waiting for the management cluster: %s", error)

@@ -12,6 +12,8 @@ from pathlib import Path
 from temporalio.client import TLSConfig
 from temporalio.service import RPCError, RPCStatusCode
 
+from activities import saved
+from activities.keyfile import nameless
 from worker.settings import ConnectionSettings
 
 _REFUSED = frozenset({RPCStatusCode.UNAUTHENTICATED, RPCStatusCode.PERMISSION_DENIED})
@@ -29,42 +31,58 @@ class Credentials:
 
 def read(settings: ConnectionSettings) -> Credentials:
     """Reads the current credentials. Certificates or an API key imply TLS."""
-    ca, cert, key = settings.temporal_tls_ca, settings.temporal_tls_cert, settings.temporal_tls_key
     try:
-        api_key = settings.api_key()
-        if api_key == "":
-            raise BadCredentials(f"{settings.temporal_api_key_file} is empty: put the API key there")
-        _check(ca, cert, key)
-        if not (ca or cert or settings.temporal_tls_server_name):
-            return Credentials(api_key, settings.temporal_tls or api_key is not None)
-        return Credentials(
-            api_key,
-            TLSConfig(
-                server_root_ca_cert=ca.read_bytes() if ca else None,
-                domain=settings.temporal_tls_server_name,
-                client_cert=cert.read_bytes() if cert else None,
-                client_private_key=key.read_bytes() if key else None,
-            ),
-        )
+        api_key, ca, (cert, key) = _api_key(settings), _authority(settings.temporal_tls_ca), _pair(settings)
     except OSError as error:
         raise BadCredentials(f"{error.filename} cannot be read ({error.strerror}): mount the Secret with it") from None
+    domain = settings.temporal_tls_server_name
+    if not (ca or cert or domain):
+        return Credentials(api_key, settings.temporal_tls or api_key is not None)
+    return Credentials(
+        api_key, TLSConfig(server_root_ca_cert=ca, domain=domain, client_cert=cert, client_private_key=key)
+    )
 
 
-def _check(ca: Path | None, cert: Path | None, key: Path | None) -> None:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+def _api_key(settings: ConnectionSettings) -> str | None:
     try:
-        if ca:
-            context.load_verify_locations(ca)
-    except ssl.SSLError:
-        raise BadCredentials(f"C5C3_TEMPORAL_TLS_CA {ca} holds no certificate: it is a PEM file with one") from None
+        return settings.api_key()
+    except saved.Unreadable as error:
+        source = settings.temporal_api_key_file or "C5C3_TEMPORAL_API_KEY"
+        raise BadCredentials(f"{source} {error}: put the API key there") from None
+
+
+def _authority(file: Path | None) -> bytes | None:
+    if file is None:
+        return None
     try:
-        if cert and key:
-            context.load_cert_chain(cert, key)
+        content = saved.pem(file.read_bytes())
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=content.decode())
+    except (ssl.SSLError, saved.Unreadable):
+        raise BadCredentials(f"C5C3_TEMPORAL_TLS_CA {file} holds no certificate: it is a PEM file with one") from None
+    return content
+
+
+def _pair(settings: ConnectionSettings) -> tuple[bytes, bytes] | tuple[None, None]:
+    cert, key = settings.temporal_tls_cert, settings.temporal_tls_key
+    if cert is None or key is None:
+        return None, None
+    pair = _pem("C5C3_TEMPORAL_TLS_CERT", cert), _pem("C5C3_TEMPORAL_TLS_KEY", key)
+    try:
+        with nameless(pair[0]) as cert_file, nameless(pair[1]) as key_file:
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(cert_file, key_file)
     except ssl.SSLError:
         raise BadCredentials(
             f"C5C3_TEMPORAL_TLS_CERT {cert} and C5C3_TEMPORAL_TLS_KEY {key} are no certificate and its key:"
             " they are PEM files of one pair"
         ) from None
+    return pair
+
+
+def _pem(setting: str, file: Path) -> bytes:
+    try:
+        return saved.pem(file.read_bytes())
+    except saved.Unreadable as error:
+        raise BadCredentials(f"{setting} {file} {error}: use an unencrypted PEM file") from None
 
 
 def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -> str | None:
@@ -76,7 +94,7 @@ def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -
     refused = isinstance(failed, RPCError) and failed.status in _REFUSED
     if refused or "code: Unauthenticated" in error or "code: PermissionDenied" in error:
         return (
-            f"{where} does not let us into namespace {settings.temporal_namespace!r}: check C5C3_TEMPORAL_NAMESPACE,"
+            f"{where} denies access to namespace {settings.temporal_namespace!r}: check C5C3_TEMPORAL_NAMESPACE,"
             " and C5C3_TEMPORAL_API_KEY or its file, or C5C3_TEMPORAL_TLS_CERT and C5C3_TEMPORAL_TLS_KEY"
         )
     if "received fatal alert: " in error:

@@ -7,17 +7,19 @@ Enabling encryption, disabling it or changing the key therefore leaves nothing u
 from __future__ import annotations
 
 import asyncio
-import base64
-import binascii
+import codecs
 import logging
 import os
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from temporalio.api.common.v1 import Payload
 from temporalio.converter import PayloadCodec
+
+from activities import saved
 
 _log = logging.getLogger(__name__)
 
@@ -125,20 +127,20 @@ def active_key(keys: Mapping[str, bytes], wanted: str | None, folder: Path) -> s
         return None
     there = ", ".join(keys)
     if wanted is None and len(keys) > 1:
-        raise BadKeys(f"{folder} has the keys {there}: set C5C3_PAYLOAD_KEY to the one that new payloads are sealed by")
+        raise BadKeys(f"{folder} has the keys {there}: set C5C3_PAYLOAD_KEY to the key for new payloads")
     if wanted is not None and wanted not in keys:
         raise BadKeys(f"{folder} has no key {wanted}, only {there}: set C5C3_PAYLOAD_KEY to one of them or add it")
     return wanted or next(iter(keys))
 
 
 def _key(file: Path) -> bytes:
-    key = file.read_bytes()
-    if len(key) != _KEY_BYTES:
-        try:
-            key = base64.b64decode(key.strip(), validate=True)
-        except binascii.Error:
-            key = b""
-    if len(key) != _KEY_BYTES or file.name == NONE:
+    content = file.read_bytes()
+    bare = content.removeprefix(codecs.BOM_UTF8)
+    forms = [content, bare, bare.removesuffix(b"\n"), bare.removesuffix(b"\r\n")]  # a raw key may end in any byte
+    with suppress(saved.Unreadable):
+        forms.append(saved.from_base64(content))
+    key = next((each for each in forms if len(each) == _KEY_BYTES), None)
+    if key is None or file.name == NONE:
         raise BadKeys(
             f"{file} is no key: a key is 32 bytes, raw or in base64, in a file that is not called `{NONE}`; make one by"
             " `openssl rand -base64 32`"

@@ -1,20 +1,22 @@
 """/healthz, /readyz and /metrics of the worker, on one port.
 
 The worker is ready only if Temporal lists it as a recent poller of both workflow and activity tasks. A live process or
-an open connection is not enough.
+an open connection is not enough. By default Temporal lists the pollers of one partition of the task queue. If the
+worker is not among them, all partitions are asked. That mode is deprecated, so it is only the second request.
 """
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
 from aiohttp import web
 from opentelemetry import metrics
-from temporalio.api.enums.v1 import TaskQueueType
-from temporalio.api.taskqueue.v1 import TaskQueue
+from temporalio.api.enums.v1 import DescribeTaskQueueMode, TaskQueueType
+from temporalio.api.taskqueue.v1 import PollerInfo, TaskQueue, TaskQueueVersionSelection
 from temporalio.api.workflowservice.v1 import DescribeTaskQueueRequest
 from temporalio.service import RPCError
 from temporalio.worker import Worker
@@ -56,7 +58,7 @@ class Polling:
         return self._answer
 
     async def _ask(self) -> str:
-        # Concurrent, because each request may take 3 s and a probe waits only 5 s.
+        # Concurrent, because each answer may take 4.5 s and a probe waits only 5 s.
         answers = await asyncio.gather(*(self._ask_about(word, queue) for word, queue in _QUEUES.items()))
         return next((why for why in answers if why), "")
 
@@ -70,14 +72,26 @@ class Polling:
         try:
             answer = await client.workflow_service.describe_task_queue(request, timeout=timedelta(seconds=3))
         except RPCError as error:
-            return f"Temporal does not say who polls: {error.message}"
-        oldest = datetime.now(UTC) - RECENT
-        if any(
-            poller.identity == self._identity and poller.last_access_time.ToDatetime(UTC) >= oldest
-            for poller in answer.pollers
-        ):
+            return f"Temporal does not list its pollers: {error.message}"
+        if self._among(answer.pollers):
             return ""
+        request = DescribeTaskQueueRequest(
+            namespace=client.namespace,
+            task_queue=request.task_queue,
+            api_mode=DescribeTaskQueueMode.DESCRIBE_TASK_QUEUE_MODE_ENHANCED,
+            versions=TaskQueueVersionSelection(unversioned=True, all_active=True),
+            task_queue_types=[queue],
+            report_pollers=True,
+        )
+        with suppress(RPCError):
+            answer = await client.workflow_service.describe_task_queue(request, timeout=timedelta(seconds=1.5))
+            if any(self._among(version.types_info[queue].pollers) for version in answer.versions_info.values()):
+                return ""
         return f"Temporal has not seen this worker poll for {word} tasks on {self._worker.task_queue} lately"
+
+    def _among(self, pollers: Iterable[PollerInfo]) -> bool:
+        oldest = datetime.now(UTC) - RECENT
+        return any(one.identity == self._identity and one.last_access_time.ToDatetime(UTC) >= oldest for one in pollers)
 
 
 async def serve(bind: tuple[str | None, int], why_not_ready: Why, metrics: Metrics) -> web.AppRunner:

@@ -1,12 +1,14 @@
 """The settings of the programs, from the environment: `C5C3_` and the field's name in capitals.
 
-Each error message names the variable and its purpose, and never includes a secret.
+Each error message names the variable and its purpose, and never includes a secret. Worker and watcher ignore each
+other's settings, so they can share an env file. Blanks, line ends and quotes around a value are dropped.
 """
 
 from __future__ import annotations
 
 import difflib
 import os
+import re
 import textwrap
 from pathlib import Path
 from typing import Annotated, Any, Literal, Self, TypeVar, get_args
@@ -20,13 +22,19 @@ from pydantic import (
     FilePath,
     SecretStr,
     ValidationError,
+    field_validator,
     model_validator,
 )
 from pydantic.fields import FieldInfo
 from pydantic_settings import BaseSettings, SettingsConfigDict
 
+from activities import saved
+
 PREFIX = "C5C3_"
 _NOT_OURS = "C5C3_STACK_"  # the local stack's own settings, set beside ours on a developer's machine
+
+WATCHER_ONLY = frozenset({"leader_election", "rings_per_second", "cold_rings_per_second", "ring_concurrency"})
+"""The watcher's own settings. They are repeated here, because the worker does not import the watcher."""
 
 LONGEST_STEP_SECONDS = 25
 """The longest start-to-close time of a step: a shutdown that waits less cuts steps short."""
@@ -37,8 +45,8 @@ class BadSettings(Exception):
 
 
 def _host_port(value: str) -> str:
-    host, colon, port = value.rpartition(":")
-    if not colon or not port.isdigit() or int(port) > 65535 or "/" in host:
+    found = re.fullmatch(r"(?:[\w.:-]*|\[[\w.:%]+\]):([0-9]{1,5})", value)
+    if not found or int(found[1]) > 65535:
         raise ValueError("it is HOST:PORT, as in localhost:7233")
     return value
 
@@ -47,6 +55,11 @@ def _http_url(value: str) -> str:
     if urlsplit(value).scheme not in ("http", "https") or not urlsplit(value).hostname:
         raise ValueError("it is an http:// or https:// address, as in http://collector:4318")
     return value
+
+
+def _bare(value: str) -> str:
+    value = saved.text(value).strip()
+    return value[1:-1] if len(value) > 1 and value[0] == value[-1] and value[0] in "\"'" else value
 
 
 Address = Annotated[str, AfterValidator(_host_port)]
@@ -95,12 +108,30 @@ class ConnectionSettings(BaseSettings):
     )
     clusters_namespace: str = Field("c5c3-clusters", description="the namespace of the Secrets that register clusters")
 
+    @model_validator(mode="before")
+    @classmethod
+    def _trimmed(cls, given: dict[str, Any]) -> dict[str, Any]:
+        values = {name: _bare(value) if isinstance(value, str) else value for name, value in given.items()}
+        return {name: value for name, value in values.items() if value != ""}
+
+    @field_validator("log_level", mode="before")
+    @classmethod
+    def _level(cls, value: str) -> str:
+        return "warning" if value.lower() == "warn" else value.lower()
+
+    @field_validator("clusters_namespace", "operator_namespace", "reference_namespace", check_fields=False)
+    @classmethod
+    def _namespace(cls, value: str) -> str:
+        if not saved.NAMESPACE.fullmatch(value):
+            raise ValueError("a namespace name has at most 63 lower-case letters, digits and inner hyphens")
+        return value
+
     @model_validator(mode="after")
     def _consistent(self) -> Self:
         if (self.temporal_tls_cert is None) != (self.temporal_tls_key is None):
             raise ValueError("C5C3_TEMPORAL_TLS_CERT and C5C3_TEMPORAL_TLS_KEY belong together: set both or neither")
         if self.temporal_api_key and self.temporal_api_key_file:
-            raise ValueError("C5C3_TEMPORAL_API_KEY and C5C3_TEMPORAL_API_KEY_FILE say the same thing: set one of them")
+            raise ValueError("C5C3_TEMPORAL_API_KEY and C5C3_TEMPORAL_API_KEY_FILE are both set: set one of them")
         if self.payload_keys_dir:
             from worker.encryption import active_key, read_keys  # imports the Temporal SDK, which --help does not need
 
@@ -116,10 +147,10 @@ class ConnectionSettings(BaseSettings):
         return host.strip("[]") or None, int(port)
 
     def api_key(self) -> str | None:
-        """The API key, from the environment or its file."""
+        """The API key, from the environment or its file. Raises OSError or `saved.Unreadable`."""
         if self.temporal_api_key_file:
-            return self.temporal_api_key_file.read_text().strip()
-        return self.temporal_api_key.get_secret_value() if self.temporal_api_key else None
+            return saved.token(self.temporal_api_key_file.read_bytes())
+        return saved.token(self.temporal_api_key.get_secret_value()) if self.temporal_api_key else None
 
 
 class WorkerSettings(ConnectionSettings):
@@ -197,15 +228,20 @@ def describe(settings: type[BaseSettings]) -> str:
 
 def _is_unknown(name: str, settings: type[BaseSettings]) -> bool:
     upper = name.upper()
-    if not upper.startswith(PREFIX) or upper.startswith(_NOT_OURS):
+    if not saved.text(upper).startswith(PREFIX) or upper.startswith(_NOT_OURS):
         return False
-    return upper.removeprefix(PREFIX).lower() not in settings.model_fields
+    return upper.removeprefix(PREFIX).lower() not in {
+        *settings.model_fields,
+        *WorkerSettings.model_fields,
+        *WATCHER_ONLY,
+    }
 
 
 def _unknown(name: str, settings: type[BaseSettings]) -> str:
     known = [PREFIX + field.upper() for field in settings.model_fields]
     near = difflib.get_close_matches(name.upper(), known, n=1)
-    return f"{name} is not a setting: " + (f"did you mean {near[0]}?" if near else f"there are {', '.join(known)}.")
+    shown = name if name.isidentifier() else repr(name)  # shows a byte order mark or a blank
+    return f"{shown} is not a setting: " + (f"did you mean {near[0]}?" if near else f"there are {', '.join(known)}.")
 
 
 def _sentence(settings: type[BaseSettings], detail: dict[str, Any]) -> str:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import logging
+import re
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from datetime import timedelta
@@ -21,8 +22,10 @@ from temporalio.client import Client
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.converter import DataConverter, DefaultFailureConverterWithEncodedAttributes
 from temporalio.runtime import Runtime
-from temporalio.service import RPCError, RPCStatusCode
+from temporalio.service import HttpConnectProxyConfig, RPCError, RPCStatusCode
+from yarl import URL
 
+from activities import proxies
 from worker import credentials
 from worker.credentials import BadCredentials
 from worker.encryption import NONE, Sealed
@@ -35,6 +38,13 @@ _log = logging.getLogger(__name__)
 _LONGEST_PAUSE = 10.0
 _POLL_SECONDS = 30.0
 _NOT_OFFERED = frozenset({RPCStatusCode.UNIMPLEMENTED, RPCStatusCode.PERMISSION_DENIED})
+_CAUSES = {
+    r"CONNECT call failed with status: (\d+)": r"the proxy answered \1",
+    "dns error|failed to lookup": "the host name cannot be resolved",
+    "TimedOut|Timeout|Elapsed": "timed out",
+    "BrokenPipe|ConnectionReset|UnexpectedEof|IncompleteMessage|[Cc]losed": "the connection was closed",
+    "GoAway|h2 protocol error": "the response is not gRPC",
+}
 
 
 class TemporalUnusable(Exception):
@@ -70,7 +80,8 @@ async def connect(
     """
     if converter is None:
         converter = await asyncio.to_thread(data_converter, settings)
-    pause = 1.0
+    pause, proxy = 1.0, _proxy(settings.temporal_address)
+    route = f" through the proxy {proxy.target_host} (see HTTPS_PROXY and NO_PROXY)" if proxy else ""
     while True:
         try:
             shown = await asyncio.to_thread(credentials.read, settings)
@@ -84,6 +95,7 @@ async def connect(
                 connect_timeout=timedelta(seconds=5),
                 identity=identity,
                 runtime=runtime,
+                http_connect_proxy_config=proxy,
             )
             await _check_namespace(client, settings)
             return client
@@ -94,15 +106,15 @@ async def connect(
                 raise TemporalUnusable(why) from None
             if not wait:
                 raise TemporalUnusable(
-                    f"Temporal at {settings.temporal_address} does not answer{credentials.hint(error, shown)}"
-                    f" ({_short(error)}): is that its address?"
+                    f"Temporal at {settings.temporal_address} does not answer{route}{credentials.hint(error, shown)}"
+                    f" ({_cause(error)}): is that its address?"
                 ) from None
             _log.warning(
                 "waiting for Temporal at %s%s, retrying in %g s: %s",
                 settings.temporal_address,
-                credentials.hint(error, shown),
+                route + credentials.hint(error, shown),
                 pause,
-                _short(error),
+                _cause(error),
             )
         await asyncio.sleep(pause)
         pause = min(pause * 2, _LONGEST_PAUSE)
@@ -201,6 +213,24 @@ async def _check_namespace(client: Client, settings: ConnectionSettings) -> None
             raise
 
 
-def _short(error: Exception) -> str:
-    """The end of the SDK's nested connection error, which has the cause."""
-    return str(error).replace("\n", " ")[-300:]
+def _proxy(address: str) -> HttpConnectProxyConfig | None:
+    """As in other gRPC clients, HTTPS_PROXY applies with and without TLS."""
+    try:
+        url = proxies.for_server(URL(f"https://{address}"), schemes=("http",))
+    except proxies.BadProxy as error:
+        raise TemporalUnusable(f"{error}, or list Temporal at {address} in NO_PROXY") from None
+    except ValueError:
+        raise TemporalUnusable(f"C5C3_TEMPORAL_ADDRESS {address!r} has no valid host: write HOST:PORT") from None
+    if url is None:
+        return None
+    login = (url.user, url.password or "") if url.user else None
+    return HttpConnectProxyConfig(f"{url.host_subcomponent}:{url.port}", login)
+
+
+def _cause(error: Exception) -> str:
+    """The cause in words. The SDK's text is a dump of nested Rust errors, with the innermost last."""
+    text = " ".join(str(error).split())
+    for pattern, words in _CAUSES.items():
+        if found := re.search(pattern, text):
+            return found.expand(words)
+    return str([text, *re.findall(r'"([^"]+)"', text)][-1])[-300:]

@@ -66,7 +66,7 @@ async def ask(host: str) -> None:
 
 
 async def test_the_proxy_of_the_environment_is_used(server: Asked, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("http_proxy", f"http://127.0.0.1:{server.port}")
+    monkeypatch.setenv("HTTP_PROXY", f"http://127.0.0.1:{server.port}")
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     await ask("http://api.edge-9.test")
     assert server.requests == [("api.edge-9.test", "Bearer ours")]

@@ -6,6 +6,7 @@ These tests cover responses that a real OpenBao would not give. tests/e2e uses t
 from __future__ import annotations
 
 import asyncio
+import base64
 import os
 import socket
 import ssl
@@ -26,6 +27,7 @@ from activities.openbao_connection import tls
 from deploy.local.authority import authority
 from tests.bao_by_hand import LOGIN, NAME, REVOKE_SELF, ROLE, TOKEN, Server, expired, serving
 from tests.conftest import Told
+from tests.saved import SAVED
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase.schema import claiming, role
 
@@ -110,6 +112,29 @@ async def test_mount_and_namespace_are_the_stores(server: Server, client: OpenBa
     async with client.session(server.bao.model_copy(update=store), server.pair, soon()):
         pass
     assert [one.headers["X-Vault-Namespace"] for one in server.asked] == ["ns", "ns"]
+
+
+@pytest.mark.parametrize("login", ["admin", ""])
+async def test_the_login_may_have_another_namespace(server: Server, client: OpenBao, login: str) -> None:
+    bao = server.bao.model_copy(update={"namespace": "ns", "auth_namespace": login})
+    async with client.session(bao, server.pair, soon()) as session:
+        await session.read_role(NAME)
+    assert [one.headers.get("X-Vault-Namespace") for one in server.asked] == [login or None, "ns", login or None]
+
+
+async def test_token_and_certificates_as_saved(server: Server, client: OpenBao, tmp_path: Path) -> None:
+    for save in SAVED.values():
+        (tmp_path / "token").write_bytes(save(JWT + "\n"))
+        async with client.session(server.bao, {key: save(pem.decode()) for key, pem in server.pair.items()}, soon()):
+            assert server.asked[-1].body["jwt"] == JWT
+
+
+async def test_a_refused_login_names_role_and_audience(server: Server, client: OpenBao, tmp_path: Path) -> None:
+    claims = base64.urlsafe_b64encode(b'{"sub": "system:serviceaccount:a:b", "aud": ["vault"]}').decode().rstrip("=")
+    (tmp_path / "token").write_text(f"head.{claims}.signature")
+    server.says(f"POST {LOGIN}", 403, {"errors": ["permission denied"]})
+    text = str(await refusal(client, server))
+    assert "c5c3-operator must accept the worker's token (subject system:serviceaccount:a:b, audience vault)" in text
 
 
 async def test_revocation_waits_and_absence_is_done(server: Server, client: OpenBao) -> None:

@@ -143,7 +143,7 @@ async def test_a_login_that_is_not_known(api_stack: Stack, tmp_path: Path) -> No
     broken = tmp_path / "broken"
     broken.write_text(config.replace(token, "no-such-token"))
     said = await refusal(broken)
-    assert said == f"the management cluster does not know us (401): check the kubeconfig {broken}"
+    assert said == f"the management cluster rejects the login (401): check the kubeconfig {broken}"
 
 
 async def test_a_cluster_that_does_not_answer(api_stack: Stack, tmp_path: Path) -> None:

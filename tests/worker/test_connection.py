@@ -19,6 +19,7 @@ from deploy.local.authority import LOCAL_NAMES, Pair
 from deploy.local.part import Stack
 from tests.conftest import temporal_program
 from tests.flows.flow import until
+from tests.saved import SAVED
 from tests.worker.front import Front, picky
 from tests.worker.program import Program, free_port
 from tests.worker.slow_worker import touch
@@ -138,6 +139,19 @@ async def test_a_client_certificate_that_is_missing_wrong_or_expired(
             assert said.endswith("set C5C3_TEMPORAL_TLS_CERT and C5C3_TEMPORAL_TLS_KEY to a pair that it accepts")
 
 
+async def test_credential_files_as_saved(front: Front, ca: Pair, client: Pair, tmp_path: Path) -> None:
+    front.accepts, front.api_key = ca, KEY
+    texts = {name: file.read_text() for name, file in {**pair(client), "temporal_tls_ca": ca.certificate}.items()}
+    texts["temporal_api_key_file"] = f"{KEY}\n"
+    files: dict[str, Any] = {name: tmp_path / name for name in texts}
+    async with front.up():
+        for save in SAVED.values():
+            for name, text in texts.items():
+                files[name].write_bytes(save(text))
+            await connect(ConnectionSettings(temporal_address=front.address, **files), identity="test", wait=False)
+    assert set(front.shown) == {f"Bearer {KEY}"}
+
+
 async def test_files_that_are_not_what_they_are_for(front: Front, ca: Pair, other: Pair, client: Pair) -> None:
     """Reported before connecting. No proxy is running."""
     mixed = {"temporal_tls_cert": client.certificate, "temporal_tls_key": other.key}
@@ -170,7 +184,7 @@ async def test_an_api_key_arrives_and_a_wrong_one_is_told(
         assert "has no namespace 'orders.elsewhere': set C5C3_TEMPORAL_NAMESPACE" in said
         said = await refusal(settings(front, ca, temporal_api_key="wrong", temporal_namespace=NAMESPACE))
         assert said.startswith(
-            f"Temporal at {front.address} does not let us into namespace {NAMESPACE!r}: check C5C3_TEMPORAL_NAMESPACE"
+            f"Temporal at {front.address} denies access to namespace {NAMESPACE!r}: check C5C3_TEMPORAL_NAMESPACE"
         )
 
 

@@ -132,7 +132,7 @@ def test_keys_that_cannot_be_used_are_told_at_start(environment: pytest.MonkeyPa
     )  # fmt: skip
     environment.delenv("C5C3_PAYLOAD_KEY")
     put(keys, "key-2", b"k" * 32)
-    assert refusal().startswith(f"{keys} has the keys key-1, key-2: set C5C3_PAYLOAD_KEY to the one that new payloads")
+    assert refusal().startswith(f"{keys} has the keys key-1, key-2: set C5C3_PAYLOAD_KEY to the key for new payloads")
     for content in (b"s3cret", b"k" * 31, base64.b64encode(b"k" * 31), b""):
         put(keys, "key-2", content)
         assert refusal().startswith(f"{keys}/key-2 is no key: a key is 32 bytes, raw or in base64")

@@ -6,10 +6,13 @@ import asyncio
 import uuid
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import timedelta
 
 import aiohttp
 import pytest
 from temporalio import activity
+from temporalio.api.taskqueue.v1 import TaskQueue
+from temporalio.api.workflowservice.v1 import PollActivityTaskQueueRequest, PollWorkflowTaskQueueRequest
 from temporalio.client import Client
 from temporalio.testing import WorkflowEnvironment
 from temporalio.worker import Worker
@@ -88,9 +91,36 @@ async def test_a_server_that_went_away(monkeypatch: pytest.MonkeyPatch) -> None:
         proof = health.Polling(worker, client.identity)
         await becomes(proof, ready=True)
     proof._until = 0.0
-    assert (await proof.why_not_ready()).startswith("Temporal does not say who polls")
+    assert (await proof.why_not_ready()).startswith("Temporal does not list its pollers")
     running.cancel()
     await asyncio.wait([running])
+
+
+async def test_pollers_of_every_partition_count() -> None:
+    """Each replica has one poll of each type, and the first partition lists fewer than half of them."""
+    flags = [f"--dynamic-config-value=matching.numTaskqueue{each}Partitions=4" for each in ("Read", "Write")]
+    env = await WorkflowEnvironment.start_local(
+        dev_server_existing_path=temporal_program(), dev_server_log_level="error", dev_server_extra_args=flags,
+        dev_server_startup_timeout=timedelta(seconds=60),
+    )  # fmt: skip
+    async with env, polling(env) as (client, worker):
+        service, queue = client.workflow_service, TaskQueue(name=worker.task_queue)
+
+        async def poll(name: str) -> None:
+            await asyncio.gather(
+                service.poll_workflow_task_queue(
+                    PollWorkflowTaskQueueRequest(namespace="default", task_queue=queue, identity=name)
+                ),
+                service.poll_activity_task_queue(
+                    PollActivityTaskQueueRequest(namespace="default", task_queue=queue, identity=name)
+                ),
+            )
+
+        replicas = {name: asyncio.create_task(poll(name)) for name in (f"worker@{n}" for n in range(16))}
+        for name in replicas:
+            assert await becomes(health.Polling(worker, name), ready=True) == ""
+        for task in replicas.values():
+            task.cancel()
 
 
 async def test_the_answer_is_kept_for_a_moment(temporal_env: WorkflowEnvironment) -> None:

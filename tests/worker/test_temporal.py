@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import shlex
+import socket
 
 import pytest
 from temporalio.testing import WorkflowEnvironment
@@ -49,6 +50,25 @@ async def test_waits_for_a_server_and_says_so(caplog: pytest.LogCaptureFixture) 
     with caplog.at_level(logging.WARNING), pytest.raises(TimeoutError):
         await asyncio.wait_for(connect(ConnectionSettings(temporal_address="127.0.0.1:9"), identity="test"), 1.5)
     assert "waiting for Temporal at 127.0.0.1:9, retrying in 1 s" in caplog.messages[0]
+
+
+async def test_the_cause_of_a_failed_connection_is_in_words() -> None:
+    async def cause(listener: socket.socket) -> str:
+        settings = ConnectionSettings(temporal_address=f"127.0.0.1:{listener.getsockname()[1]}")
+        with pytest.raises(TemporalUnusable) as error:
+            await connect(settings, identity="test", wait=False)
+        return str(error.value).rpartition(" (")[2].removesuffix("): is that its address?")
+
+    async def web_page(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readline()
+        writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+        writer.close()
+
+    with socket.socket() as ours:
+        ours.bind(("127.0.0.1", 0))
+        assert await cause(ours) == "Connection refused"
+        async with await asyncio.start_server(web_page, sock=ours):
+            assert await cause(ours) in ("the response is not gRPC", "the connection was closed")
 
 
 async def _run(command: str) -> None:
