@@ -58,20 +58,26 @@ class Audit:
 
     def since(self, mark: int, user: str = "") -> list[Request]:
         """The requests (of one user) logged after the mark, in order of arrival."""
+        return [request for request in self._containing(mark, user) if user in ("", request.user)]
+
+    def creations(self) -> list[Request]:
+        """The requests of all users that created an object since the log was opened."""
+        return self._containing(self._from, '"code":201')
+
+    def _containing(self, mark: int, text: str) -> list[Request]:
         if self.mark() < mark:
             raise RuntimeError("the audit log was begun anew meanwhile: measure again")
         found: dict[str, Request] = {}
         with self.path.open("rb") as log:
             log.seek(mark)
             for line in log:
-                if user.encode() not in line:
+                if text.encode() not in line:
                     continue
                 try:
                     entry = json.loads(line)
                 except ValueError:
                     continue  # a partial line: the server was killed or is still writing
-                if user in ("", entry["user"].get("username", "")):
-                    found[entry["auditID"]] = _request(entry)
+                found[entry["auditID"]] = _request(entry)
         return sorted(found.values(), key=lambda request: request.at)
 
     async def asked(self, *namespaces: str, settle: float = 0.3) -> list[Request]:

@@ -24,6 +24,7 @@ from temporalio.testing import WorkflowEnvironment
 
 from deploy.local import stack
 from deploy.local.part import Stack
+from tests import connections
 from tests.e2e.fixtures import place, real_stack, register, tenants, whole_again
 from tests.product import Product, alone, over
 from tests.world import World, made
@@ -80,6 +81,7 @@ async def api_stack() -> AsyncIterator[Stack]:
         yield here
         await alone(here)
     finally:
+        await connections.close()
         if not kept:
             await stack.down(instance, forget=True)
 

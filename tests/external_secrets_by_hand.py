@@ -43,7 +43,9 @@ class ExternalSecretsByHand:
 
     async def push(self, name: str) -> Object:
         """Acts on the PushSecret of that name, whether or not it changed."""
-        live = await self._there(PUSH_SECRET, name)
+        return await self._push(await self._there(PUSH_SECRET, name))
+
+    async def _push(self, live: Object) -> Object:
         if FINALIZER not in (live["metadata"].get("finalizers") or []):
             meta = {**live["metadata"], "finalizers": [*(live["metadata"].get("finalizers") or []), FINALIZER]}
             live = await self.cluster.update(PUSH_SECRET, {**live, "metadata": meta})
@@ -55,8 +57,10 @@ class ExternalSecretsByHand:
 
     async def fetch(self, name: str) -> Object:
         """Acts on the ExternalSecret of that name, whether or not it changed."""
-        live = await self._there(EXTERNAL_SECRET, name)
-        data = {}
+        return await self._fetch(await self._there(EXTERNAL_SECRET, name))
+
+    async def _fetch(self, live: Object) -> Object:
+        name, data = live["metadata"]["name"], {}
         for each in live["spec"]["data"]:
             value = self.bao.get(each["remoteRef"]["key"], {}).get(each["remoteRef"]["property"])
             if value is None:
@@ -130,14 +134,14 @@ class ExternalSecretsByHand:
                     await self._answer_fetch(live)
 
     async def _answer_push(self, live: Object) -> None:
-        name, meta = live["metadata"]["name"], live["metadata"]
+        meta = live["metadata"]
         if meta.get("deletionTimestamp"):
             self.bao.pop(_key(live), None)
             kept = [each for each in meta.get("finalizers") or [] if each != FINALIZER]
             if kept != (meta.get("finalizers") or []):
                 await self.cluster.update(PUSH_SECRET, {**live, "metadata": {**meta, "finalizers": kept}})
         elif (live.get("status") or {}).get("syncedResourceVersion") != version(live):
-            await self.push(name)
+            await self._push(live)
 
     async def _answer_fetch(self, live: Object) -> None:
         if live["metadata"].get("deletionTimestamp") or "data" not in live["spec"]:
@@ -145,7 +149,7 @@ class ExternalSecretsByHand:
         there = await self.cluster.get(SECRET, self.namespace, live["spec"]["target"]["name"])
         synced = (live.get("status") or {}).get("syncedResourceVersion")
         if there is None or synced != version(live):
-            await self.fetch(live["metadata"]["name"])
+            await self._fetch(live)
 
 
 def _key(live: Object) -> str:

@@ -61,6 +61,9 @@ class KorcByHand:
     tags: dict[str, list[str]] = field(default_factory=dict)
     """The tags of the projects that K-ORC created, by id."""
     kind: Kind = KORC_PROJECT
+    waits: bool = True
+    """Whether an action waits for an object that does not exist."""
+    _written: dict[str, int] = field(default_factory=dict)
 
     @property
     def finalizer(self) -> str:
@@ -71,7 +74,7 @@ class KorcByHand:
 
     async def there(self, name: str, seconds: float = 10) -> Object:
         """Waits until the object exists."""
-        until = time.monotonic() + seconds
+        until = time.monotonic() + (seconds if self.waits else 0)
         while (found := await self.get(name)) is None:
             assert time.monotonic() < until, f"there is no {self.kind.kind} {self.namespace}/{name} after {seconds} s"
             await asyncio.sleep(0.02)
@@ -98,12 +101,12 @@ class KorcByHand:
         resource: dict[str, Any] | None = None,
     ) -> Object:
         """Reports that the imported or managed resource exists. An existing id is kept."""
-        known = (await self.there(name)).get("status") or {}
+        id_ = id_ or ((await self.there(name)).get("status") or {}).get("id")
         return await self.say(
             name,
             ("True", "Success", "OpenStack resource is available"),
             ("False", "Success", "OpenStack resource is up to date"),
-            id_=id_ or known.get("id") or uuid.uuid4().hex,
+            id_=id_ or uuid.uuid4().hex,
             generation=generation,
             resource=resource,
         )
@@ -173,11 +176,17 @@ class KorcByHand:
         return await self._apply(meta["name"], {**body, "metadata": {**meta, "finalizers": finalizers}})
 
     async def _apply(self, name: str, body: Object, sub: str | None = None) -> Object:
-        return await self.cluster._request(
+        live = await self.cluster._request(
             "PATCH", self.kind, self.namespace, name, sub=sub, body=body,
             query={"fieldManager": f"{self.finalizer}controller", "force": "true"},
             content_type="application/apply-patch+yaml",
         )  # fmt: skip
+        self._written[name] = int(live["metadata"]["resourceVersion"])
+        return live
+
+    def outdated(self, live: Object) -> bool:
+        """True if this fake has written the object since that version, so another event follows."""
+        return int(live["metadata"]["resourceVersion"]) < self._written.get(live["metadata"]["name"], 0)
 
     async def _found(self, live: Object) -> dict[str, Any]:
         """The fields of the resource's status that are read."""
@@ -227,7 +236,7 @@ class KorcByHand:
             events = self.cluster.watch(self.kind, self.namespace, found["metadata"]["resourceVersion"], seconds=300)
             with suppress(ClusterError):
                 async for event in events:
-                    if event["type"] in ("ADDED", "MODIFIED"):
+                    if event["type"] in ("ADDED", "MODIFIED") and not self.outdated(event["object"]):
                         with suppress(ClusterError, TimeoutError):
                             await self._answer(event["object"])
 

@@ -66,6 +66,8 @@ class Korc:
         self.keystone = Keystone()
         self.newer = False
         self._hands = {kind.kind: KorcByHand(cluster, namespace, kind=kind) for kind in KINDS}
+        # An object may be gone by its turn. Waiting for it would hold up all others.
+        self._automatic = {kind.kind: KorcByHand(cluster, namespace, kind=kind, waits=False) for kind in KINDS}
         self._live: dict[tuple[str, str], Object] = {}
         self._secrets: set[str] = set()
 
@@ -106,12 +108,15 @@ class Korc:
         while True:
             await changed.wait()
             changed.clear()
-            for (kind, _), live in list(self._live.items()):
+            for kind, name in list(self._live):
+                live = self._live.get((kind, name))
+                if live is None or self._automatic[kind].outdated(live):
+                    continue
                 with suppress(ClusterError, AssertionError):
                     await self._answer(kind, live)
 
     async def _answer(self, kind: str, live: Object) -> None:
-        hand, name, status = self._hands[kind], live["metadata"]["name"], live.get("status") or {}
+        hand, name, status = self._automatic[kind], live["metadata"]["name"], live.get("status") or {}
         managed = live["spec"].get("managementPolicy") != "unmanaged"
         by_id = (live["spec"].get("import") or {}).get("id")
         if by_id and not name.endswith("-probe"):

@@ -5,6 +5,7 @@ Tests that run single steps stop the programs first.
 
 from __future__ import annotations
 
+import asyncio
 import json
 import time
 from collections.abc import AsyncIterator
@@ -17,6 +18,7 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError, RPCStatusCode
 
 from activities.cluster import Object
+from deploy.local import processes
 from deploy.local import stack as local
 from deploy.local.part import Stack
 from deploy.local.parts import temporal
@@ -127,13 +129,14 @@ class Product:
 async def alone(stack: Stack) -> None:
     """Stops any running watcher and worker, so that a test can run steps itself."""
     for program in reversed(PROGRAMS):
-        await local.stop_part(stack, program)
+        if processes.read_note(stack, program):
+            await local.stop_part(stack, program)
 
 
 @asynccontextmanager
 async def over(stack: Stack) -> AsyncIterator[Product]:
     """A world with the programs running. The test still controls K-ORC."""
-    await local.up(stack.instance, PROGRAMS)
+    await asyncio.gather(*(local.start_part(stack, program) for program in PROGRAMS))
     client = await Client.connect(temporal.address(stack), data_converter=pydantic_data_converter)
     async with made(stack) as world:
         yield Product(world, client)

@@ -22,13 +22,15 @@ from temporalio.exceptions import ApplicationError
 from temporalio.testing import ActivityEnvironment
 
 from activities.cluster import Cluster, Object
-from activities.clusters import Clusters, connect_management, connect_target
+from activities.clusters import Clusters
 from activities.errors import ClusterError, NotServed
 from activities.orders import Orders
 from deploy.local import kube
 from deploy.local.part import Stack
+from tests import connections
 from tests.audit import Audit
 from tests.korc_by_hand import KorcByHand
+from tests.polling import pause
 from tests.runner import Runner
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -38,7 +40,6 @@ from workflows.api.kinds import (
     KINDS,
     KORC_PROJECT,
     LEASE,
-    SECRET,
     Kind,
 )
 from workflows.keystoneproject import manifests, reasons
@@ -93,10 +94,10 @@ async def retried(
 
 async def until(holds: Callable[[], Awaitable[bool]], seconds: float = 30) -> None:
     """Polls until the predicate holds. Raises on timeout."""
-    deadline = time.monotonic() + seconds
+    began = time.monotonic()
     while not await holds():
-        assert time.monotonic() < deadline, f"it did not come to hold within {seconds:g} s"
-        await asyncio.sleep(0.05)
+        assert time.monotonic() < began + seconds, f"it did not come to hold within {seconds:g} s"
+        await pause(began)
 
 
 @dataclass
@@ -357,9 +358,9 @@ async def made(stack: Stack, through: Callable[[Cluster], Cluster] = lambda clus
     through  a wrapper for the product's connection to the management cluster
     """
     mark = uuid.uuid4().hex[:8]
-    admin = await connect_management(kube.kubeconfig(stack, "management"))
-    target = await connect_target("target", await asyncio.to_thread(kube.kubeconfig(stack, "target").read_bytes))
-    operator = await connect_management(kube.kubeconfig(stack, "management", "operator"))
+    admin = await connections.borrow(kube.kubeconfig(stack, "management"))
+    target = await connections.borrow(kube.kubeconfig(stack, "target"), "target")
+    operator = await connections.borrow(kube.kubeconfig(stack, "management", "operator"))
     plane_ns, order_ns = f"plane-{mark}", f"orders-{mark}"
     for cluster, name in ((admin, plane_ns), (admin, order_ns), (target, order_ns)):
         await cluster.create(NAMESPACE, {"metadata": {"name": name}})
@@ -367,29 +368,27 @@ async def made(stack: Stack, through: Callable[[Cluster], Cluster] = lambda clus
         stack=stack, admin=admin, target=target, clusters=Clusters(through(operator), REGISTRATIONS),
         plane_ns=plane_ns, order_ns=order_ns, korc=KorcByHand(admin, plane_ns), audit=Audit(stack),
     )  # fmt: skip
+    on_target = Audit(stack, "target")
     try:
         yield world
     finally:
-        await _swept(world)
+        await asyncio.gather(_swept(admin, world.audit, plane_ns, order_ns), _swept(target, on_target, order_ns))
         await world.clusters.close()
         await target.close()
         await admin.close()
 
 
-async def _swept(world: World) -> None:
-    """Deletes the remaining objects, regardless of finalizers.
+async def _swept(cluster: Cluster, audit: Audit, *namespaces: str) -> None:
+    """Deletes the remaining objects, regardless of finalizers. The audit log shows which kinds have to be listed.
 
     Namespaces stay, because deleting one costs hundreds of requests and never ends if an order in it keeps its
     finalizer.
     """
     beside = (*REGISTRY.resources.values(), KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL)
-    home = (*KINDS.values(), *beside, CONTROL_PLANE)
-    places = (
-        (world.admin, world.plane_ns, home),
-        (world.admin, world.order_ns, home),
-        (world.target, world.order_ns, (SECRET, *beside)),
-    )
-    await asyncio.gather(*(_emptied(cluster, kind, where) for cluster, where, kinds in places for kind in kinds))
+    kinds = {*KINDS.values(), *beside, CONTROL_PLANE}
+    used = {(each.group, each.resource, each.namespace) for each in audit.creations() if each.user != "controllers"}
+    places = [(kind, where) for kind in kinds for where in namespaces if (kind.group, kind.plural, where) in used]
+    await asyncio.gather(*(_emptied(cluster, *place) for place in places))
 
 
 async def _emptied(cluster: Cluster, kind: Kind, namespace: str) -> None:

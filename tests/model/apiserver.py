@@ -15,10 +15,9 @@ from datetime import UTC, datetime
 from operator import itemgetter
 from typing import Any, cast
 
-from kubernetes.aio.client import ApiClient
-
 from activities.cluster import INITIAL_EVENTS_END, Cluster, Object, selector
 from activities.errors import ClusterError, Conflict
+from activities.transport import Transport
 from workflows.api.kinds import Kind
 
 Place = tuple[str, str, str]
@@ -41,7 +40,7 @@ class Server(Cluster):
     """
 
     def __init__(self, name: str = "") -> None:
-        super().__init__(name, cast(ApiClient, None))
+        super().__init__(name, cast(Transport, None))
         self.objects: dict[Place, Object] = {}
         self._owned: dict[Place, dict[tuple[str, str], set[Path]]] = {}
         self._events: list[tuple[int, str, Place, Object]] = []
@@ -268,7 +267,7 @@ def _selected(place: Place, live: Object, kind: Kind, namespace: str | None, que
     labels = live["metadata"].get("labels") or {}
     for each in filter(None, query.get("labelSelector", "").split(",")):
         key, exact, value = each.partition("=")
-        if key not in labels or (exact and labels[key] != value):
+        if key[1:] in labels if key.startswith("!") else key not in labels or (exact and labels[key] != value):
             return False
     for each in filter(None, query.get("fieldSelector", "").split(",")):
         other, unlike, name = each.partition("!=")
