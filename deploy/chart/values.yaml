@@ -81,16 +81,27 @@ metrics:
 leaderElection:
   # Whether a Lease makes one of several watchers the active one.
   enabled: true
+  # Gives requests for the Lease their own priority level, so that the active watcher keeps it on an overloaded API server.
+  flowSchema:
+    enabled: false
+    priorityLevel: leader-election
 
 # A Job before `helm uninstall` that refuses it while orders exist. (`--no-hooks` leaves it out.)
 uninstallGuard:
   enabled: true
+  # A ResourceQuota on limits.cpu refuses a pod without that limit.
+  resources:
+    requests: {cpu: 50m, memory: 128Mi}
+    limits: {cpu: "1", memory: 512Mi}
+  # Turn sidecar injection off here, because a sidecar that keeps running keeps the Job from finishing.
+  podAnnotations: {}
+  podLabels: {}
 
 worker:
   # 0 where Temporal's worker controller runs the workers (docs/upgrades.md).
   replicas: 2
   # maxConcurrentActivities, maxConcurrentWorkflowTasks, maxCachedWorkflows, gracefulShutdownSeconds, serveBesideReference,
-  # referenceNamespace: see worker/settings.py.
+  # referenceNamespace: see docs/operating.md.
   settings: {}
   # Both or neither: the Temporal worker deployment, and the version of this worker in it. An upgrade to another buildId replaces the
   # former workers, and all orders wait until that version is made current; the chart's notes print the command. The two side by side, and ramps,
@@ -119,7 +130,7 @@ worker:
 
 watcher:
   replicas: 2
-  # ringsPerSecond, coldRingsPerSecond, ringConcurrency: see watcher/settings.py.
+  # ringsPerSecond, coldRingsPerSecond, ringConcurrency: see docs/operating.md.
   settings: {}
   resources:
     requests: {cpu: 50m, memory: 192Mi}

@@ -12,14 +12,15 @@ everyNamespace: false
 # The namespace of the management cluster in which clusters are registered. Only the notes name it.
 clustersNamespace: c5c3-clusters
 
-# The identity that the management cluster uses here.
+# The identity that the management cluster uses here. If the cluster is already registered, name the account of that
+# registration and set create to false, here and for tokenSecret (docs/target-clusters.md).
 serviceAccount:
   create: true
   name: c5c3-operator
   annotations: {}
 
 # A Secret with a token that does not expire, from which the registration's kubeconfig is made. Without it the notes ask for a token of a
-# year, which the API server may shorten (--service-account-max-token-expiration): register the cluster again before it expires.
+# year, which the API server may shorten (--service-account-max-token-expiration): replace it before it expires.
 tokenSecret:
   create: true
 

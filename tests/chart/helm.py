@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -74,6 +75,17 @@ def named(objects: list[Object]) -> dict[tuple[str, str], Object]:
     found = {(one["kind"], one["metadata"]["name"]): one for one in objects}
     assert len(found) == len(objects)
     return found
+
+
+def notes(helm: Helm, values: Object, folder: Path, chart: Path = PRODUCT) -> str:
+    """Helm shows notes only with a cluster, so they are rendered as an object in a copy of the chart."""
+    shutil.copytree(chart, folder)
+    (folder / "templates" / "NOTES.txt").rename(folder / "notes")
+    shown = '{{ tpl (.Files.Get "notes") . | quote }}'
+    (folder / "templates" / "said.yaml").write_text(
+        f"kind: ConfigMap\nmetadata: {{name: said}}\ndata: {{it: {shown}}}\n"
+    )
+    return str(named(helm.render(folder, values))["ConfigMap", "said"]["data"]["it"])
 
 
 def variables(deployment: Object) -> dict[str, str]:

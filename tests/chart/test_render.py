@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from deploy.local.parts import operator
-from tests.chart.helm import ACCESS, NEEDED, PRODUCT, Helm, Object, merged, named, variables
+from tests.chart.helm import ACCESS, NEEDED, PRODUCT, Helm, Object, merged, named, notes, variables
 from watcher.settings import WatcherSettings
 from worker.settings import PREFIX, ConnectionSettings, WorkerSettings, load
 
@@ -219,23 +219,22 @@ def test_the_guard_runs_where_the_watcher_does_and_reaches_what_it_reaches(helm:
     assert EVERYTHING["watcher"]["extraVolumeMounts"][0] in guard["containers"][0]["volumeMounts"]
 
 
+def test_the_guard_takes_resources_labels_and_annotations(helm: Helm) -> None:
+    labels, annotations = {"sidecar.istio.io/inject": "false"}, {"linkerd.io/inject": "disabled"}
+    guard = {"resources": {"limits": {"memory": "1Gi"}}, "podLabels": labels, "podAnnotations": annotations}
+    rendered = named(helm.render(PRODUCT, {**NEEDED, "uninstallGuard": guard}))
+    pod = rendered["Job", "c5c3-orders-uninstall"]["spec"]["template"]
+    assert pod["spec"]["containers"][0]["resources"]["limits"] == {"cpu": "1", "memory": "1Gi"}
+    assert labels.items() < pod["metadata"]["labels"].items()
+    assert pod["metadata"]["annotations"] == annotations
+
+
 def test_the_notes_say_how_to_go_on(helm: Helm, tmp_path: Path) -> None:
     """The rollback command names the revision, because Helm otherwise goes to the previous one."""
     said = notes(helm, EVERYTHING, tmp_path / "versioned")
     assert "helm rollback c5c3-orders 1 --namespace c5c3-system" in said
     assert "set-current-version --namespace orders.acct --deployment-name c5c3-orders --build-id b1" in said
     assert "set-current-version" not in notes(helm, NEEDED, tmp_path / "plain")
-
-
-def notes(helm: Helm, values: Object, folder: Path) -> str:
-    """Helm shows notes only with a cluster, so they are rendered as an object in a copy of the chart."""
-    shutil.copytree(PRODUCT, folder)
-    (folder / "templates" / "NOTES.txt").rename(folder / "notes")
-    shown = '{{ tpl (.Files.Get "notes") . | quote }}'
-    (folder / "templates" / "said.yaml").write_text(
-        f"kind: ConfigMap\nmetadata: {{name: said}}\ndata: {{it: {shown}}}\n"
-    )
-    return str(named(helm.render(folder, values))["ConfigMap", "said"]["data"]["it"])
 
 
 def test_keys_of_encryption_are_files_of_a_secret(helm: Helm) -> None:

@@ -17,7 +17,12 @@ spec:
   template:
     metadata:
       labels:
+        {{- with .Values.uninstallGuard.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
         {{- include "c5c3.selector" (dict "name" "uninstall") | nindent 8 }}
+      {{- with .Values.uninstallGuard.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       restartPolicy: Never
       {{- with include "c5c3.placed" .Values.watcher }}{{ trim . | nindent 6 }}{{ end }}
@@ -38,7 +43,8 @@ spec:
             {{- include "c5c3.variable" (list "C5C3_CLUSTERS_NAMESPACE" .Values.clustersNamespace.name) | nindent 12 }}
             {{- with .Values.watcher.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           terminationMessagePolicy: FallbackToLogsOnError
-          resources: {requests: {cpu: 50m, memory: 128Mi}, limits: {memory: 512Mi}}
+          resources:
+            {{- toYaml .Values.uninstallGuard.resources | nindent 12 }}
           securityContext:
             {{- include "c5c3.containerSecurity" . | nindent 12 }}
           volumeMounts:
