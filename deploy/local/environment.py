@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -25,6 +26,14 @@ def install(lock: Path, *, python: Path | str = sys.executable, target: Path | N
         return
     if error := _run(*_pip(python), "--no-compile", *locked):
         raise OSError(f"{lock.name} cannot be installed: {error}; {REMEDY}, and run this again: it goes on from here")
+
+
+def write_command(folder: Path) -> None:
+    """Writes a `c5c3-orders` that runs this checkout, which is not installed as a package."""
+    root, python = shlex.quote(str(Path(__file__).parents[2])), shlex.quote(sys.executable)
+    script = folder / "c5c3-orders"
+    script.write_text(f'#!/bin/sh\nPYTHONPATH={root} exec {python} -P -m worker.cli "$@"\n')
+    script.chmod(0o755)
 
 
 def _uv() -> str | None:
@@ -67,5 +76,6 @@ def _run(*argv: str) -> str | None:
 if __name__ == "__main__":
     try:
         install(Path(sys.argv[1]))
+        write_command(Path(sys.executable).parent)
     except OSError as error:
         sys.exit(f"error: {error}")
