@@ -85,7 +85,8 @@ def notes(helm: Helm, values: Object, folder: Path, chart: Path = PRODUCT) -> st
     (folder / "templates" / "said.yaml").write_text(
         f"kind: ConfigMap\nmetadata: {{name: said}}\ndata: {{it: {shown}}}\n"
     )
-    return str(named(helm.render(folder, values))["ConfigMap", "said"]["data"]["it"])
+    (said,) = helm.render(folder, values, "--show-only", "templates/said.yaml")
+    return str(said["data"]["it"])
 
 
 def variables(deployment: Object) -> dict[str, str]:

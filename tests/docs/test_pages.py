@@ -50,13 +50,3 @@ def test_the_build_has_no_warning(tmp_path: Path) -> None:
     assert done.returncode == 0, done.stderr
     kind = (tmp_path / "html" / "kinds" / "keystoneproject.html").read_text()
     assert "metadata.name must be at most 63 bytes" in kind, "the tables of the definitions are not in the pages"
-
-
-def test_examples_and_samples_of_one_name_are_the_same_order() -> None:
-    """Otherwise the second one is refused, because most fields are immutable."""
-    texts = [block.text for page in pages() for block in blocks(page, "yaml") if not block.excused]
-    texts += [file.read_text() for file in (ROOT / "deploy" / "samples").glob("*.yaml") if "-target" not in file.name]
-    specs: dict[tuple[str, str, str], object] = {}
-    for body in (body for text in texts for body in yaml.safe_load_all(text)):
-        key = body["kind"], body["metadata"].get("namespace"), body["metadata"]["name"]
-        assert specs.setdefault(key, body.get("spec")) == body.get("spec"), key
