@@ -8,7 +8,10 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import socket
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -37,6 +40,14 @@ class Output:
         found = [line for line in self.out.splitlines() if all(word in line for word in words)]
         assert len(found) == 1, f"{len(found)} lines have {words}:\n{self.out}\n{self.err}"
         return found[0]
+
+
+@contextmanager
+def closed_port() -> Iterator[str]:
+    """An address that refuses connections. The port stays reserved, so no other program can have it."""
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{reserved.getsockname()[1]}"
 
 
 async def run(

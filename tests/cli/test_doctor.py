@@ -9,7 +9,7 @@ import asyncio
 import base64
 import json
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import UTC, datetime, timedelta
 
@@ -23,7 +23,7 @@ from temporalio.service import RPCError, RPCStatusCode
 
 from deploy.local import kube
 from deploy.local.parts import temporal
-from tests.cli.program import ROOT, Output, run
+from tests.cli.program import ROOT, Output, closed_port, run
 from tests.e2e.stage import LEASES, Object, Order, Stage, unique, until
 from worker.cli.doctor import rights
 
@@ -53,6 +53,8 @@ async def test_a_stack_that_is_well_is_said_to_be(real_stack: Stage) -> None:
         await order.is_ready()
         said = await run(real_stack.stack, "doctor", "-o", "json", "--stuck-after", "3600", page="doctor-json")
         assert failed(said) == []
+        assert {each["state"] for each in said.json["checks"] if each["area"] == "versions"} == {"ok"}
+        assert found(said, "workers poll")["text"].count("worker@") <= 1, "stopped workers are not listed"
         assert (said.code, said.json["healthy"]) == (0, True)
         for words in (("search attributes",), ("workers poll", "and answer"), ("kinds are served at the versions",),
                       ("renews the Lease", "watcher"), ("no reference operator",), ("edge-1 answers",),
@@ -82,14 +84,15 @@ async def test_the_product_asks_about_itself_and_a_stranger_may_not_ask(real_sta
     said = await run(real_stack.stack, "doctor", "-o", "json", user="reader")
     told = found(said, "you may not ask what")
     assert (told["state"], "worker's pod" in told["remedy"]) == ("warn", True)
-    assert found(said, "you may not look", "c5c3-orders-watcher")["state"] == "warn"
+    assert found(said, "not checked", "c5c3-orders-watcher")["state"] == "warn"
 
 
 async def test_a_silent_temporal_and_a_namespace_that_lacks_something(real_stack: Stage) -> None:
     here = real_stack.stack
-    said = await run(here, "doctor", "-o", "json", "--temporal-address", "127.0.0.1:1")
+    with closed_port() as address:
+        said = await run(here, "doctor", "-o", "json", "--temporal-address", address)
     assert said.code == 1
-    assert found(said, "Temporal at 127.0.0.1:1 does not answer")["state"] == "fail"
+    assert found(said, f"Temporal at {address} does not answer")["state"] == "fail"
     said = await run(here, "doctor", "-o", "json", "--temporal-namespace", "no-such-one")
     assert "temporal operator namespace create" in found(said, "has no namespace 'no-such-one'")["text"]
 
@@ -99,7 +102,7 @@ async def test_a_silent_temporal_and_a_namespace_that_lacks_something(real_stack
     assert "search-attribute create" in told["remedy"]
     assert "--name OrderReason --type Keyword" in told["remedy"]
     assert "--name OrderReady" not in told["remedy"]
-    assert found(said, "nobody polls the task queue c5c3-orders")["state"] == "fail"
+    assert found(said, "no worker polls the task queue c5c3-orders")["state"] == "fail"
 
 
 def here_of(stage: Stage) -> str:
@@ -240,10 +243,10 @@ def orphaned_database(name: str) -> Object:
     return {"apiVersion": "k8s.mariadb.com/v1alpha1", "kind": "Database", "metadata": meta, "spec": spec}
 
 
-def broken_plane(namespace: str) -> list[Object]:
+def broken_plane(namespace: str, address: str) -> list[Object]:
     """A plane without a credential, whose store cannot work and whose Keystone's cluster has no MariaDB for it."""
     where = {"namespace": namespace}
-    provider = {"server": "https://127.0.0.1:1", "path": "kv", "version": "v2",
+    provider = {"server": f"https://{address}", "path": "kv", "version": "v2",
                 "auth": {"kubernetes": {"mountPath": "kubernetes/management", "role": "nobody"}}}  # fmt: skip
     return [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}},
@@ -260,6 +263,12 @@ def broken_plane(namespace: str) -> list[Object]:
             "spec": {"provider": {"vault": provider}},
         },
     ]  # fmt: skip
+
+
+@pytest.fixture
+def closed() -> Iterator[str]:
+    with closed_port() as address:
+        yield address
 
 
 @pytest_asyncio.fixture
@@ -282,17 +291,19 @@ async def held(real_stack: Stage) -> AsyncIterator[Order]:
     await order.gone(120)
 
 
-async def test_each_of_many_troubles_at_once_is_found_with_a_remedy(real_stack: Stage, held: Order) -> None:
+async def test_each_of_many_troubles_at_once_is_found_with_a_remedy(
+    real_stack: Stage, held: Order, closed: str
+) -> None:
     here = real_stack.stack
     served = await real_stack.order(unique("unserved")).place()
     await served.is_ready()
     orphan, namespace = unique("orphan"), unique("broken")
     plain = kube.kubeconfig(here, "target", "operator").read_bytes()
-    dead = plain.replace(f"127.0.0.1:{here.ports['target']}".encode(), b"127.0.0.1:1")
+    dead = plain.replace(f"127.0.0.1:{here.ports['target']}".encode(), closed.encode())
     assert dead != plain
     foreign = json.loads(plain)
     foreign["users"][0]["user"] = {"exec": {"apiVersion": "client.authentication.k8s.io/v1", "command": "whoami"}}
-    broken = broken_plane(namespace)
+    broken = broken_plane(namespace, closed)
 
     async with AsyncExitStack() as troubles:
         await troubles.enter_async_context(real_stack.without("worker", "watcher"))
@@ -321,7 +332,7 @@ async def test_each_of_many_troubles_at_once_is_found_with_a_remedy(real_stack: 
         ("management", ("Endpoint (openstack.k-orc.cloud/v1alpha1) is not served",), "install K-ORC"),
         ("management", ("reference operator go-1 is running",), "scale it to zero"),
         ("management", ("somebody-else holds the Lease", "did not renew it"), "watcher"),
-        ("temporal", ("poll", "c5c3-orders"), "python -m worker"),  # it may be gone from the list of pollers already
+        ("temporal", ("poll", "c5c3-orders"), "c5c3-orders worker"),  # it may have left the list of pollers
         ("temporal", (f"KeystoneProject {served.namespace}/{served.name}", "has no run"), "watcher"),
         ("targets", ("edge-dead does not answer",), "deregister"),
         ("targets", ("edge-exec cannot be used", "exec"), "Secret"),

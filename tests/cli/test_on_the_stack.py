@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 
 from deploy.local import kube
-from tests.cli.program import Output, run
+from tests.cli.program import Output, closed_port, run
 from tests.e2e.databases import ORDERS as DATABASES
 from tests.e2e.services import Service, account, catalog
 from tests.e2e.stage import CP, TARGET, Object, Order, Plane, Stage, condition, unique, until
@@ -206,7 +206,8 @@ async def test_what_is_not_there_is_said_in_a_sentence(scene: Scene) -> None:
     assert (await scene.run("explain", "Project", "team-a/x")).code == 2
     wrong = await scene.run("list", "--temporal-address", "nowhere")
     assert (wrong.code, "HOST:PORT" in wrong.err) == (2, True)
-    silent = await scene.run("resync", "KeystoneProject", place_of(scene.ready), "--temporal-address", "127.0.0.1:1")
+    with closed_port() as address:
+        silent = await scene.run("resync", "KeystoneProject", place_of(scene.ready), "--temporal-address", address)
     assert (silent.code, "does not answer" in silent.err) == (1, True)
     strange = await scene.run("list", "--context", "no-such-context")
     assert (strange.code, "no-such-context" in strange.err) == (1, True)
@@ -242,12 +243,22 @@ async def test_a_password_is_rotated_and_a_refusal_is_the_runs_own(scene: Scene)
     assert set(await until(scene.service.passwords, lambda now: set(now) != before)) == {max(before) + 1}
 
 
+async def test_rotating_a_database_refreshes_its_credential(scene: Scene) -> None:
+    name = f"{scene.database}-credentials"
+    before = await kube.get(scene.stage.stack, "management", "secrets", "team-a", name)
+    said = await scene.run("rotate", f"mdbdb/{scene.database}", "-n", "team-a")
+    assert said.code == 0, said.err
+    after = await kube.get(scene.stage.stack, "management", "secrets", "team-a", name)
+    assert (after or {})["data"]["username"] != (before or {})["data"]["username"]
+
+
 async def test_without_a_worker_nobody_is_kept_waiting(scene: Scene) -> None:
     async with scene.stage.without("worker"):
-        said = await scene.run("resync", "KeystoneProject", place_of(scene.ready), "--timeout", "3")
+        said = await scene.run("resync", "KeystoneProject", place_of(scene.ready), "--timeout", "4s")
         assert said.code == 1
         assert "no worker answered for" in said.err
-        assert "within 3 s" in said.err
+        assert "within 4 s" in said.err
+        assert said.err.startswith("waiting up to 4 s")
         await scene.ready.handle.signal("resync")
         explained = await scene.run("explain", "KeystoneProject", place_of(scene.ready))
         assert explained.code == 0, "histories need no worker"

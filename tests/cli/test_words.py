@@ -6,6 +6,7 @@ import base64
 import importlib
 import io
 import json
+import re
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
@@ -21,7 +22,7 @@ from activities.cluster import Object
 from activities.clusters import BadKubeconfig
 from activities.errors import ClusterError
 from tests.replay import record
-from worker.cli import children, kubeconfig, orders, remedies, runs, show
+from worker.cli import FILES, children, explain, kubeconfig, orders, remedies, runs, show
 from worker.cli.__main__ import main
 from worker.cli.doctor.rights import Right, needed_at_home, needed_on_target
 from worker.cli.reach import Reach, settings
@@ -61,6 +62,8 @@ def test_a_line_says_what_keeps_an_order_and_nothing_else() -> None:
     assert (noted.reason, noted.message) == ("NotAllReady", "the API server is away")
     going = order(PROVISIONED, ("Ready", "False", "NotAllReady", "Deletion waits for X"), deleting=True)
     assert (going.reason, going.message, going.finalized) == ("Deleting", "Deletion waits for X", True)
+    assert not order(PROVISIONED, ("Ready", "True", "AllReady", "Everything."), deleting=True).ready
+    assert order(("ProjectReady", "False", "Waiting", ""), ("Ready", "False", "Paused", "")).reason == "Paused"
     unseen = order()
     assert (unseen.ready, unseen.reason) == (False, "-")
     assert "c5c3-orders doctor" in unseen.message
@@ -73,13 +76,8 @@ def test_an_age_reads_as_kubectl_writes_it(seconds: int, text: str) -> None:
     assert orders.age(NOW - timedelta(seconds=seconds), NOW) == text
 
 
-@pytest.mark.parametrize("word", ["KeystoneProject", "keystoneproject", "keystoneprojects", "keystoneprojects.c5c3.io"])
-def test_a_kind_may_be_spelled_as_kubectl_takes_it(word: str) -> None:
-    assert orders.kind_named(REGISTRY, word) is REGISTRY["KeystoneProject"]
-
-
 @pytest.mark.parametrize("width", [80, 160, 100_000])
-def test_a_list_fits_its_width_and_lets_no_text_out_of_its_cell(width: int) -> None:
+def test_a_list_fits_its_width_and_lets_no_text_out_of_its_cell(width: int, capsys: pytest.CaptureFixture[str]) -> None:
     message = "[red]not markup[/] \x1b[31mnot a colour\x07 " + "long " * 60
     found = orders.Listed(
         orders=(
@@ -92,6 +90,7 @@ def test_a_list_fits_its_width_and_lets_no_text_out_of_its_cell(width: int) -> N
     show.orders(Console(file=out, width=width, highlight=False, markup=False), found)
     lines = out.getvalue().splitlines()
     assert len(lines) == 2
+    assert ("-o wide" in capsys.readouterr().err) == (width == 80)
     assert max(map(len, lines)) <= width
     assert "\x1b" not in out.getvalue()
     assert ("[red]not markup[/]" in out.getvalue()) == (width > 80)
@@ -153,7 +152,7 @@ def test_a_remedy_is_that_of_the_kind_and_the_condition() -> None:
     first, also, second, like = remedies.parse(text)
     assert (first.kind, first.types, first.reason, first.help) == ("One", ("AReady",), "Waits", "help `me`")
     assert also.help == "help `me`"
-    assert (second.types, second.help) == (("BReady", "CReady"), "read this")
+    assert (second.types, second.help) == (("BReady", "CReady"), f"read this ({FILES}/docs/page.md)")
     assert (like.meaning, like.help) == ("more", "help `me`")
     own = remedies.remedy("MariaDBDatabase", "DatabaseReady", "WaitingForCredentials")
     other = remedies.remedy("MariaDBDatabase", "DeliveryReady", "WaitingForCredentials")
@@ -164,6 +163,36 @@ def test_a_remedy_is_that_of_the_kind_and_the_condition() -> None:
     assert shared is not None
     assert "clouds.yaml" in shared.help
     assert remedies.remedy("KeystoneProject", "ProjectReady", "NoSuchReason") is None
+
+
+def test_commands_in_remedies_name_the_explained_order() -> None:
+    rows = remedies.parse((FILES / "docs" / "reasons.md").read_text())
+    text = " ".join(remedies.for_order(row.help, OrderRef.parse("MariaDBDatabase:mine/db")) for row in rows)
+    assert "-n mine delete secret db-credentials" in text
+    assert not re.findall(r"`[^` ][^`]*(?:team-[ab]|reporting)[^`]*`", text)
+
+
+def test_every_file_in_a_remedy_exists() -> None:
+    rows = remedies.parse((FILES / "docs" / "reasons.md").read_text())
+    paths = {path for row in rows for path in re.findall(r"[^ (]*(?:deploy|docs)/[\w/.-]*\w", row.help)}
+    assert paths
+    assert [path for path in paths if not (Path(path).is_absolute() and Path(path).exists())] == []
+
+
+@pytest.mark.parametrize(
+    "status",
+    [
+        {"passwordGeneration": 3, "lastPasswordRotation": NOW, "nextPasswordRotation": "2999-01-01T00:00:00Z"},
+        {"credentialGeneration": 3, "lastRotation": NOW, "nextRotation": "2999-01-01T00:00:00Z"},
+        {"account": {"passwordGeneration": 3, "lastPasswordRotation": NOW, "nextRotation": "2999-01-01T00:00:00Z"}},
+    ],
+)
+def test_rotations_are_shown_under_any_of_their_names(status: Object) -> None:
+    out = io.StringIO()
+    found = explain.Explained(workflow_id="id", order=order(), credential=explain.credential_of(status))
+    explain.shown(Console(file=out, width=200), found)
+    assert re.search(r"generation 3, last rotation 2026-01-01T12.* next rotation 2999\S+ \(in \d+d", out.getvalue())
+    assert explain.credential_of({"projectID": "1"}) is None
 
 
 async def passes(name: str) -> list[runs.Reconciliation]:
@@ -242,7 +271,7 @@ class Bound:
 
     def __init__(self, namespaces: str, *may: str) -> None:
         self.name, self.may = "edge", may
-        self.secret = {"data": {"namespaces": base64.b64encode(namespaces.encode()).decode()}}
+        self.secret = {"data": {"namespaces": base64.b64encode(namespaces.encode()).decode()} if namespaces else {}}
         self.asked: list[str | None] = []
 
     async def get(self, name: str) -> Bound:
@@ -284,7 +313,7 @@ def test_flags_are_the_settings_and_a_bad_one_is_a_sentence(monkeypatch: pytest.
     assert (told.temporal_address, told.temporal_namespace) == ("from-the-flag:2", "other")
     reach = Reach(REGISTRY, told, None, None, "http://ui:8233/")
     assert reach.link("KeystoneProject:a/b@c", "r") == (
-        "http://ui:8233/namespaces/other/workflows/KeystoneProject%3Aa%2Fb%40c/r/history"
+        "http://ui:8233/namespaces/other/workflows/KeystoneProject%3Aa%2Fb%40c/r/timeline"
     )
     ran = CliRunner().invoke(main, ["list", "--temporal-address", "nonsense"])
     assert (ran.exit_code, "C5C3_TEMPORAL_ADDRESS 'nonsense' cannot be used" in ran.stderr) == (2, True)

@@ -10,9 +10,11 @@ import argparse
 import importlib
 import json
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any
 from unittest.mock import Mock
 
+import click
 import yaml
 from pydantic import TypeAdapter
 from temporalio import activity, workflow
@@ -25,6 +27,14 @@ from worker.cli.__main__ import main
 from worker.settings import WorkerSettings
 from workflows.registry import REGISTRY
 
+FORMS = {
+    "": "",
+    "KIND NAMESPACE/NAME[@CLUSTER]": "KeystoneProject team-a/reporting@edge-1",
+    "NAMESPACE/NAME": "team-a/reporting",
+    "KIND/NAME -n NAMESPACE": "keystoneproject/reporting -n team-a",
+}
+"""A command has a form of arguments if it parses the example."""
+
 
 def commands() -> Iterator[str]:
     for package in ("worker", "watcher", "deploy/openbao"):
@@ -34,7 +44,10 @@ def commands() -> Iterator[str]:
                 yield f"python -m {module.removesuffix('.__main__')}"
     for name, command in main.commands.items():
         arguments = [each for each in command.params if each.param_type_name == "argument"]
-        yield f"c5c3-orders {name}" + "".join(f" {each.metavar or each.type.name}" for each in arguments)
+        for form, example in FORMS.items():
+            with suppress(click.UsageError):
+                if "argv" not in command.make_context(name, example.split()).params or not form:
+                    yield f"c5c3-orders {name} {form}".strip()
         for option in (each for each in command.params if each not in arguments):
             yield from (f"c5c3-orders {name} {flag}" for flag in option.opts)
     (steps,) = (each for each in parser()._actions if isinstance(each, argparse._SubParsersAction))

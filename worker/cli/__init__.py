@@ -1,1 +1,10 @@
-"""`c5c3-orders`, the command line for inspecting orders and requesting resyncs and new credentials."""
+"""`c5c3-orders`, the command line.
+
+`__main__`, `arguments` and `errors` import no client and no model, because these take most of a second.
+Help, completion and usage errors need only those three modules. `commands` imports the rest.
+"""
+
+from pathlib import Path
+
+FILES = Path(__file__).parents[2]
+"""The folder with docs/ and deploy/, in a checkout and in an installed package."""

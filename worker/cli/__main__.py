@@ -1,227 +1,287 @@
-"""The commands and their options. Exit codes:
+"""The commands and their options. `commands` has their functions. Exit codes:
 
-0  success
-1  failure: a missing order, a failed check, or an unreachable cluster or Temporal
-2  invalid arguments or settings
+0    success
+1    failure: a missing order, a failed check, a timeout, or an unreachable cluster or Temporal
+2    invalid arguments or settings
+130  interrupted
 """
 
 from __future__ import annotations
 
-import asyncio
-import functools
-import logging
-import sys
-from collections.abc import Awaitable, Callable
+import gc
+import importlib
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import click
-from temporalio.service import RPCError
+from click import Argument, Context, Option, Parameter
 
-from activities.clusters import BadKubeconfig
-from activities.errors import ClusterError
-from worker.cli import act, explain, orders, show
-from worker.cli.doctor import doctor
-from worker.cli.doctor.rights import ACCOUNT
-from worker.cli.reach import Reach, settings
-from worker.encryption import CannotOpen
-from worker.settings import BadSettings
-from worker.temporal import TemporalUnusable
-from workflows.reconcile.kind import OrderKind, Registry
-from workflows.reconcile.order import OrderRef
-from workflows.registry import REGISTRY
+from worker.cli import FILES, arguments, errors
+from workflows.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE, Kind
 
-Command = Callable[..., Awaitable[int]]
-_SETTINGS = ("temporal_address", "temporal_namespace", "task_queue", "operator_namespace")
-"""Options that override the setting of the same name."""
+PROGRAM = "c5c3-orders"
 
 
-@click.group(context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110, "obj": REGISTRY})
-def main() -> None:
-    """Inspect and troubleshoot the orders of an OpenStack control plane."""
+def _kinds(ctx: Context) -> Sequence[Kind]:
+    """The kinds of this invocation: those of `main(obj=registry)`, or the product's own."""
+    return list(ctx.obj.resources.values()) if ctx.obj else arguments.KINDS
 
 
-def _registry() -> Registry:
-    """The kinds of this invocation: `main(obj=registry)`, or the product's own."""
-    registry: Registry = click.get_current_context().obj
-    return registry
-
-
-def command(name: str, *more: Callable[[Any], Any]) -> Callable[[Command], click.Command]:
-    """Registers a command with its own options, followed by the common ones."""
-
-    def made(function: Command) -> click.Command:
-        @functools.wraps(function)
-        def run(**given: Any) -> None:
-            sys.exit(_ended(function, given))
-
-        for option in reversed((*more, *_COMMON)):
-            run = option(run)
-        return main.command(name)(run)
-
-    return made
-
-
-def _ended(function: Command, given: dict[str, Any]) -> int:
-    """Runs a command and turns expected errors into a message and an exit code."""
-    logging.basicConfig(level=logging.ERROR, format="%(message)s")
-    flags = {name: given.pop(name, None) for name in _SETTINGS}
-    kubeconfig, context = given.pop("kubeconfig"), given.pop("context")
+def _run(name: str, ctx: Context, given: dict[str, Any]) -> Any:
+    gc.disable()  # imports leave no garbage, so collecting would only delay them
     try:
-        reach = Reach(_registry(), settings(**flags), kubeconfig, context, given.pop("temporal_ui") or "")
-    except BadSettings as error:
-        show.complain(str(error))
-        return 2
-    try:
-        return asyncio.run(_within(reach, function, given))
-    except (BadKubeconfig, ClusterError, TemporalUnusable, CannotOpen, act.NotDone) as error:
-        show.complain(f"error: {error}")
-    except RPCError as error:
-        show.complain(f"error: Temporal at {reach.settings.temporal_address}: {error.message}")
-    return 1
+        from worker.cli import commands
+    finally:
+        gc.freeze()
+        gc.enable()
+    return commands.run(name, ctx.obj, given)
 
 
-async def _within(reach: Reach, function: Command, given: dict[str, Any]) -> int:
-    async with reach:
-        return await function(reach, **given)
+class _Program(click.Group):
+    """Accepts options before the command, as kubectl does, and reports errors in the requested format."""
 
+    def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
+        ctx.meta["json"] = bool(re.search(r" (-[Aw]*o[ =]?|--output[ =])json ", f" {' '.join(args)} "))
+        args = [re.sub("^(-[no])=(?=.)", r"\1", each) for each in args]
+        flags = tuple(flag for option in (*_COMMON, *_PLACE, _output()) for flag in option.opts)
+        at = 0
+        while at < len(args) and args[at].startswith(flags):
+            at += 2 if args[at] in flags else 1
+        with self._reported(ctx):
+            return super().parse_args(ctx, [args[at], *args[:at], *args[at + 1 :]] if at < len(args) else [])
 
-class _Kind(click.ParamType[OrderKind]):
-    """A kind of order, in any accepted spelling."""
+    def invoke(self, ctx: Context) -> Any:
+        with self._reported(ctx):
+            return super().invoke(ctx)
 
-    name = "KIND"
+    def list_commands(self, ctx: Context) -> list[str]:
+        return list(self.commands)
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> OrderKind:
-        found = orders.kind_named(_registry(), value)
-        return found or self.fail(
-            f"{value!r} is no kind of order: there are {', '.join(_registry().resources)}", param, ctx
-        )
-
-
-class _Place(click.ParamType[OrderRef]):
-    """Where an order is: NAMESPACE/NAME, on a target cluster NAMESPACE/NAME@CLUSTER."""
-
-    name = "NAMESPACE/NAME[@CLUSTER]"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> OrderRef:
+    @contextmanager
+    def _reported(self, ctx: Context) -> Iterator[None]:
         try:
-            return OrderRef.parse(f"?:{value}")
-        except ValueError:
-            self.fail(f"{value!r} is not {self.name}", param, ctx)
+            yield
+        except click.ClickException as error:
+            ctx.exit(errors.report(error, as_json=ctx.meta["json"]))
+        except KeyboardInterrupt:
+            ctx.exit(130)
+
+
+class _Verb(click.Command):
+    """A command whose function is in `commands`. `resolve` checks the parameters that depend on each other."""
+
+    def __init__(
+        self, name: str, text: str, params: Sequence[Parameter], resolve: Callable[[Context], None] = lambda _: None
+    ) -> None:
+        super().__init__(name, params=[*params, *_COMMON], help=text)
+        self._resolve = resolve
+
+    def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
+        rest = super().parse_args(ctx, args)
+        if not ctx.resilient_parsing:
+            ctx.invoke(self._resolve, ctx)
+        return rest
+
+    def invoke(self, ctx: Context) -> None:
+        ctx.exit(_run(str(self.name), ctx, ctx.params))
+
+
+def _context_namespace(ctx: Context) -> str:
+    from worker.cli import kubeconfig
+
+    return kubeconfig.namespace(ctx.params["kubeconfig"], ctx.params["context"])
+
+
+def _resolve_order(default_kind: str, ctx: Context) -> None:
+    words, namespace, cluster = map(ctx.params.pop, ("order", "namespace", "cluster"))
+    default = partial(_context_namespace, ctx)
+    ctx.params["order"] = arguments.order(_kinds(ctx), words, namespace, cluster, default, default_kind)
+
+
+def _resolve_list(ctx: Context) -> None:
+    if ctx.params.pop("all_namespaces") and ctx.params["namespace"]:
+        raise click.UsageError("--namespace and --all-namespaces exclude each other.")
+    text = arguments.agreed("kind", ctx.params["kinds"], ctx.params.pop("kind"))
+    ctx.params["kinds"] = {arguments.kind(_kinds(ctx), word) for word in text.split(",") if word}
+
+
+def _complete_kind(ctx: Context, _: Parameter, typed: str) -> list[str]:
+    names = [each.kind for each in _kinds(ctx)]
+    short = [word for word, kind in arguments.SHORT_NAMES.items() if kind in names]
+    matches = ([word for word in words if word.startswith(typed)] for words in (map(str.lower, names), names, short))
+    return next(filter(None, matches), [])
+
+
+def _complete_order(ctx: Context, param: Parameter, typed: str) -> list[str]:
+    """Completes the kind, and after it the names on the cluster."""
+    words = ctx.params.get("order") or ()
+    if not words and "/" not in typed:
+        return _complete_kind(ctx, param, typed)
+    word = words[0] if words else typed.partition("/")[0]
+    with suppress(click.ClickException):
+        if len(words) < 2:
+            given = {key: ctx.params[key] for key in ("kubeconfig", "context", "cluster")}
+            given["kind"] = arguments.kind(_kinds(ctx), word)
+            given["namespace"] = ctx.params["namespace"] or _context_namespace(ctx)
+            found = (name if words else f"{word}/{name}" for name in _run("names", ctx, given))
+            return [each for each in found if each.startswith(typed)]
+    return []
+
+
+def _output(*more: str) -> Option:
+    return Option(["-o", "--output"], type=click.Choice(["text", "json", *more]), default="text", help="Output format.")
+
+
+def _namespace(text: str) -> Option:
+    return Option(["-n", "--namespace"], type=arguments.namespace, help=text)
+
+
+def _duration(flag: str, default: str, text: str) -> Option:
+    return Option([flag], type=arguments.duration, default=default, show_default=True, help=text)
 
 
 _COMMON = (
-    click.option("-o", "--output", type=click.Choice(["text", "json"]), default="text", help="Output format."),
-    click.option(
-        "--kubeconfig", type=click.Path(path_type=Path, dir_okay=False), help="Default: KUBECONFIG, or ~/.kube/config."
+    Option(
+        ["--kubeconfig"],
+        type=click.Path(path_type=Path, dir_okay=False),
+        envvar="C5C3_KUBECONFIG",
+        help="Default: KUBECONFIG, or ~/.kube/config.",
     ),
-    click.option("--context", help="The kubeconfig's context of the management cluster."),
-    click.option(
-        "--temporal-address",
+    Option(["--context"], metavar="NAME", help="The kubeconfig's context of the management cluster."),
+    Option(
+        ["--temporal-address"],
         metavar="HOST:PORT",
         envvar=["C5C3_TEMPORAL_ADDRESS", "TEMPORAL_ADDRESS"],
-        help="Default: localhost:7233.",
+        help="Default: TEMPORAL_ADDRESS, or localhost:7233.",
     ),
-    click.option(
-        "--temporal-namespace",
+    Option(
+        ["--temporal-namespace"],
         metavar="NAME",
         envvar=["C5C3_TEMPORAL_NAMESPACE", "TEMPORAL_NAMESPACE"],
-        help="Default: the namespace 'default'.",
+        help="Default: TEMPORAL_NAMESPACE, or 'default'.",
     ),
-    click.option("--temporal-ui", metavar="URL", envvar="TEMPORAL_UI", help="URL of the Temporal UI, for links."),
-    click.option("--task-queue", metavar="NAME", help="The workers' task queue. Default: c5c3-orders."),
+    Option(["--temporal-ui"], metavar="URL", envvar="TEMPORAL_UI", help="For links. Default: TEMPORAL_UI."),
+    Option(["--task-queue"], metavar="NAME", help="The workers' task queue. Default: c5c3-orders."),
 )
-_ORDER = (click.argument("kind", type=_Kind()), click.argument("place", type=_Place(), metavar=_Place.name))
-_PATIENCE = click.option("--timeout", default=60.0, show_default=True, help="Seconds to wait for the answer.")
-
-
-@command(
-    "list",
-    click.option("--kind", type=_Kind(), help="Only orders of this kind."),
-    click.option("-n", "--namespace", help="Only orders in this namespace."),
-    click.option("-A", "--all-namespaces", is_flag=True, help="Orders in all namespaces (the default)."),
-    click.option("--cluster", default="all", show_default=True, help="management, a target cluster's name, or all."),
-    click.option("--not-ready", is_flag=True, help="Only orders that are not Ready."),
-    click.option("--reason", help="Only orders with this reason on a condition."),
+_PLACE = (
+    _namespace("The order's namespace. Default: that of the kubeconfig's context."),
+    Option(["--cluster"], metavar="NAME", help="The order's target cluster. Default: management."),
 )
-async def list_(
-    reach: Reach,
-    *,
-    kind: OrderKind | None,
-    namespace: str | None,
-    all_namespaces: bool,
-    cluster: str,
-    not_ready: bool,
-    reason: str | None,
-    output: str,
-) -> int:
-    """List orders on the management cluster and all target clusters."""
-    if namespace and all_namespaces:
-        show.complain("--namespace and --all-namespaces exclude each other")
-        return 2
-    kinds = [kind] if kind else list(reach.registry)
-    found = await orders.listed(await reach.clusters(), kinds, namespace, cluster)
-    wanted = [
-        order
-        for order in found.orders
-        if not (not_ready and order.ready) and reason in (None, order.reason, *order.reasons)
-    ]
-    found = found.model_copy(update={"orders": tuple(wanted)})
-    if output == "json":
-        show.json(found)
-    else:
-        show.orders(show.console(), found)
-        for each in found.unread:
-            show.complain(f"{each.cluster}: {each.what} could not be read: {each.error}")
-    return 1 if found.unread else 0
+_TIMEOUT = _duration("--timeout", "60s", "How long to wait, such as 30s or 5m.")
 
 
-@command("explain", *_ORDER)
-async def explain_(reach: Reach, *, kind: OrderKind, place: OrderRef, output: str) -> int:
-    """Show an order's conditions, children, pending steps, recent reconciliations and remedies."""
-    found = await explain.explained(reach, place.model_copy(update={"kind": kind.name}))
-    show.json(found) if output == "json" else explain.shown(show.console(), found)
-    return 0 if found.order and not found.unread else 1
+def _on_order(name: str, text: str, *options: Option, default_kind: str = "") -> _Verb:
+    """A command for one order. All of them take the same arguments."""
+    order = Argument(["order"], nargs=-1, required=True, metavar="ORDER", shell_complete=_complete_order)
+    text += f"\n\nORDER is {arguments.FORMS}." + (f" The default KIND is {default_kind}." if default_kind else "")
+    return _Verb(name, text, [order, *_PLACE, *options, _output()], partial(_resolve_order, default_kind))
 
 
-@command("resync", *_ORDER, _PATIENCE, click.option("--no-wait", is_flag=True, help="Do not wait for the result."))
-async def resync(reach: Reach, *, kind: OrderKind, place: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
-    """Reconcile an order now and show the result."""
-    ref = place.model_copy(update={"kind": kind.name})
-    found = await act.resynced(reach, ref, None if no_wait else timeout)
-    show.json(found) if output == "json" else act.show_reconciliation(show.console(), found)
-    return 0
+def _server(name: str, text: str) -> click.Command:
+    """Passes all arguments, including --help, to the program that `python -m NAME` starts."""
+    return click.Command(
+        name,
+        callback=lambda argv: importlib.import_module(f"{name}.__main__").main(argv, prog=f"{PROGRAM} {name}"),
+        params=[Argument(["argv"], nargs=-1, type=click.UNPROCESSED)],
+        context_settings={"ignore_unknown_options": True},
+        add_help_option=False,
+        help=text,
+    )
 
 
-@command("rotate", click.argument("place", type=_Place(), metavar="NAMESPACE/NAME"), _PATIENCE)
-async def rotate(reach: Reach, *, place: OrderRef, timeout: float, output: str) -> int:
-    """Give a KeystoneService's account a new password, and report whether it is delivered."""
-    found = await act.rotated(reach, place.model_copy(update={"kind": "KeystoneService"}), timeout)
-    show.json(found) if output == "json" else act.show_rotation(show.console(), found)
-    return 0
+@click.command("completion")
+@click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
+def _completion(shell: str) -> None:
+    """Print the script for a shell's tab completion.
+
+    \b
+    ~/.bashrc:                   source <(c5c3-orders completion bash)
+    ~/.zshrc, after compinit:    source <(c5c3-orders completion zsh)
+    ~/.config/fish/config.fish:  c5c3-orders completion fish | source
+    """
+    from click.shell_completion import shell_complete
+
+    shell_complete(main, {}, PROGRAM, "_C5C3_ORDERS_COMPLETE", f"{shell}_source")
 
 
-@command("refresh", click.argument("place", type=_Place(), metavar=_Place.name), _PATIENCE)
-async def refresh(reach: Reach, *, place: OrderRef, timeout: float, output: str) -> int:
-    """Fetch a new credential for a MariaDBDatabase, and wait until it is delivered."""
-    found = await act.refreshed(reach, place.model_copy(update={"kind": "MariaDBDatabase"}), timeout)
-    text = f"{found.order}: the credential of {found.credentials_refreshed_at} is delivered"
-    show.json(found) if output == "json" else show.console().print(text, soft_wrap=True)
-    return 0
+def _version(ctx: Context, _: Parameter, wanted: bool) -> None:
+    if wanted and not ctx.resilient_parsing:
+        from worker.release import version
+
+        click.echo(f"{PROGRAM} {version()}")
+        ctx.exit()
 
 
-@command(
-    "doctor",
-    click.option("--operator-namespace", metavar="NAME", help="The product's namespace. Default: c5c3-system."),
-    click.option("--service-account", metavar="NAME", default="", help=f"Its ServiceAccount. Default: {ACCOUNT}."),
-    click.option("--stuck-after", default=600.0, show_default=True, help="Seconds that a deletion may take."),
+_COMMANDS = (
+    _Verb(
+        "list",
+        "List the orders of all clusters.",
+        [
+            Argument(["kinds"], required=False, metavar="[KIND[,KIND]...]", shell_complete=_complete_kind),
+            Option(["--kind"], metavar="KIND", shell_complete=_complete_kind, help="Only orders of this kind."),
+            _namespace("Only orders in this namespace."),
+            Option(["-A", "--all-namespaces"], is_flag=True, help="Orders in all namespaces (the default)."),
+            Option(["--cluster"], metavar="NAME", default="all", help="management, a target, or all (the default)."),
+            Option(["--not-ready"], is_flag=True, help="Only orders that are not Ready."),
+            Option(["--reason"], metavar="REASON", help="Only orders with this reason on a condition."),
+            Option(["-w", "--watch", "follow"], is_flag=True, help="After the list, print a line for every change."),
+            _output("wide"),
+        ],
+        _resolve_list,
+    ),
+    _on_order("explain", "Show an order's conditions, remedies, children and steps."),
+    _on_order(
+        "wait",
+        "Wait until an order is Ready or deleted.",
+        Option(
+            ["--for", "goal"],
+            type=arguments.goal,
+            default="ready",
+            help="ready (the default), delete, or condition=TYPE[=False].",
+        ),
+        _TIMEOUT,
+    ),
+    _on_order(
+        "resync",
+        "Reconcile an order now and show the result.",
+        _TIMEOUT,
+        Option(["--no-wait"], is_flag=True, help="Do not wait for the result."),
+    ),
+    _on_order("rotate", "Replace an order's credential.", _TIMEOUT, default_kind=KEYSTONE_SERVICE.kind),
+    _on_order("refresh", "Fetch a new credential for a MariaDBDatabase.", _TIMEOUT, default_kind=MARIADB_DATABASE.kind),
+    _on_order("pause", "Stop all writes for an order, including its deletion."),
+    _on_order("unpause", "Resume a paused order."),
+    _Verb(
+        "doctor",
+        "Check the installation and suggest remedies. Read-only.",
+        [
+            Option(["--operator-namespace"], metavar="NAME", help="The product's namespace. Default: c5c3-system."),
+            Option(
+                ["--service-account"], metavar="NAME", default="", help="Its ServiceAccount. Default: c5c3-operator."
+            ),
+            _duration("--stuck-after", "10m", "How long a deletion may take."),
+            _output(),
+        ],
+    ),
+    _server("worker", "Run the worker, which reconciles orders."),
+    _server("watcher", "Run the watcher, which signals changes to the workflows."),
+    click.Command("files", callback=lambda: click.echo(FILES), help="Print the folder with docs/ and deploy/."),
+    _completion,
 )
-async def doctor_(reach: Reach, *, service_account: str, stuck_after: float, output: str) -> int:
-    """Check the product's dependencies and rights, and suggest remedies. Read-only."""
-    found = await doctor.examined(reach, service_account, stuck_after)
-    show.json(found) if output == "json" else doctor.shown(show.console(), found)
-    return 0 if found.healthy else 1
 
+main = _Program(
+    PROGRAM,
+    _COMMANDS,
+    help="Inspect, repair and serve the orders of an OpenStack control plane.",
+    epilog="\b\nExamples:\n  c5c3-orders list --not-ready\n  c5c3-orders explain keystoneproject/reporting -n team-a"
+    "\n\n\b\nShort names of kinds:\n" + "\n".join(f"  {a:<12}{b}" for a, b in arguments.SHORT_NAMES.items()),
+    params=[Option(["--version"], is_flag=True, expose_value=False, callback=_version, help="Show the version.")],
+    context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110},
+)
 
 if __name__ == "__main__":
-    main(prog_name="c5c3-orders")
+    main(prog_name=PROGRAM)

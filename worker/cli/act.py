@@ -1,12 +1,13 @@
-"""Commands that request a reconciliation, a new password, or a new database credential.
+"""Commands that request a reconciliation, a new credential, or a pause.
 
-`resync` and `rotate` need Temporal only. `refresh` annotates the order and needs the cluster only.
+`resync` and `rotate` need Temporal only. `refresh`, `pause` and `unpause` annotate the order and need the cluster only.
 """
 
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
 from typing import Any, TypeVar
 
@@ -18,24 +19,23 @@ from temporalio.client import (
 )
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.cluster import Object
-from activities.clusters import BadKubeconfig, Unregistered
+from activities.cluster import Cluster, Object
 from activities.errors import ClusterError, Conflict
-from worker.cli import runs, show
+from worker.cli import lookup, runs, show
+from worker.cli.errors import NotDone, complain
 from worker.cli.orders import age
-from worker.cli.reach import MANAGEMENT, Reach
-from workflows.api.kinds import MARIADB_DATABASE
+from worker.cli.reach import Reach, cause
+from workflows.api.controlplane import PAUSED
+from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.mariadbdatabase import REFRESH
 from workflows.api.meta import Model
 from workflows.keystoneservice.workflow import Rotated
-from workflows.reconcile.order import RESYNC, OrderRef
+from workflows.reconcile.order import RESYNC, OrderRef, plane_of
 from workflows.reconcile.run_state import Described
 
 Answer = TypeVar("Answer")
-
-
-class NotDone(Exception):
-    """The request was not completed. The message gives the reason."""
+_QUIET_SECONDS = 3.0
+_ATTEMPTS = 10
 
 
 class Resynced(Model):
@@ -59,28 +59,70 @@ class Refreshed(Model):
     credentials_refreshed_at: str
 
 
+class Pause(Model):
+    """The result of `pause` and `unpause`. `changed` is False if the order was in that state already."""
+
+    order: str
+    paused: bool
+    changed: bool
+
+
+async def set_paused(reach: Reach, ref: OrderRef, paused: bool) -> Pause:
+    before = await _annotate(reach, await lookup.home(reach, ref), ref, PAUSED, "true" if paused else None)
+    if not paused:
+        with suppress(ClusterError):  # a service owner may not read the plane
+            plane = await (await reach.clusters()).management.get(CONTROL_PLANE, *plane_of(before))
+            if plane and _paused(plane):
+                complain(f"ControlPlane {'/'.join(plane_of(before))} has {PAUSED} too, so the order stays paused")
+    return Pause(order=ref.workflow_id, paused=paused, changed=_paused(before) != paused)
+
+
+def _paused(raw: Object) -> bool:
+    return bool(raw["metadata"].get("annotations", {}).get(PAUSED) == "true")
+
+
+async def _annotate(reach: Reach, cluster: Cluster, ref: OrderRef, key: str, value: str | None) -> Object:
+    """Sets or removes an annotation, and returns the order as it was before."""
+    for _ in range(_ATTEMPTS):
+        order = await lookup.existing(reach, cluster, ref)
+        before = order["metadata"].get("annotations", {})
+        after = {name: text for name, text in {**before, key: value}.items() if text is not None}
+        with suppress(Conflict):  # a target cluster's registration may update orders, but not patch them
+            if after != before:
+                body = {**order, "metadata": {**order["metadata"], "annotations": after}}
+                await cluster.update(reach.registry[ref.kind].resource, body)
+            return order
+    raise NotDone(f"{ref.workflow_id} keeps changing and could not be annotated; try again")
+
+
+@asynccontextmanager
+async def _waiting(subject: str, seconds: float) -> AsyncIterator[None]:
+    """A timeout that is announced on stderr if the block is slow."""
+    text = f"waiting up to {seconds:g} s for {subject}"
+    notice = asyncio.get_running_loop().call_later(_QUIET_SECONDS, complain, text)
+    try:
+        async with asyncio.timeout(seconds):
+            yield
+    finally:
+        notice.cancel()
+
+
 async def refreshed(reach: Reach, ref: OrderRef, seconds: float) -> Refreshed:
     """Requests a new database credential and waits for its delivery. Raises NotDone."""
-    try:
-        cluster = await (await reach.clusters()).get(ref.cluster)
-    except Unregistered as error:
-        raise NotDone(str(error)) from None
+    cluster = await lookup.home(reach, ref)
+    if _paused(await lookup.existing(reach, cluster, ref)):
+        raise NotDone(f"{ref.workflow_id} is paused; run `c5c3-orders unpause {ref.workflow_id}` first")
 
     def fetched_at(order: Object) -> str:
         return str(order.get("status", {}).get("credentialsRefreshedAt", ""))
 
-    before = None
+    before = fetched_at(await _annotate(reach, cluster, ref, REFRESH, datetime.now(UTC).isoformat()))
     with suppress(TimeoutError):
-        async with asyncio.timeout(seconds):
-            while order := await cluster.get(MARIADB_DATABASE, ref.namespace, ref.name):
-                if before is None:
-                    order["metadata"].setdefault("annotations", {})[REFRESH] = datetime.now(UTC).isoformat()
-                    with suppress(Conflict):  # a target cluster's registration may update orders, but not patch them
-                        before = fetched_at(await cluster.update(MARIADB_DATABASE, order))
-                elif fetched_at(order) != before:
-                    return Refreshed(order=ref.workflow_id, credentials_refreshed_at=fetched_at(order))
+        async with _waiting("the new credential", seconds):
+            while True:
                 await asyncio.sleep(0.5)
-            raise NotDone(f"there is no {ref.kind} {ref.key} on {ref.cluster or f'the {MANAGEMENT} cluster'}")
+                if (now := fetched_at(await lookup.existing(reach, cluster, ref))) not in (before, ""):
+                    return Refreshed(order=ref.workflow_id, credentials_refreshed_at=now)
     raise NotDone(f"{ref.workflow_id} got no new credential within {seconds:g} s; `c5c3-orders explain` shows why")
 
 
@@ -99,7 +141,7 @@ async def resynced(reach: Reach, ref: OrderRef, seconds: float | None) -> Resync
 
 
 async def rotated(reach: Reach, ref: OrderRef, seconds: float) -> Rotation:
-    """Asks for the next password. Raises NotDone."""
+    """Requests the next credential. Raises NotDone."""
     return Rotation(order=ref.workflow_id, rotated=await _update(reach, ref, "rotate", Rotated, seconds))
 
 
@@ -107,7 +149,7 @@ async def _update(reach: Reach, ref: OrderRef, name: str, answer: type[Answer], 
     client = await reach.temporal()
     handle: Any = client.get_workflow_handle(ref.workflow_id)
     try:
-        async with asyncio.timeout(seconds):
+        async with _waiting("a worker's answer", seconds):
             found: Answer = await handle.execute_update(name, result_type=answer)
             return found
     except (TimeoutError, WorkflowUpdateRPCTimeoutOrCancelledError):
@@ -123,29 +165,24 @@ async def _update(reach: Reach, ref: OrderRef, name: str, answer: type[Answer], 
 async def _no_run(reach: Reach, ref: OrderRef) -> str:
     """Explains why the order has no open run, consulting the cluster if possible."""
     none = f"no run of {ref.workflow_id} is open in Temporal namespace {reach.settings.temporal_namespace}"
-    where = ref.cluster or f"the {MANAGEMENT} cluster"
     try:
-        cluster = await (await reach.clusters()).get(ref.cluster)
-        live = await cluster.get(reach.registry[ref.kind].resource, ref.namespace, ref.name)
-    except (BadKubeconfig, Unregistered, ClusterError) as error:
-        return f"{none}; whether there is such an order on {where} could not be seen: {error}"
-    if live is None:
-        return f"there is no {ref.kind} {ref.key} on {where}, and {none}"
-    return (
-        f"{ref.kind} {ref.key} is there, but {none}: the watcher has not started one yet;"
-        " `c5c3-orders doctor` says whether it is running"
-    )
+        await lookup.existing(reach, await lookup.home(reach, ref), ref)
+    except NotDone as error:
+        return error.message
+    except Exception as error:
+        return f"{none}, and the order could not be read: {cause(error)}"
+    return f"the order exists, but {none}. {runs.RESTART}"
 
 
 async def _no_answer(client: Client, task_queue: str, ref: OrderRef, seconds: float) -> str:
     none = f"no worker answered for {ref.workflow_id} within {seconds:g} s"
     found = await runs.pollers(client, task_queue)
     if not found:
-        return f"{none}: nobody polls the task queue {task_queue}. Start the worker, and ask again"
+        return f"{none}: no worker polls the task queue {task_queue}. Start `c5c3-orders worker` and try again"
     last = found[0].last_access_time.ToDatetime(UTC)
     return (
-        f"{none}: {found[0].identity} polled the task queue {task_queue} last, {age(last)} ago. If it runs, the pass"
-        " goes on: `c5c3-orders explain` shows where it is"
+        f"{none}: {found[0].identity} polled the task queue {task_queue} last, {age(last)} ago. If it still runs,"
+        " the reconciliation continues, and `c5c3-orders explain` shows its step"
     )
 
 
@@ -171,7 +208,7 @@ def show_reconciliation(out: Console, found: Resynced) -> None:
 def show_rotation(out: Console, found: Rotation) -> None:
     rotated = found.rotated
     if rotated.delivered:
-        out.print(f"{found.order}: password generation {rotated.generation} is delivered")
+        out.print(f"{found.order}: credential generation {rotated.generation} is delivered")
     else:
-        out.print(f"{found.order}: password generation {rotated.generation} is asked for; it waits on", end=" ")
+        out.print(f"{found.order}: credential generation {rotated.generation} is requested; it waits for", end=" ")
         out.print(show.said(rotated.waits_on), soft_wrap=True)

@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 
 from activities.cluster import Cluster, Object
-from activities.errors import ClusterError, NotServed
-from worker.cli.reach import MANAGEMENT
+from activities.errors import NotServed
+from worker.cli.arguments import MANAGEMENT
+from worker.cli.gaps import Gaps
 from workflows.api.kinds import (
     DATABASE,
     EXTERNAL_SECRET,
@@ -58,20 +60,19 @@ def resources(kinds: Iterable[OrderKind], *places: Beside) -> tuple[Kind, ...]:
     return tuple(dict.fromkeys(each.resource for kind in kinds for each in kind.children if each.beside in places))
 
 
-async def found(order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: str) -> tuple[list[Child], list[str]]:
-    """Returns the children in these places and the messages of failed reads."""
+async def found(order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: str, gaps: Gaps) -> list[Child]:
+    """The children in these places. Failed reads are added to `gaps`."""
     marks = order.marks(ref, uid)
     queries = [(place, kind) for place in places for kind in place.kinds]
-    answers = await asyncio.gather(*(_list(place, kind, marks) for place, kind in queries))
+    answers = await asyncio.gather(*(_list(place, kind, marks, gaps) for place, kind in queries))
     children: dict[tuple[str, str, str, str], Child] = {}
-    for (place, kind), (items, _) in zip(queries, answers, strict=True):
+    for (place, kind), items in zip(queries, answers, strict=True):
         for item in items:
             meta = Meta.model_validate(item["metadata"])
             if marks.own(meta) or _consumed(order, kind, meta, ref):
                 child = child_of(kind, place.cluster.name or MANAGEMENT, item)
                 children[child.kind, child.cluster, child.namespace, child.name] = child
-    unread = list(dict.fromkeys(error for _, error in answers if error))
-    return sorted(children.values(), key=lambda each: (each.cluster, each.kind, each.name)), unread
+    return sorted(children.values(), key=lambda each: (each.cluster, each.kind, each.name))
 
 
 def _consumed(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) -> bool:
@@ -80,17 +81,15 @@ def _consumed(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) -> bool:
     return kind is SECRET and EXTERNAL_SECRET in resources([order], Beside.ORDER) and beside
 
 
-async def _list(place: Place, kind: Kind, marks: Marks) -> tuple[list[Object], str]:
+async def _list(place: Place, kind: Kind, marks: Marks, gaps: Gaps) -> list[Object]:
     if place.labelled and any(len(value) > LABEL_LIMIT for value in marks.labels.values()):
-        return [], ""  # no object can carry such a label, nor can the server be asked for one
+        return []  # no object can carry such a label, nor can the server be asked for one
     labels = marks.labels if place.labelled else None
-    try:
+    where = f"namespace {place.namespace}" if place.namespace else "other namespaces"
+    with gaps.reading(f"children in {where}", own_login=not place.cluster.name), suppress(NotServed):
         listed = await place.cluster.list(kind, place.namespace, labels=labels, metadata_only=kind is SECRET)
-        return listed["items"], ""
-    except NotServed:
-        return [], ""
-    except ClusterError as error:
-        return [], str(error)
+        return list(listed["items"])
+    return []
 
 
 def places(
@@ -141,7 +140,7 @@ def _state(kind: Kind, child: KorcObject, raw: Object) -> tuple[str, str]:
     ready = find(child.status.conditions, "Ready")
     if ready is None:
         return (
-            ("waiting", "no word of its controller yet")
+            ("waiting", "its controller has not reported on it yet")
             if kind in (PUSH_SECRET, EXTERNAL_SECRET, DATABASE)
             else ("there", "")
         )

@@ -5,15 +5,15 @@ They are trusted, so unlike a registration's kubeconfig they may use plugins and
 
 from __future__ import annotations
 
-import asyncio
 import os
+from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-import yaml
+from activities.kubeconfig import BadKubeconfig, read
 
-from activities.cluster import Cluster
-from activities.clusters import BadKubeconfig, connect_management, connect_person
+if TYPE_CHECKING:
+    from activities.cluster import Cluster
 
 _SECTIONS = {"clusters": "cluster", "contexts": "context", "users": "user"}
 _FILES = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
@@ -21,13 +21,28 @@ _FILES = ("certificate-authority", "client-certificate", "client-key", "tokenFil
 
 async def connect(kubeconfig: Path | None, context: str | None) -> Cluster:
     """Connects by `kubeconfig`, else KUBECONFIG or ~/.kube/config, else the pod's ServiceAccount."""
-    paths = str(kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config")
-    content = await asyncio.to_thread(merged, paths)
-    if content is not None:
+    from activities.clusters import connect_management, connect_person  # slow, and `namespace` does not need it
+
+    paths = _paths(kubeconfig)
+    if content := merged(paths):
         return await connect_person(content, context)
     if kubeconfig or context or "KUBERNETES_SERVICE_HOST" not in os.environ:
         raise BadKubeconfig(f"there is no kubeconfig {paths}: name one with --kubeconfig or KUBECONFIG")
     return await connect_management(None)
+
+
+def namespace(kubeconfig: Path | None, context: str | None) -> str:
+    """The context's namespace. Empty if it has none or cannot be read."""
+    with suppress(BadKubeconfig):
+        content = merged(_paths(kubeconfig)) or {}
+        for each in content.get("contexts", ()):
+            if str(each["name"]) == str(context or content.get("current-context")):
+                return str(each["context"].get("namespace") or "")
+    return ""
+
+
+def _paths(kubeconfig: Path | None) -> str:
+    return str(kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config")
 
 
 def merged(paths: str) -> dict[str, Any] | None:
@@ -35,10 +50,10 @@ def merged(paths: str) -> dict[str, Any] | None:
     files = [Path(os.path.expanduser(path)) for path in paths.split(os.pathsep) if path]
     found: dict[str, Any] = {}
     for file in files:
-        if not file.is_file():
+        if not file.exists():
             continue
         try:
-            content = yaml.safe_load(file.read_text())
+            content = read(file)
             for section, key in _SECTIONS.items():
                 known = {each["name"] for each in found.setdefault(section, [])}
                 found[section] += [
@@ -48,8 +63,8 @@ def merged(paths: str) -> dict[str, Any] | None:
                 ]
             if current := content.get("current-context"):
                 found.setdefault("current-context", current)
-        except (OSError, UnicodeDecodeError, yaml.YAMLError, AttributeError, TypeError, KeyError) as error:
-            raise BadKubeconfig(f"the kubeconfig {file} cannot be read: {type(error).__name__}") from None
+        except (AttributeError, TypeError):
+            raise BadKubeconfig(f"the kubeconfig {file} cannot be read: a name, path or plugin is malformed") from None
     return found or None
 
 

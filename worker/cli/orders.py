@@ -7,21 +7,25 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from pydantic import Field
 
 from activities.cluster import Cluster, Object
-from activities.clusters import BadKubeconfig, Clusters, Unregistered, namespaces_of
-from activities.errors import ClusterError
-from worker.cli.reach import MANAGEMENT
+from activities.clusters import Clusters, Unregistered, namespaces_of
+from activities.errors import ClusterError, NotServed
+from worker.cli.arguments import MANAGEMENT
+from worker.cli.reach import cause, forbidden
 from workflows.api.kinds import Kind
 from workflows.api.meta import Condition, Meta, Model, find
-from workflows.reconcile.kind import OrderKind, Registry
+from workflows.reconcile.kind import OrderKind
 from workflows.reconcile.order import OrderRef, finalizer, plane_of
 
-_NO_STATUS = "no status yet: nobody has looked at it (`c5c3-orders doctor` says whether watcher and worker run)"
+_NO_STATUS = "no status yet; if it stays so, `c5c3-orders doctor` checks watcher and worker"
+TARGETS = "registered target clusters"
+PAUSED_REASON = "Paused"
 
 
 class Order(Model):
@@ -48,33 +52,108 @@ class Order(Model):
 
 
 class Unread(Model):
-    """A failed listing and its error."""
+    """A failed listing and its error. `forbidden` if the user lacks a right, but not if a registration does."""
 
     cluster: str
     what: str
     error: str
+    forbidden: bool = False
+
+    @property
+    def sentence(self) -> str:
+        return f"{self.cluster}: {self.what} could not be read: {self.error}"
+
+
+def unread_of(cluster: str, what: str, error: Exception) -> Unread:
+    return Unread(cluster=cluster, what=what, error=cause(error), forbidden=cluster == MANAGEMENT and forbidden(error))
 
 
 class Listed(Model):
+    """The result of `list`. `answered` is False if every request for orders failed."""
+
     orders: tuple[Order, ...] = ()
     unread: tuple[Unread, ...] = ()
+    answered: bool = Field(True, exclude=True)
+
+    @property
+    def failed(self) -> bool:
+        """A list of everything that the user may see is a success."""
+        return not self.answered or not all(each.forbidden for each in self.unread)
 
 
-async def listed(clusters: Clusters, kinds: Sequence[OrderKind], namespace: str | None, cluster: str) -> Listed:
-    """Orders of these kinds.
+class Source(NamedTuple):
+    """The orders of one kind on one cluster, in one namespace or in all (None)."""
+
+    cluster: str
+    kind: Kind
+    namespace: str | None
+
+    async def connect(self, clusters: Clusters) -> Cluster:
+        return await clusters.get("" if self.cluster == MANAGEMENT else self.cluster)
+
+    def order(self, raw: Object) -> Order:
+        return order_of(self.kind, self.cluster, raw)
+
+    def covers(self, order: Order) -> bool:
+        same = (order.cluster, order.kind) == (self.cluster, self.kind.kind)
+        return same and self.namespace in (None, order.namespace)
+
+
+async def sources(
+    clusters: Clusters, kinds: Sequence[OrderKind], namespace: str | None, cluster: str
+) -> tuple[list[Source], list[Unread]]:
+    """The sources of these orders, and the registrations that cannot be used.
 
     namespace  None for all
     cluster    `all`, `management`, or a target cluster's name
     """
-    names, unread = [MANAGEMENT if cluster == "all" else cluster], []
-    if cluster == "all":
+    names = [MANAGEMENT if cluster == "all" else cluster]
+    unread: list[Unread] = []
+    if cluster == "all" and any(kind.on_targets for kind in kinds):
         try:
             names += await clusters.registered()
         except ClusterError as error:
-            unread.append(Unread(cluster=MANAGEMENT, what="registered target clusters", error=str(error)))
-    found = await asyncio.gather(*(_of_cluster(clusters, name, kinds, namespace) for name in names))
-    orders = sorted((order for one in found for order in one.orders), key=lambda o: (o.namespace, o.kind, o.name))
-    return Listed(orders=tuple(orders), unread=(*unread, *(each for one in found for each in one.unread)))
+            unread.append(unread_of(MANAGEMENT, TARGETS, error))
+    if MANAGEMENT in names[1:]:
+        text = f"the name {MANAGEMENT} means the management cluster here; register the target under another name"
+        unread.append(Unread(cluster=MANAGEMENT, what="the target cluster of this name", error=text))
+
+    async def on(name: str) -> list[Source]:
+        try:
+            target = (await clusters.get("" if name == MANAGEMENT else name)).name
+            served = await served_in(clusters, target)
+        except Exception as error:
+            text = await with_known_clusters(clusters, error) if isinstance(error, Unregistered) else cause(error)
+            unread.append(Unread(cluster=name, what="the cluster", error=text))
+            return []
+        if namespace is not None:
+            served = (namespace,) if served == (None,) or namespace in served else ()
+        return [Source(name, kind.resource, each) for kind in kinds if kind.on_targets or not target for each in served]
+
+    return [source for found in await asyncio.gather(*map(on, dict.fromkeys(names))) for source in found], unread
+
+
+async def listed(clusters: Clusters, kinds: Sequence[OrderKind], namespace: str | None, cluster: str) -> Listed:
+    """The orders of all `sources`. A cluster that fails as a whole is reported once."""
+    found, unread = await sources(clusters, kinds, namespace, cluster)
+
+    async def read(source: Source) -> list[Order] | Unread:
+        try:
+            items = (await (await source.connect(clusters)).list(source.kind, source.namespace))["items"]
+            return [source.order(item) for item in items]
+        except Exception as error:
+            of_kind = forbidden(error) or isinstance(error, NotServed)
+            return unread_of(source.cluster, source.kind.plural if of_kind else "the cluster", error)
+
+    results = await asyncio.gather(*map(read, found))
+    lists = [each for each in results if isinstance(each, list)]
+    unread += [each for each in results if isinstance(each, Unread)]
+    whole = {each.cluster: each for each in unread if each.what == "the cluster"}
+    return Listed(
+        orders=tuple(sorted((order for one in lists for order in one), key=lambda o: (o.namespace, o.kind, o.name))),
+        unread=(*(each for each in unread if each.cluster not in whole), *whole.values()),
+        answered=bool(lists) or not unread,
+    )
 
 
 async def served_in(clusters: Clusters, name: str) -> tuple[str | None, ...]:
@@ -83,29 +162,10 @@ async def served_in(clusters: Clusters, name: str) -> tuple[str | None, ...]:
     return tuple(limits) if limits else (None,)
 
 
-async def _of_cluster(clusters: Clusters, name: str, kinds: Sequence[OrderKind], namespace: str | None) -> Listed:
-    try:
-        cluster = await clusters.get("" if name == MANAGEMENT else name)
-        served = await served_in(clusters, cluster.name)
-    except (Unregistered, BadKubeconfig, ClusterError) as error:
-        return Listed(unread=(Unread(cluster=name, what="the cluster", error=str(error)),))
-    kinds = [kind for kind in kinds if kind.on_targets or not cluster.name]
-    if namespace is not None:
-        served = (namespace,) if served == (None,) or namespace in served else ()
-    queries = [(kind.resource, each) for kind in kinds for each in served]
-    found = await asyncio.gather(*(_of_kind(cluster, name, *query) for query in queries))
-    unread = [each for one in found for each in one.unread]
-    if len(unread) == len(queries) > 1 and all("no answer" in each.error for each in unread):
-        unread = [Unread(cluster=name, what="the cluster", error=unread[0].error)]
-    return Listed(orders=tuple(order for one in found for order in one.orders), unread=tuple(unread))
-
-
-async def _of_kind(cluster: Cluster, name: str, kind: Kind, namespace: str | None) -> Listed:
-    try:
-        items = (await cluster.list(kind, namespace))["items"]
-    except ClusterError as error:
-        return Listed(unread=(Unread(cluster=name, what=kind.plural, error=str(error)),))
-    return Listed(orders=tuple(order_of(kind, name, item) for item in items))
+async def with_known_clusters(clusters: Clusters, error: Unregistered) -> str:
+    with suppress(ClusterError):
+        return f"{error}. The clusters are {', '.join([MANAGEMENT, *await clusters.registered()])}"
+    return str(error)
 
 
 def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
@@ -117,15 +177,17 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
     condition = unready or ready
     reason, message = (condition.reason, condition.message) if condition else ("-", _NO_STATUS)
     if meta.deletion_timestamp and ready is not None and unready is None:
-        reason, message = "Deleting", ready.message
+        reason, message = "Deleting", "The teardown has not begun yet." if ready.status == "True" else ready.message
     elif unready is not None and ready is not None and _is_a_note(ready, conditions):
         message = f"{ready.message} {message}"
+    if ready is not None and ready.reason == PAUSED_REASON:
+        reason = PAUSED_REASON
     return Order(
         kind=kind.kind,
         cluster=cluster,
         namespace=meta.namespace,
         name=meta.name,
-        ready=ready is not None and ready.status == "True",
+        ready=ready is not None and ready.status == "True" and not meta.deletion_timestamp,
         reason=reason,
         message=message,
         control_plane="/".join(plane_of(raw)),
@@ -145,12 +207,6 @@ def _is_a_note(ready: Condition, conditions: Iterable[Condition]) -> bool:
 def conditions_of(raw: Object) -> tuple[Condition, ...]:
     found: list[Any] = (raw.get("status") or {}).get("conditions") or []
     return tuple(Condition.model_validate(each) for each in found)
-
-
-def kind_named(registry: Registry, text: str) -> OrderKind | None:
-    """The kind of order that a person means: `KeystoneProject`, `keystoneproject`, `keystoneprojects.c5c3.io`."""
-    plain = text.lower().removesuffix(".c5c3.io")
-    return next((kind for kind in registry if plain in (kind.name.lower(), kind.resource.plural)), None)
 
 
 def age(since: datetime | None, now: datetime | None = None) -> str:

@@ -8,8 +8,10 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import getpass
+import logging
 import os
 import socket
+import traceback
 from contextlib import AsyncExitStack
 from pathlib import Path
 from types import TracebackType
@@ -17,17 +19,34 @@ from typing import Self
 
 from temporalio.client import Client
 from temporalio.contrib.pydantic import pydantic_data_converter
+from temporalio.service import RPCError
 
-from activities.cluster import Cluster
-from activities.clusters import Clusters
+from activities.clusters import BadKubeconfig, Clusters, Unregistered
+from activities.errors import ClusterError
 from worker import temporal
 from worker.cli import kubeconfig as kubeconfigs
-from worker.encryption import Keyless
+from worker.cli.errors import NotDone
+from worker.encryption import CannotOpen, Keyless
 from worker.settings import WorkerSettings, load
 from workflows.reconcile.kind import Registry
 
-MANAGEMENT = "management"
-"""The management cluster's name in options and output."""
+_log = logging.getLogger(__name__)
+_EXPECTED = (BadKubeconfig, Unregistered, ClusterError, temporal.TemporalUnusable, RPCError, CannotOpen, NotDone)
+
+
+def cause(error: Exception) -> str:
+    """The message for any error. A registration may lead to any server, so its responses can raise anything.
+
+    The text of an unexpected error is left out, because it may quote a credential.
+    """
+    if isinstance(error, _EXPECTED):
+        return str(error)
+    _log.debug("%s", "".join(traceback.format_tb(error.__traceback__)))
+    return f"unexpected data ({type(error).__name__}); check the server's address, or set C5C3_LOG_LEVEL=debug"
+
+
+def forbidden(error: Exception) -> bool:
+    return isinstance(error, ClusterError) and error.status == 403
 
 
 class PeopleSettings(WorkerSettings):
@@ -67,13 +86,10 @@ class Reach:
         """Raises BadKubeconfig."""
         async with self._lock:
             if self._clusters is None:
-                management = await kubeconfigs.connect(self._kubeconfig or self.settings.kubeconfig, self._context)
+                management = await kubeconfigs.connect(self._kubeconfig, self._context)
                 self._clusters = Clusters(management, self.settings.clusters_namespace)
                 self._held.push_async_callback(self._clusters.close)
             return self._clusters
-
-    async def management(self) -> Cluster:
-        return (await self.clusters()).management
 
     async def temporal(self) -> Client:
         """Raises TemporalUnusable when it does not answer or cannot serve us."""
@@ -86,11 +102,11 @@ class Reach:
             return self._client
 
     def link(self, workflow_id: str, run_id: str) -> str:
-        """The run's URL in the Temporal UI. Empty if no UI is configured."""
+        """The run's timeline in the Temporal UI, which shows the whole reason. Empty if no UI is configured."""
         if not self.ui:
             return ""
         escaped = workflow_id.replace("/", "%2F").replace(":", "%3A").replace("@", "%40")
-        return f"{self.ui}/namespaces/{self.settings.temporal_namespace}/workflows/{escaped}/{run_id}/history"
+        return f"{self.ui}/namespaces/{self.settings.temporal_namespace}/workflows/{escaped}/{run_id}/timeline"
 
 
 def _user() -> str:

@@ -5,10 +5,14 @@ The file is packaged beside this module, through a symbolic link in the reposito
 
 from __future__ import annotations
 
+import os
 import re
 from dataclasses import dataclass, replace
 from functools import cache
 from importlib import resources
+
+from worker.cli import FILES
+from workflows.reconcile.order import OrderRef
 
 
 @dataclass(frozen=True)
@@ -26,6 +30,14 @@ def remedy(kind: str, type_: str, reason: str) -> Remedy | None:
     """The row for this kind, condition and reason. Falls back to another kind's row."""
     rows = [row for row in _rows() if row.reason == reason]
     return min(rows, key=lambda row: (row.kind != kind, type_ not in row.types, bool(row.types)), default=None)
+
+
+def for_order(text: str, ref: OrderRef) -> str:
+    """Replaces the page's example order in commands, so that a copied command does not act on another order."""
+    example = r"(?i:keystoneproject|ksproj)[ /:](?:team-a/)?reporting(?: -n team-a)?"
+    text = re.sub(rf"(c5c3-orders \w+) (?:{example}|ORDER|KIND/NAME -n NAMESPACE)", rf"\1 {ref.workflow_id}", text)
+    text = text.replace("keystoneproject reporting", f"{ref.kind.lower()} {ref.name}")
+    return re.sub(r"-n team-[ab]\b", f"-n {ref.namespace}", text).replace("NAME-credentials", f"{ref.name}-credentials")
 
 
 @cache
@@ -69,5 +81,11 @@ def _quoted(text: str) -> tuple[str, ...]:
 
 
 def _cells(line: str) -> list[str]:
-    """The cells of a table row, with links reduced to their text."""
-    return [re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", cell.strip()) for cell in line.strip().strip("|").split("|")]
+    """The cells of a table row. A link to a file becomes its text and the installed file's path."""
+    return [re.sub(r"\[([^]]*)\]\(([^)#]*)[^)]*\)", _link, cell.strip()) for cell in line.strip().strip("|").split("|")]
+
+
+def _link(found: re.Match[str]) -> str:
+    text, target = found.groups()
+    path = target if "://" in target else os.path.normpath(FILES / "docs" / (target or "reasons.md"))
+    return path if path.endswith(text) else f"{text} ({path})"

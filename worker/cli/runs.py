@@ -23,6 +23,11 @@ from workflows.api.meta import Model
 
 _FIRST_STEPS = ("admit", "examine")
 _RUNS_BACK = 3
+RESTART = (
+    "The watcher starts a new run within seconds, also after a cancellation or termination. If it does not, see"
+    " `c5c3-orders doctor`. To stop an order, use `c5c3-orders pause`."
+)
+"""The remedy for an order without an open run."""
 
 
 class Step(Model):
@@ -185,9 +190,9 @@ async def _step(client: Client, scheduled: HistoryEvent, end: HistoryEvent | Non
 def _words(name: str, result: Any) -> str:
     """Summarizes a step's result: its conditions, the remaining children, or "done"."""
     if name == "settle":
-        return "something moved"
+        return "a change was found"
     if name == "report":
-        return "status written" if result else "the order had moved meanwhile"
+        return "status written" if result else "the order changed meanwhile"
     if not isinstance(result, dict):
         return "done"
     found = result.get("found") or {}
@@ -219,11 +224,11 @@ def _time(stamp: Timestamp) -> datetime:
     return stamp.ToDatetime(UTC)
 
 
-async def pollers(client: Client, task_queue: str) -> list[PollerInfo]:
+async def pollers(client: Client, task_queue: str | TaskQueue) -> list[PollerInfo]:
     """The pollers of workflow tasks, most recent first. Temporal lists a stopped worker for some minutes."""
     request = DescribeTaskQueueRequest(
         namespace=client.namespace,
-        task_queue=TaskQueue(name=task_queue),
+        task_queue=TaskQueue(name=task_queue) if isinstance(task_queue, str) else task_queue,
         task_queue_type=TaskQueueType.TASK_QUEUE_TYPE_WORKFLOW,
     )
     answer = await client.workflow_service.describe_task_queue(request, timeout=timedelta(seconds=10))

@@ -6,7 +6,6 @@ Text from a cluster is never interpreted as markup or control sequences.
 from __future__ import annotations
 
 import os
-import re
 import sys
 
 from pydantic import BaseModel
@@ -14,33 +13,26 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from worker.cli.orders import Listed, age
-from worker.cli.reach import MANAGEMENT
+from worker.cli.errors import complain, plain
+from worker.cli.orders import TARGETS, Listed, Order, age
 
 _UNCUT = 100_000
 _WIDE = 120
+TITLES = ("KIND", "ORDER", "READY", "REASON", "AGE", "PLANE", "MESSAGE")
+_SHORTEST_MESSAGE = 20
 COLOURS = {"ok": "green", "warn": "yellow", "fail": "red", "True": "green", "False": "yellow"}
 
 
-def console() -> Console:
+def console(*, uncut: bool = False) -> Console:
     """Stdout: as wide as the terminal, or COLUMNS; into a pipe or a file nothing is cut and nothing coloured."""
     columns = os.environ.get("COLUMNS", "")
     width = int(columns) if columns.isdigit() else None if sys.stdout.isatty() else _UNCUT
-    return Console(width=width, highlight=False, markup=False, soft_wrap=False)
+    return Console(width=_UNCUT if uncut else width, highlight=False, markup=False, soft_wrap=False)
 
 
 def json(model: BaseModel) -> None:
     """The documented shape: camel-cased, every field, in one object."""
     print(model.model_dump_json(by_alias=True, indent=2))
-
-
-def complain(text: str) -> None:
-    print(plain(text), file=sys.stderr)
-
-
-def plain(text: str) -> str:
-    """Replaces control characters and line breaks, so that text from a cluster cannot control the terminal."""
-    return re.sub(r"[\x00-\x1f\x7f-\x9f]+", " ", text).strip()
 
 
 def said(text: str, style: str = "") -> Text:
@@ -57,6 +49,7 @@ def put(out: Console, table: Table) -> None:
     with out.capture() as lines:
         out.print(table)
     out.file.write("".join(f"{line.rstrip()}\n" for line in lines.get().splitlines()))
+    out.file.flush()
 
 
 def grid(*titles: str, last: str | None = None, fold: bool = False) -> Table:
@@ -69,21 +62,35 @@ def grid(*titles: str, last: str | None = None, fold: bool = False) -> Table:
     return table
 
 
+def cells(order: Order) -> tuple[str, ...]:
+    """An order's row under `TITLES`."""
+    place, message = order.ref.workflow_id.partition(":")[2], "" if order.ready else order.message
+    return order.kind, place, str(order.ready), order.reason, age(order.created), order.control_plane, message
+
+
 def orders(out: Console, found: Listed) -> None:
-    """Prints one line per order. A narrow terminal omits plane and message and shortens names first."""
-    wide = out.width >= _WIDE
-    table = grid(
-        "KIND", "ORDER", "READY", "REASON", "AGE", *(("PLANE",) if wide else ()), last="MESSAGE" if wide else None
-    )
+    """Prints one line per order. A narrow terminal omits plane and message, with a note, and then shortens names."""
+    rows = [cells(order) for order in found.orders]
+    *widths, message = (max(map(len, column)) for column in zip(TITLES, *rows, strict=True))
+    wide = sum(width + 2 for width in widths) + min(message, _SHORTEST_MESSAGE) <= out.width
+    table = grid(*TITLES[:-1], last=TITLES[-1]) if wide else grid(*TITLES[:-2])
     table.expand = wide and out.width < _UNCUT
     for column in table.columns:
-        column.no_wrap = wide or column.header not in ("ORDER", "REASON")
-    for order in found.orders:
-        place = f"{order.namespace}/{order.name}" + (f"@{order.cluster}" if order.cluster != MANAGEMENT else "")
-        cells = [order.kind, place, str(order.ready), order.reason, age(order.created)]
-        cells += [order.control_plane, "" if order.ready else order.message] if wide else []
-        table.add_row(*map(said, cells))
-    if found.orders:
-        put(out, table)
-    else:
-        out.print("no orders")
+        column.no_wrap = wide or column.header not in ("KIND", "ORDER", "REASON")
+    for row in rows:
+        table.add_row(*map(said, row[: len(table.columns)]))
+    put(out, table)
+    if not wide:
+        complain("PLANE and MESSAGE do not fit; -o wide shows them")
+
+
+def unread(found: Listed) -> None:
+    """Prints a line for each failure, and one line for everything that the user may not list."""
+    for each in found.unread:
+        if not each.forbidden:
+            complain(each.sentence)
+    hidden = ["target clusters" if each.what == TARGETS else each.what for each in found.unread if each.forbidden]
+    if hidden and found.answered:
+        complain(f"not shown, because you have no access: {', '.join(hidden)}")
+    elif hidden:
+        complain("error: you may not list these orders. Use -n NAMESPACE with a namespace that you have access to")

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Awaitable
 from enum import Enum
 
-from activities.errors import ClusterError
+from worker.cli.reach import cause, forbidden
 from workflows.api.meta import Model
 
-ASK = "ask as somebody who may"
+ASK = "run the doctor as a cluster administrator"
 
 
 class State(Enum):
@@ -47,11 +47,12 @@ def fail(area: str, text: str, remedy: str = "") -> Check:
     return Check(area=area, state=State.FAIL, text=text, remedy=remedy)
 
 
-async def asked(area: str, checking: Awaitable[list[Check]]) -> list[Check]:
-    """Turns a cluster error into a check result, so that the other checks continue."""
+async def asked(area: str, checking: Awaitable[list[Check]], subject: str = "") -> list[Check]:
+    """Turns an error into a check result, so that the other checks continue."""
     try:
         return await checking
-    except ClusterError as error:
-        if error.status == 403:
-            return [warn(area, f"you may not look: {error}", ASK)]
-        return [fail(area, str(error), "see that the API server answers")]
+    except Exception as error:
+        text = f"{subject}: {cause(error)}" if subject else cause(error)
+        if forbidden(error):
+            return [warn(area, f"not checked: {text}", ASK)]
+        return [fail(area, text, "check the API server and its address")]

@@ -9,13 +9,14 @@ from rich.console import Console
 from temporalio.client import Client
 from temporalio.service import RPCError
 
-from activities.clusters import BadKubeconfig
 from activities.errors import ClusterError
 from worker.cli import orders, show
+from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor import leftovers, management, planes, rights, targets, temporal, versions
-from worker.cli.doctor.check import Check, Diagnosis, State, asked, fail, ok
+from worker.cli.doctor.check import ASK, Check, Diagnosis, State, asked, fail, ok, warn
+from worker.cli.errors import plain
 from worker.cli.orders import Listed
-from worker.cli.reach import MANAGEMENT, Reach
+from worker.cli.reach import Reach, cause
 from worker.temporal import TemporalUnusable
 
 
@@ -25,13 +26,14 @@ async def examined(reach: Reach, account: str, stuck_after: float) -> Diagnosis:
     account  the product's ServiceAccount, empty for the default
     """
     (client, served), (found, checks) = await asyncio.gather(_temporal(reach), _clusters(reach, account, stuck_after))
-    if client is not None and found is not None:
+    if client is not None and found is not None and found.answered:
         try:
             served += await temporal.runs_of(client, reach.settings.task_queue, found)
         except RPCError as error:
             served.append(fail("temporal", f"Temporal does not list the runs: {error.message}"))
     every = [*served, *checks]
-    every += versions.unknown(every)
+    if found is not None:
+        every += versions.unknown(every, outside=await versions.no_deployments((await reach.clusters()).management))
     return Diagnosis(healthy=all(each.state is not State.FAIL for each in every), checks=tuple(every))
 
 
@@ -42,15 +44,15 @@ async def _temporal(reach: Reach) -> tuple[Client | None, list[Check]]:
     except TemporalUnusable as error:
         return None, [fail("temporal", str(error), "see --temporal-address, and that the server runs")]
     except RPCError as error:
-        return None, [fail("temporal", f"Temporal does not say: {error.message}")]
+        return None, [fail("temporal", f"Temporal reports an error: {error.message}")]
 
 
 async def _clusters(reach: Reach, account: str, stuck_after: float) -> tuple[Listed | None, list[Check]]:
     try:
         clusters = await reach.clusters()
         who = await rights.who(clusters.management)
-    except (BadKubeconfig, ClusterError) as error:
-        return None, [fail("management", str(error), "see --kubeconfig and --context, and that the API server answers")]
+    except Exception as error:
+        return None, [fail("management", cause(error), "check --kubeconfig, --context and the API server")]
     areas = await asyncio.gather(
         asked("management", management.checks(clusters.management, reach.settings, reach.registry)),
         asked("rights", rights.checks(clusters.management, reach.settings.operator_namespace, account, who)),
@@ -69,9 +71,11 @@ async def _clusters(reach: Reach, account: str, stuck_after: float) -> tuple[Lis
     checks = [ok("management", f"the API server answers, to {who}"), *(check for one in every for check in one)]
     for each in found.unread:
         # A target cluster that does not answer has its own line already.
-        if each.cluster == MANAGEMENT:
+        if each.cluster == MANAGEMENT and not each.forbidden:
             checks.append(fail("orders", f"{each.what} could not be read: {each.error}"))
-    return found, [*checks, *leftovers.stuck(found.orders, stuck_after)]
+    if hidden := [each.what for each in found.unread if each.forbidden]:
+        checks.append(warn("orders", f"you may not list {', '.join(hidden)}", ASK))
+    return found, [*checks, *(leftovers.stuck(found.orders, stuck_after) if found.answered else ())]
 
 
 def shown(out: Console, found: Diagnosis) -> None:
@@ -80,7 +84,7 @@ def shown(out: Console, found: Diagnosis) -> None:
     for check in sorted(found.checks, key=lambda each: [*State].index(each.state)):
         text = show.said(check.text)
         if check.remedy:
-            text.append(f"\n  -> {show.plain(check.remedy)}", style="bold")
+            text.append(f"\n  -> {plain(check.remedy)}", style="bold")
         table.add_row(show.said(check.state.value), show.said(check.area), text)
     show.put(out, table)
     counts = {state: sum(each.state is state for each in found.checks) for state in State}

@@ -12,12 +12,13 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
 from activities.cluster import Cluster, Object
-from activities.clusters import BadKubeconfig, Clusters, Unregistered
+from activities.clusters import Clusters, Unregistered
 from activities.errors import ClusterError, NotServed
 from worker.cli.children import resources
 from worker.cli.doctor.check import ASK, Check, fail, ok, warn
 from worker.cli.doctor.planes import planes_of
 from worker.cli.orders import Order, age
+from worker.cli.reach import forbidden
 from workflows.api.kinds import LEASE, Kind
 from workflows.api.korc import GROUP
 from workflows.reconcile.kind import Beside, OrderKind, Registry
@@ -59,7 +60,7 @@ async def children(clusters: Clusters, registry: Registry) -> list[Check]:
     for cluster, kind, item, ref in suspects:
         if (gone := answers[ref]) and await _still_exists(cluster, kind, item):
             found.append(_left(cluster, kind, item, ref, gone))
-    return found or [ok(AREA, f"no child and no claim is left without its order ({len(suspects)} looked at)")]
+    return found or [ok(AREA, f"no child and no claim is left without its order ({len(suspects)} checked)")]
 
 
 async def _beside_keystones(clusters: Clusters, kinds: tuple[Kind, ...]) -> list[Place]:
@@ -67,7 +68,7 @@ async def _beside_keystones(clusters: Clusters, kinds: tuple[Kind, ...]) -> list
     found: list[Place] = []
     for plane in await planes_of(clusters):
         if plane.keystone_cluster:
-            with suppress(Unregistered, BadKubeconfig, ClusterError):  # reported by the checks of planes
+            with suppress(Exception):  # reported by the checks of planes
                 cluster = await clusters.get(plane.keystone_cluster)
                 found.append((cluster, plane.keystone_namespace, kinds))
     return found
@@ -80,8 +81,8 @@ async def _labelled(cluster: Cluster, kind: Kind, order: OrderKind, namespace: s
         listed = await cluster.list(kind, namespace, labels=labels, metadata_only=True)
     except NotServed:
         return []
-    except ClusterError as error:
-        if error.status == 403:
+    except Exception as error:
+        if forbidden(error):
             return None
         if cluster.name:
             return []  # reported by the checks of target clusters
@@ -102,7 +103,7 @@ async def _why_gone(clusters: Clusters, order: OrderKind, ref: OrderRef) -> str:
         if await _renamed(clusters, ref):
             return ""
         return f"its cluster {ref.cluster} is not registered any more"
-    except (BadKubeconfig, ClusterError):
+    except Exception:
         return ""  # reported by the checks of target clusters
     return "" if live else "its order is gone"
 
@@ -128,13 +129,13 @@ def _left(cluster: Cluster, kind: Kind, item: Object, ref: OrderRef, gone: str) 
     at = f" on cluster {cluster.name}" if cluster.name else ""
     text = f"the {what} {kind.kind} {meta['namespace']}/{meta['name']}{at} of {ref.workflow_id} is left: {gone}"
     resource = f"{kind.plural}.{kind.group}" if kind.group else kind.plural
-    remedy = f"look at it, then{at}: kubectl -n {meta['namespace']} delete {resource} {meta['name']}"
+    remedy = f"inspect it, then{at}: kubectl -n {meta['namespace']} delete {resource} {meta['name']}"
     if kind.group == GROUP:
-        remedy += " (a managed one takes what it stands for in OpenStack along)"
+        remedy += " (if it is managed, this also deletes its resource in OpenStack)"
     if meta.get("deletionTimestamp"):
         held = ", ".join(meta.get("finalizers") or []) or "nobody"
         return warn(
-            AREA, f"{text}; it is being deleted, held by {held}", "see its controller, and its words on the object"
+            AREA, f"{text}; it is being deleted, held by {held}", "check its controller and the object's conditions"
         )
     return fail(AREA, text, remedy)
 

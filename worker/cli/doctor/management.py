@@ -10,6 +10,7 @@ import asyncio
 from activities.cluster import Cluster
 from activities.errors import ClusterError, NotServed
 from worker.checks import REFERENCE_LEASE, renewal
+from worker.cli import FILES
 from worker.cli.doctor.check import ASK, Check, asked, fail, ok, warn
 from worker.cli.reach import PeopleSettings
 from workflows.api.kinds import (
@@ -24,7 +25,7 @@ from workflows.reconcile.naming import WATCHER_LEASE
 AREA = "management"
 _INSTALL = {
     "c5c3.io": "helm upgrade the chart (crds.install=true), or without Helm: kubectl apply --server-side -f"
-    " deploy/crds/ (ControlPlane's comes with its operator)",
+    f" {FILES}/deploy/crds/ (ControlPlane's comes with its operator)",
     "openstack.k-orc.cloud": "install K-ORC with its CustomResourceDefinitions",
     "external-secrets.io": "install External Secrets",
     "generators.external-secrets.io": "install External Secrets with its generators",
@@ -82,16 +83,16 @@ async def _watcher(cluster: Cluster, namespace: str) -> list[Check]:
     lease = f"the Lease {namespace}/{WATCHER_LEASE}"
     if renewed:
         return [ok(AREA, f"the watcher {holder} is the active one and renews {lease}")]
-    remedy = "start `python -m watcher` (docs/operating.md); one with C5C3_LEADER_ELECTION=false holds no Lease"
+    remedy = "start `c5c3-orders watcher`; a watcher with C5C3_LEADER_ELECTION=false holds no Lease"
     if not holder:
         return [fail(AREA, f"no watcher is active: nobody holds {lease}", remedy)]
-    return [fail(AREA, f"no watcher is active: {holder} holds {lease} and did not renew it while we looked", remedy)]
+    return [fail(AREA, f"no watcher is active: {holder} holds {lease} and did not renew it during the check", remedy)]
 
 
 async def _reference(cluster: Cluster, settings: PeopleSettings) -> list[Check]:
     holder, renewed = await renewal(cluster, settings.reference_namespace, REFERENCE_LEASE)
     if not renewed:
-        return [ok(AREA, "no reference operator is running beside us")]
+        return [ok(AREA, "no reference operator is running")]
     lease = f"{settings.reference_namespace}/{REFERENCE_LEASE}"
     text = f"the reference operator {holder} is running: it renews the Lease {lease}"
     if settings.serve_beside_reference:

@@ -13,12 +13,13 @@ from urllib.parse import urlsplit
 import aiohttp
 
 from activities.cluster import Cluster, Object
-from activities.clusters import BadKubeconfig, Clusters, Unregistered
-from activities.errors import ClusterError
+from activities.clusters import Clusters
+from activities.errors import OpenBaoError
 from activities.mariadbcontext import bao_of
 from worker.cli.doctor import versions
-from worker.cli.doctor.check import Check, asked, fail, ok, warn
+from worker.cli.doctor.check import ASK, Check, asked, fail, ok, warn
 from worker.cli.orders import conditions_of
+from worker.cli.reach import cause, forbidden
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
     CERTIFICATE,
@@ -78,7 +79,7 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
         words = korc.words(domain) if domain else "it does not exist"
         text = f"{plane.key}: the import of its admin domain, Domain {plane.domain_handle}, is not Available: {words}"
         found.append(fail(AREA, text, "see K-ORC: is it running, and does Keystone answer it?"))
-    return found or [ok(AREA, f"{plane.key}: the admin credential is ready, and K-ORC knows its domain")]
+    return found or [ok(AREA, f"{plane.key}: the admin credential is ready, and K-ORC has imported its domain")]
 
 
 async def _stores(clusters: Clusters, plane: ControlPlane) -> list[Check]:
@@ -98,7 +99,7 @@ async def _store(cluster: Cluster, plane: ControlPlane, kind: Kind, namespace: s
     place = f"{kind.kind} {namespace + '/' if namespace else ''}{name}"
     raw = await cluster.get(kind, namespace, name)
     if raw is None:
-        remedy = "the plane's operator lays it down in each namespace that may register"
+        remedy = "the plane's operator creates it in each namespace that may register"
         return fail(AREA, f"{plane.key}: {place} does not exist", remedy)
     words = _not_ready(raw)
     remedy = "see External Secrets and OpenBao: is it unsealed, and does it know the store's login?"
@@ -121,10 +122,11 @@ async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
             words = "it does not exist" if server is None else words
             text = f"{plane.key}: MariaDB {plane.keystone_namespace}/{name} is not Ready: {words}"
             found.append(fail(AREA, text, "see mariadb-operator and the server"))
-    except (Unregistered, BadKubeconfig, ClusterError) as error:
+    except Exception as error:
         where = f"cluster {plane.keystone_cluster}" if plane.keystone_cluster else "management cluster"
-        text = f"{plane.key}: the shared MariaDB could not be looked at on Keystone's {where}: {error}"
-        found.append(fail(AREA, text, "see that the cluster is registered, answers, and serves MariaDB"))
+        text = f"{plane.key}: the shared MariaDB could not be read on Keystone's {where}: {cause(error)}"
+        remedy = "check that the cluster is registered, answers, and serves MariaDB"
+        found.append(warn(AREA, text, ASK) if forbidden(error) else fail(AREA, text, remedy))
     certificate = await clusters.management.get(CERTIFICATE, plane.namespace, CLIENT)
     if certificate is not None and (words := _not_ready(certificate)):
         text = f"{plane.key}: Certificate {CLIENT}, by which OpenBao lets its orders in, is not Ready: {words}"
@@ -135,12 +137,19 @@ async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
 
 async def _openbao(management: Cluster, planes: list[ControlPlane]) -> list[Check]:
     """Every OpenBao that a plane's store names, once."""
-    baos = await asyncio.gather(*(bao_of(management, plane.store_ref, plane.namespace) for plane in planes))
-    found = await asyncio.gather(*(health(server) for server in sorted({bao.server for bao in baos})))
-    return [check for one in found for check in one]
+    servers, unusable = set(), []
+    for plane in planes:
+        kind, name = STORE_KINDS.get(plane.store_ref["kind"]), plane.store_ref["name"]
+        if kind and await management.get(kind, plane.namespace if kind is SECRET_STORE else None, name):
+            try:
+                servers.add((await bao_of(management, plane.store_ref, plane.namespace)).server)
+            except OpenBaoError as error:
+                unusable += [fail(AREA, f"{plane.key}: {error}")] if plane.issues_credentials else []
+    found = await asyncio.gather(*map(health, sorted(servers)))
+    return [*unusable, *(check for one in found for check in one)]
 
 
-_DECLINES = "OpenBao at {} listens, and tells nothing without a client certificate"
+_DECLINES = "OpenBao at {} listens and requires a client certificate"
 _UNHEALTHY = {501: "is not initialized", 503: "is sealed"}
 
 
@@ -156,7 +165,7 @@ async def health(server: str) -> list[Check]:
         return [ok(AREA, _DECLINES.format(server))]
     except (aiohttp.ClientConnectorError, TimeoutError) as error:
         where = urlsplit(server).netloc
-        text = f"OpenBao at {where} cannot be asked from here ({type(error).__name__}): what its stores say counts"
+        text = f"OpenBao at {where} is unreachable from here ({type(error).__name__}); rely on its stores' conditions"
         return [warn(AREA, text, "run this in the worker's pod, where that name is known")]
     except (aiohttp.ClientError, OSError):
         return [ok(AREA, _DECLINES.format(server))]
@@ -180,7 +189,7 @@ def _not_ready(raw: Object) -> str:
     """The controller's explanation of why the object is not Ready. Empty if it is Ready."""
     ready = find(conditions_of(raw), "Ready")
     if ready is None:
-        return "its controller has not said so yet"
+        return "its controller has not reported on it yet"
     return "" if ready.status == "True" else ready.message or ready.reason
 
 

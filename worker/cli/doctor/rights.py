@@ -17,6 +17,7 @@ import yaml
 
 from activities.cluster import Cluster, Object
 from activities.errors import ClusterError
+from worker.cli import FILES
 from worker.cli.doctor.check import Check, fail, ok, warn
 from workflows.api.kinds import Kind
 
@@ -107,7 +108,8 @@ async def checks(cluster: Cluster, namespace: str, account: str, us: str) -> lis
     groups = ["system:serviceaccounts", f"system:serviceaccounts:{namespace}", "system:authenticated"]
     subject = None if us == user else {"user": user, "groups": groups}
     whose, manifest = f"ServiceAccount {namespace}/{account}", "deploy/rbac/management.yaml"
-    remedy = f"helm upgrade the chart (rbac.create=true), or without Helm: kubectl apply --server-side -f {manifest}"
+    apply = f"kubectl apply --server-side -f {FILES / manifest}"
+    remedy = f"helm upgrade the chart (rbac.create=true), or without Helm: {apply}"
     return await granted(AREA, cluster, needed_at_home(namespace), subject, whose, manifest, remedy)
 
 
@@ -117,13 +119,13 @@ async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], k
     if None in served:
         remedy = (
             f"on cluster {cluster.name}: helm upgrade target-cluster-access with everyNamespace=true, or without Helm:"
-            f" kubectl apply --server-side -f {manifest}; or list the namespaces that are served under the key"
+            f" kubectl apply --server-side -f {FILES / manifest}; or list the served namespaces under the key"
             f" namespaces of the Secret {cluster.name}"
         )
     else:
         remedy = (
             f"on cluster {cluster.name}: helm upgrade target-cluster-access with the namespace in assignedNamespaces"
-            f" (a Keystone's in keystoneNamespaces), or without Helm bind the roles of {manifest} there"
+            f" (a Keystone's in keystoneNamespaces), or without Helm bind the roles of {FILES / manifest} there"
         )
     rights = needed_on_target(served, keystones)
     return await granted(area, cluster, rights, None, f"{cluster.name}'s registration", manifest, remedy)
@@ -148,7 +150,7 @@ async def granted(
     except ClusterError as error:
         if error.status != 403:
             raise
-        ask = "ask as somebody who may create subjectaccessreviews, or in the worker's pod, which asks about itself"
+        ask = "run the doctor with the right to create subjectaccessreviews, or in the worker's pod"
         return [warn(area, f"you may not ask what {whose} may do", ask)]
     verbs_missing: dict[tuple[str, str], list[str]] = {}
     for right, allowed in zip(rights, answers, strict=True):

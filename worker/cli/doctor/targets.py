@@ -13,7 +13,7 @@ from activities.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.errors import ClusterError
 from worker.cli import orders
 from worker.cli.doctor import management, rights, versions
-from worker.cli.doctor.check import Check, fail, ok
+from worker.cli.doctor.check import Check, asked, fail, ok
 from worker.cli.doctor.planes import planes_of
 from worker.cli.orders import Listed, Order
 from workflows.api.controlplane import ControlPlane
@@ -30,7 +30,7 @@ async def checks(clusters: Clusters, registry: Registry) -> list[Check]:
     planes: list[ControlPlane] = []
     with suppress(ClusterError):  # reported by the checks of planes
         planes = await planes_of(clusters)
-    found = await asyncio.gather(*(_one(clusters, registry, name, planes) for name in names))
+    found = await asyncio.gather(*(asked(AREA, _one(clusters, registry, name, planes), name) for name in names))
     return [check for one in found for check in one]
 
 
@@ -62,12 +62,10 @@ async def _one(clusters: Clusters, registry: Registry, name: str, planes: list[C
         served = await orders.served_in(clusters, name)
         who = await rights.who(cluster)
     except (Unregistered, BadKubeconfig) as error:
-        return [fail(AREA, f"{name} cannot be used: {error}", "mend the kubeconfig in the Secret that registers it")]
+        return [fail(AREA, f"{name} cannot be used: {error}", "correct the Secret that registers it")]
     except ClusterError as error:
         if error.status == 401:
-            return [
-                fail(AREA, f"{name} does not know its registration's login (401)", "put a valid token into the Secret")
-            ]
+            return [fail(AREA, f"{name} rejects its registration's login (401)", "put a valid token into the Secret")]
         remedy = f"see that its API server is reachable from here; or deregister it: delete the Secret {name}"
         return [fail(AREA, f"{name} does not answer: {error}", remedy)]
     found = [ok(AREA, f"{name} answers, to {who}"), *await versions.of_kubernetes(cluster)]

@@ -1,6 +1,7 @@
 """Temporal: the search attributes, workers that poll and answer, and a run for every order.
 
-Workers are tested with a query, because Temporal's list of pollers can be minutes old.
+Workers are tested with a query, because Temporal's list of pollers can be minutes old. The worker that answers
+then polls again, which distinguishes it from the stopped workers on that list.
 """
 
 from __future__ import annotations
@@ -9,14 +10,16 @@ import time
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 
+from temporalio.api.taskqueue.v1 import PollerInfo
 from temporalio.client import Client, WorkflowQueryFailedError
 from temporalio.service import RPCError, RPCStatusCode
 
 from worker import temporal
 from worker.cli import runs
+from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor.check import Check, fail, ok, warn
-from worker.cli.orders import Listed, age
-from worker.cli.reach import MANAGEMENT, PeopleSettings
+from worker.cli.orders import TARGETS, Listed, age
+from worker.cli.reach import PeopleSettings
 from worker.encryption import CannotOpen
 from worker.temporal import TemporalUnusable
 from workflows.reconcile.order import OrderRef
@@ -24,11 +27,9 @@ from workflows.reconcile.order import OrderRef
 AREA = "temporal"
 _YOUNG = timedelta(seconds=20)
 """A younger order may have no run yet, or its run may not be in visibility yet."""
-_POLLS = timedelta(seconds=70)
-"""A worker's poll lasts a minute at most, and then it polls again."""
 _OPEN = 'ExecutionStatus = "Running" AND TaskQueue = "{}"'
 _ANSWER = timedelta(seconds=5)
-_START = "start `python -m worker` (docs/operating.md) with C5C3_TEMPORAL_ADDRESS, namespace and task queue as here"
+_START = "start `c5c3-orders worker` with C5C3_TEMPORAL_ADDRESS, namespace and task queue as here"
 
 
 async def checks(client: Client, settings: PeopleSettings) -> list[Check]:
@@ -48,15 +49,14 @@ async def checks(client: Client, settings: PeopleSettings) -> list[Check]:
 async def _workers(client: Client, task_queue: str) -> Check:
     polling = await runs.pollers(client, task_queue)
     if not polling:
-        return fail(AREA, f"nobody polls the task queue {task_queue}", _START)
-    # Temporal keeps listing stopped workers. Show the latest of them only if no worker is recent.
-    seen = [each for each in polling if each.last_access_time.ToDatetime(UTC) > datetime.now(UTC) - _POLLS]
-    names = ", ".join(
-        f"{each.identity} (version {each.deployment_options.build_id or 'not told'},"
-        f" polled {age(each.last_access_time.ToDatetime(UTC))} ago)"
-        for each in seen or polling[:1]
-    )
+        return fail(AREA, f"no worker polls the task queue {task_queue}", _START)
+    last = f"the last to poll {task_queue} was {_named(polling[0])}, {age(_polled(polling[0]))} ago"
     async for run in client.list_workflows(_OPEN.format(task_queue), page_size=1, limit=1):
+        # A query goes to the queue of the worker that has the run in memory, which the history names.
+        events = (await client.get_workflow_handle(run.id).fetch_history()).events
+        queues = [each.workflow_task_scheduled_event_attributes.task_queue for each in events]
+        own = next((each for each in reversed(queues) if each.name), task_queue)
+        before = max(map(_polled, [*polling, *await runs.pollers(client, own)]))
         began = time.monotonic()
         try:
             await client.get_workflow_handle(run.id).query("describe", rpc_timeout=_ANSWER)
@@ -66,11 +66,21 @@ async def _workers(client: Client, task_queue: str) -> Check:
             if isinstance(error, RPCError) and error.status == RPCStatusCode.NOT_FOUND:
                 break  # it ended just now
             message = error.message if isinstance(error, RPCError) else str(error)
-            return fail(
-                AREA, f"no worker answers for {run.id} ({message}); the last to poll {task_queue}: {names}", _START
-            )
-        return ok(AREA, f"workers poll {task_queue} and answer ({time.monotonic() - began:.2f} s): {names}")
-    return ok(AREA, f"workers poll {task_queue}: {names}")
+            return fail(AREA, f"no worker answers for {run.id} ({message}); {last}", _START)
+        text = f"workers poll {task_queue} and answer ({time.monotonic() - began:.2f} s)"
+        after = [*await runs.pollers(client, task_queue), *await runs.pollers(client, own)]
+        names = ", ".join(sorted({_named(each) for each in after if _polled(each) > before}))
+        return ok(AREA, f"{text}: {names}" if names else text)
+    return ok(AREA, f"no run is open to test a worker with; {last}")
+
+
+def _polled(poller: PollerInfo) -> datetime:
+    return poller.last_access_time.ToDatetime(UTC)
+
+
+def _named(poller: PollerInfo) -> str:
+    version = poller.deployment_options.build_id
+    return poller.identity + (f" (version {version})" if version else "")
 
 
 async def runs_of(client: Client, task_queue: str, listed: Listed) -> list[Check]:
@@ -84,12 +94,15 @@ async def runs_of(client: Client, task_queue: str, listed: Listed) -> list[Check
     found = [
         fail(
             AREA,
-            f"{ref.kind} {ref.key}{f' on {ref.cluster}' if ref.cluster else ''} has no run: nobody serves it",
-            "see that the watcher runs and that its /readyz is 200; it signals every order when it starts",
+            f"{ref.kind} {ref.key}{f' on {ref.cluster}' if ref.cluster else ''} has no run, so it is not served",
+            "the watcher replaces a cancelled or terminated run within seconds; otherwise check its /readyz and its"
+            " log. To stop an order, use `c5c3-orders pause`",
         )
         for ref in alone
     ]
     unread = {each.cluster for each in listed.unread}
+    if any(each.what == TARGETS for each in listed.unread):
+        unread |= {id_.partition("@")[2] for id_ in running}
     there = {each.ref.workflow_id for each in listed.orders}
     gone = [id_ for id_ in running - there if _ours(id_, unread) and await _is_open(client, id_)]
     found += [

@@ -22,7 +22,6 @@ from workflows.api.kinds import Kind
 
 AREA = "versions"
 WORKLOADS = (Kind("apps", "v1", "deployments", "Deployment"), Kind("apps", "v1", "statefulsets", "StatefulSet"))
-_PAGE = "docs/versions.md"
 
 
 @dataclass(frozen=True)
@@ -48,9 +47,9 @@ class System:
         if not numbers:
             return []
         if numbers < _numbers(self.oldest):
-            return [warn(AREA, f"{found} is older than supported", f"upgrade it ({self.supported}); see {_PAGE}")]
+            return [warn(AREA, f"{found} is older than supported", f"upgrade it ({self.supported})")]
         if numbers[:2] > _numbers(self.newest):
-            remedy = f"use {self.supported}, or try orders on a test cluster first; see {_PAGE}"
+            remedy = f"use {self.supported}, or try orders on a test cluster first"
             return [warn(AREA, f"{found} is newer than supported", remedy)]
         return [ok(AREA, f"{found} is supported")]
 
@@ -95,12 +94,25 @@ async def of_workloads(cluster: Cluster) -> list[Check]:
     return [check for (system, version), source in sources.items() for check in system.checks(version, source)]
 
 
-def unknown(checks: Sequence[Check]) -> list[Check]:
-    """One warning for all systems whose version is in none of the checks."""
+async def no_deployments(cluster: Cluster) -> bool:
+    """True if the cluster has no Deployment, so that its operators run outside it, as on the local stack."""
+    with suppress(ClusterError):
+        return not (await cluster.list(WORKLOADS[0], metadata_only=True))["items"]
+    return False
+
+
+def unknown(checks: Sequence[Check], *, outside: bool = False) -> list[Check]:
+    """One line for all systems whose version is in none of the checks. No warning if there is no image to read."""
     texts = [each.text for each in checks if each.area == AREA]
-    names = [each.name for each in SYSTEMS if not any(text.startswith(each.name) for text in texts)]
-    remedy = f"compare them with {_PAGE}; images are read only if you may list Deployments and StatefulSets"
-    return [warn(AREA, f"unknown versions: {', '.join(names)}", remedy)] if names else []
+    systems = [each for each in SYSTEMS if not any(text.startswith(each.name) for text in texts)]
+    if not systems:
+        return []
+    names = ", ".join(each.name for each in systems)
+    if outside and all(each.images for each in systems):
+        return [ok(AREA, f"not compared, because they run outside the cluster: {names}")]
+    ranges = ", ".join(f"{each.name} {each.supported}" for each in systems)
+    remedy = f"supported are {ranges}; images are read only if you may list Deployments and StatefulSets"
+    return [warn(AREA, f"unknown versions: {names}", remedy)]
 
 
 def _running(workload: Object) -> Iterator[tuple[System, str]]:

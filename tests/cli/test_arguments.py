@@ -1,0 +1,145 @@
+"""Arguments, usage errors, completion and the cost of a start. These tests need no stack."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from worker.cli import FILES, arguments, commands
+from worker.cli.__main__ import main
+from workflows.registry import REGISTRY
+
+VERBS = ("explain", "wait", "resync", "rotate", "refresh", "pause", "unpause")
+
+
+@pytest.fixture(autouse=True)
+def kubeconfig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    for name in [each for each in os.environ if each.startswith("C5C3_")]:
+        monkeypatch.delenv(name)
+    path = tmp_path / "config"
+    path.write_text("contexts: [{name: mine, context: {namespace: a}}]")
+    monkeypatch.setenv("KUBECONFIG", str(path))
+    return path
+
+
+def parsed(verb: str, words: str) -> object:
+    return main.commands[verb].make_context(verb, words.split()).params["order"]
+
+
+@pytest.mark.parametrize(
+    ("words", "cluster"),
+    [
+        ("KeystoneProject a/b", ""),
+        ("keystoneprojects a/b@edge", "edge"),
+        ("keystoneprojects.c5c3.io a/b@management -n a", ""),
+        ("keystoneproject.c5c3.io/b -n a", ""),
+        ("-n a keystoneproject b --cluster edge", "edge"),
+        ("ksproj/b@edge --context mine", "edge"),
+        ("ksproj/a/b", ""),
+        ("KeystoneProject:a/b@edge", "edge"),
+    ],
+)
+def test_every_verb_takes_every_form(words: str, cluster: str) -> None:
+    assert {parsed(verb, words) for verb in VERBS} == {("KeystoneProject", "a", "b", cluster)}
+
+
+def test_rotate_and_refresh_need_no_kind() -> None:
+    for words in ("a/b", "b -n a", "a/b -n a", "a/b --context mine", "b --context mine"):
+        assert parsed("rotate", words) == ("KeystoneService", "a", "b", "")
+    assert parsed("rotate", "keystoneservices/b") == ("KeystoneService", "keystoneservices", "b", "")
+    assert parsed("refresh", "a/b@edge") == ("MariaDBDatabase", "a", "b", "edge")
+
+
+def test_kinds_and_short_names_are_those_of_registry_and_definitions() -> None:
+    assert set(arguments.KINDS) == set(REGISTRY.definitions())
+    objects = (each for file in FILES.glob("deploy/crds/*.yaml") for each in yaml.safe_load_all(file.read_text()))
+    names = [each["spec"]["names"] for each in objects if each["kind"] == "CustomResourceDefinition"]
+    assert {short: each["kind"] for each in names for short in each.get("shortNames", ())} == arguments.SHORT_NAMES
+
+
+def test_durations() -> None:
+    assert [arguments.duration(each) for each in ("0", "2.5", "1e2", "500ms", "1h1m1s")] == [0, 2.5, 100, 0.5, 3661]
+
+
+@pytest.mark.parametrize(
+    ("words", "code", "text"),
+    [
+        ("explian", 2, "explain"),
+        ("explain", 2, "ORDER"),
+        ("explain ksproj", 2, "does not name one order"),
+        ("explain ksproj a/b c", 2, "does not name one order"),
+        ("explain team-a/b", 2, "lacks the kind"),
+        ("explain ksproj/b", 2, "-n NAMESPACE"),
+        ("explain project/b -n a", 2, "Did you mean KeystoneProject?"),
+        ("rotate keystonservice/b -n a", 2, "Did you mean KeystoneService?"),
+        ("pause ksproj a/b -n c", 2, "given twice"),
+        ("pause ksproj Team_A/b", 2, "'Team_A' is not a namespace"),
+        ("-n a list -A", 2, "exclude each other"),
+        ("wait ksproj a/b --timeout soon", 2, "'soon' is not a duration"),
+        ("wait ksproj a/b --timeout nan", 2, "not a duration"),
+        ("wait ksproj a/b --for ever", 2, "'ever' is not"),
+        ("wait ksproj a/b --for condition=Redy", 2, "only Ready, ProjectReady"),
+        ("rotate ksproj a/b", 2, "has no credential"),
+        ("refresh kssvc a/b", 2, "c5c3-orders rotate"),
+        ("list --temporal-address nonsense", 2, "HOST:PORT"),
+        ("list", 1, "no current context"),
+        ("list --context mien", 1, "no context 'mien' (its contexts: mine)"),
+    ],
+)
+def test_an_error_is_a_sentence_and_json_on_request(words: str, code: int, text: str) -> None:
+    result = CliRunner().invoke(main, words)
+    assert (result.exit_code, result.stdout, text in result.stderr) == (code, "", True), result.stderr
+    for form in ("{} -o json", "-ojson {}", "{} --output=json", "{} -o=json"):
+        result = CliRunner().invoke(main, form.format(words))
+        error = json.loads(result.stdout)["error"]
+        assert (result.exit_code, error["exitCode"], text in error["message"]) == (code, code, True)
+
+
+@pytest.mark.parametrize(
+    ("content", "text"),
+    [("", "is empty"), ("a: b\ntoken: s3cret: [", "not valid YAML (line 2"), ("s3cret", "no clusters")],
+)
+def test_a_broken_kubeconfig_is_described_and_not_quoted(kubeconfig: Path, content: str, text: str) -> None:
+    kubeconfig.write_text(content)
+    result = CliRunner().invoke(main, "list")
+    assert (result.exit_code, text in result.stderr, "s3cret" in result.stderr) == (1, True, False)
+
+
+def test_an_interrupt_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupted(**_: object) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(commands, "settings", interrupted)
+    result = CliRunner().invoke(main, "list")
+    assert (result.exit_code, result.output) == (130, "")
+
+
+@pytest.mark.parametrize("name", ["worker", "watcher"])
+def test_the_programs_get_their_arguments(name: str) -> None:
+    result = CliRunner().invoke(main, [name, "--help"])
+    assert result.exit_code == 0
+    assert f"c5c3-orders {name}" in result.stdout
+    assert "C5C3_TEMPORAL_ADDRESS" in result.stdout
+
+
+def test_help_version_completion_and_usage_errors_import_no_client() -> None:
+    program = """if True:
+        import contextlib, os, sys
+        from worker.cli.__main__ import main
+        for words in ("--help", "--version", "wait -h", "completion zsh", "files", "list x", "explain a/b", ""):
+            if not words:
+                os.environ.update(_C5C3_ORDERS_COMPLETE="bash_complete", COMP_WORDS="c wait keystonep", COMP_CWORD="2")
+            with contextlib.suppress(SystemExit):
+                main(words.split(), prog_name="c5c3-orders")
+        print({"temporalio", "kubernetes", "pydantic", "aiohttp", "rich", "asyncio"} & set(sys.modules))
+    """
+    out = subprocess.run([sys.executable, "-c", program], cwd=FILES, capture_output=True, text=True, check=True).stdout
+    assert out.splitlines()[-3:] == [str(FILES), "plain,keystoneproject", "set()"]
+    assert "#compdef c5c3-orders" in out

@@ -1,0 +1,139 @@
+"""Parses kinds, orders, durations and conditions as people type them. Invalid text raises a click usage error."""
+
+from __future__ import annotations
+
+import difflib
+import re
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+import click
+
+from workflows.api import kinds
+from workflows.api.kinds import CONTROL_PLANE, Kind
+
+MANAGEMENT = "management"
+"""The management cluster's name in options and output."""
+
+KINDS = tuple(
+    each
+    for each in vars(kinds).values()
+    if isinstance(each, Kind) and each.group == CONTROL_PLANE.group and each != CONTROL_PLANE
+)
+"""The kinds of the product's registry, without the cost of importing it."""
+
+SHORT_NAMES = {
+    "kssvc": "KeystoneService",
+    "ksproj": "KeystoneProject",
+    "ksuser": "KeystoneUser",
+    "ksrole": "KeystoneRoleAssignment",
+    "ksappcred": "KeystoneApplicationCredential",
+    "mdbdb": "MariaDBDatabase",
+}
+"""The short names of the CustomResourceDefinitions."""
+
+FORMS = "KIND/NAME -n NAMESPACE, or KIND NAMESPACE/NAME[@CLUSTER]"
+_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
+
+
+class OrderName(NamedTuple):
+    """An order from the arguments. `cluster` is empty for the management cluster."""
+
+    kind: str
+    namespace: str
+    name: str
+    cluster: str = ""
+
+
+class Goal(NamedTuple):
+    """The state that `wait` waits for. An empty `condition` means the order's deletion."""
+
+    condition: str
+    status: str = "True"
+
+
+def _spellings(known: Sequence[Kind]) -> dict[str, str]:
+    return {
+        word + suffix: kind.kind
+        for kind in known
+        for word in (kind.kind.lower(), kind.plural, *(short for short, of in SHORT_NAMES.items() if of == kind.kind))
+        for suffix in ("", f".{kind.group}", f".{kind.version}.{kind.group}")
+    }
+
+
+def kind(known: Sequence[Kind], text: str) -> str:
+    """The kind's name, from any spelling that kubectl accepts."""
+    spellings, word = _spellings(known), text.lower()
+    if word in spellings:
+        return spellings[word]
+    near = [each for each in spellings if len(word) > 2 and word in each] or difflib.get_close_matches(word, spellings)
+    hint = f" Did you mean {spellings[near[0]]}?" if near else ""
+    raise click.UsageError(f"{text!r} is not a kind of order.{hint} The kinds are {', '.join(k.kind for k in known)}.")
+
+
+def order(
+    known: Sequence[Kind],
+    words: Sequence[str],
+    namespace_flag: str | None,
+    cluster_flag: str | None,
+    context_namespace: Callable[[], str],
+    default_kind: str = "",
+) -> OrderName:
+    """Parses `KIND PLACE`, `KIND/PLACE` or `KIND:PLACE`, where PLACE is `[NAMESPACE/]NAME[@CLUSTER]`.
+
+    With a `default_kind`, PLACE alone is enough. `A/B` then means KIND/NAME only if A is a kind and the flag or the
+    kubeconfig's context gives a namespace.
+    """
+    invalid = click.UsageError(f"{' '.join(words)!r} does not name one order. Write {FORMS}.")
+    first, *rest = words if len(words) > 1 else re.split("[:/]", words[0], maxsplit=1)
+    if len(words) == 1 and ":" not in words[0] and words[0].count("/") < 2:
+        is_kind = first.lower() in _spellings(known)
+        names_kind = rest and (first != namespace_flag if namespace_flag else is_kind and context_namespace())
+        if default_kind and not names_kind:
+            first, rest = default_kind, [*words]
+        elif not is_kind and not names_kind and not difflib.get_close_matches(first.lower(), _spellings(known)):
+            raise click.UsageError(f"{words[0]!r} lacks the kind. Write {FORMS}.")
+    if len(rest) != 1 or not (place := re.fullmatch("(?:([^/@]+)/)?([^/@]+)(?:@([^/@]*))?", rest[0])):
+        raise invalid
+    found = kind(known, first)
+    within = agreed("namespace", place[1], namespace_flag) or context_namespace()
+    if not within:
+        raise click.UsageError(f"{found} {place[2]!r} lacks the namespace. Add -n NAMESPACE.")
+    cluster = agreed("cluster", place[3], cluster_flag)
+    return OrderName(found, namespace(within), place[2], "" if cluster == MANAGEMENT else cluster)
+
+
+def agreed(option: str, argument: str | None, flag: str | None) -> str:
+    """A value that may be given as an argument or as an option."""
+    if argument and flag and argument != flag:
+        raise click.UsageError(f"The {option} is given twice: {argument!r} and --{option} {flag!r}.")
+    return argument or flag or ""
+
+
+def namespace(text: str) -> str:
+    """Validates a namespace, because it becomes part of a request's path."""
+    if text and not re.fullmatch("[a-z0-9]([-a-z0-9]*[a-z0-9])?", text):
+        raise click.UsageError(f"{text!r} is not a namespace. A namespace has lower-case letters, digits and '-'.")
+    return text
+
+
+def duration(text: str) -> float:
+    """Seconds, from a number of seconds or from a duration such as `1m30s`."""
+    part = r"(\d+(?:\.\d+)?)(ms|s|m|h)"
+    try:
+        if re.fullmatch(f"({part})+", text):
+            return sum(float(number) * _UNITS[unit] for number, unit in re.findall(part, text))
+        if float(text) >= 0:
+            return float(text)
+    except ValueError:
+        pass
+    raise click.BadParameter(f"{text!r} is not a duration such as 30, 90s, 5m or 1h30m.")
+
+
+def goal(text: str) -> Goal:
+    """Parses `--for` as `kubectl wait` does, and also accepts `ready`."""
+    if text.lower() in ("delete", "deleted"):
+        return Goal("")
+    if found := re.fullmatch(r"ready|condition=(\w+)(?:=(true|false))?", text, re.IGNORECASE):
+        return Goal(found[1] or "Ready", (found[2] or "True").capitalize())
+    raise click.BadParameter(f"{text!r} is not ready, delete or condition=TYPE[=True|False].")

@@ -1,0 +1,163 @@
+"""The functions of the commands. Each prints its result and returns the exit code, or raises an error."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Collection
+from functools import partial
+from typing import Any
+
+from temporalio.service import RPCError
+
+from worker.cli import act, explain, orders, show, wait, watch
+from worker.cli.arguments import MANAGEMENT, Goal
+from worker.cli.errors import NotDone
+from worker.cli.reach import Reach, cause, settings
+from worker.settings import BadSettings
+from workflows.api.kinds import MARIADB_DATABASE
+from workflows.reconcile.kind import Registry
+from workflows.reconcile.order import OrderRef
+from workflows.registry import REGISTRY
+
+_SETTINGS = ("temporal_address", "temporal_namespace", "task_queue", "operator_namespace")
+"""Options that override the setting of the same name."""
+_COMPLETION_SECONDS = 3
+
+
+def run(name: str, registry: Registry | None, given: dict[str, Any]) -> Any:
+    """Runs a command with its parsed parameters. Raises NotDone for any failure."""
+    try:
+        loaded = settings(**{each: given.pop(each, None) for each in _SETTINGS})
+    except BadSettings as error:
+        raise NotDone(str(error), 2) from None
+    logging.basicConfig(level=logging.ERROR, format="%(message)s")
+    logging.getLogger("worker.cli").setLevel(loaded.log_level.upper())
+    ui = given.pop("temporal_ui", None) or ""
+    reach = Reach(registry or REGISTRY, loaded, given.pop("kubeconfig"), given.pop("context"), ui)
+    if order := given.pop("order", None):
+        if order.kind not in reach.registry.resources:
+            raise NotDone(f"{order.kind} is defined, but this version does not serve it", 2)
+        given["ref"] = OrderRef(**order._asdict())
+
+    async def connected() -> object:
+        async with reach:
+            return await _FUNCTIONS[name](reach, **given)
+
+    try:
+        return asyncio.run(connected())
+    except (NotDone, BrokenPipeError):
+        raise
+    except RPCError as error:
+        raise NotDone(f"Temporal at {loaded.temporal_address}: {error.message}") from None
+    except Exception as error:
+        raise NotDone(cause(error)) from None
+
+
+async def _list(
+    reach: Reach,
+    *,
+    kinds: Collection[str],
+    namespace: str | None,
+    cluster: str,
+    not_ready: bool,
+    reason: str | None,
+    follow: bool,
+    output: str,
+) -> int:
+    def wanted(order: orders.Order) -> bool:
+        reasons = map(str.lower, (order.reason, *order.reasons))
+        return not (not_ready and order.ready) and (not reason or reason.lower() in reasons)
+
+    clusters = await reach.clusters()
+    scope = [kind for kind in reach.registry if not kinds or kind.name in kinds], namespace or None, cluster
+    every = await orders.listed(clusters, *scope)
+    found = every.model_copy(update={"orders": tuple(filter(wanted, every.orders))})
+    if follow and found.answered:
+        show.unread(found)
+        lines = watch.Lines(found.orders, output)
+        await watch.Watch(clusters, found, wanted, lines.show).run(partial(orders.sources, clusters, *scope))
+    elif output == "json":
+        show.json(found)
+    else:
+        if found.orders:
+            show.orders(show.console(uncut=output == "wide"), found)
+        elif found.answered:
+            print("no orders" + (f" in namespace {namespace}" if namespace else "") + " match" * bool(every.orders))
+        show.unread(found)
+    return 1 if found.failed else 0
+
+
+async def _names(reach: Reach, *, kind: str, namespace: str, cluster: str | None) -> list[str]:
+    """The names for tab completion."""
+    async with asyncio.timeout(_COMPLETION_SECONDS):
+        clusters = await reach.clusters()
+        found = await orders.listed(clusters, [reach.registry[kind]], namespace or None, cluster or MANAGEMENT)
+    return [each.name if namespace else each.ref.key for each in found.orders]
+
+
+async def _explain(reach: Reach, *, ref: OrderRef, output: str) -> int:
+    found = await explain.explained(reach, ref)
+    show.json(found) if output == "json" else explain.shown(show.console(), found)
+    return 0 if found.order and not found.failed else 1
+
+
+async def _wait(reach: Reach, *, ref: OrderRef, goal: Goal, timeout: float, output: str) -> int:
+    found = await wait.waited(reach, ref, goal, timeout)
+    show.json(found) if output == "json" else print(f"{found.order}: {found.state}")
+    return 0
+
+
+async def _resync(reach: Reach, *, ref: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
+    found = await act.resynced(reach, ref, None if no_wait else timeout)
+    show.json(found) if output == "json" else act.show_reconciliation(show.console(), found)
+    return 0
+
+
+async def _rotate(reach: Reach, *, ref: OrderRef, timeout: float, output: str) -> int:
+    if ref.kind == MARIADB_DATABASE.kind:
+        return await _refresh(reach, ref=ref, timeout=timeout, output=output)
+    if not reach.registry[ref.kind].rotation:
+        others = ", ".join(kind.name for kind in reach.registry if kind.rotation or kind.resource == MARIADB_DATABASE)
+        raise NotDone(f"a {ref.kind} has no credential to rotate. These kinds have one: {others}", 2)
+    found = await act.rotated(reach, ref, timeout)
+    show.json(found) if output == "json" else act.show_rotation(show.console(), found)
+    return 0
+
+
+async def _refresh(reach: Reach, *, ref: OrderRef, timeout: float, output: str) -> int:
+    if ref.kind != MARIADB_DATABASE.kind:
+        raise NotDone("refresh is for a MariaDBDatabase. `c5c3-orders rotate` replaces other credentials", 2)
+    found = await act.refreshed(reach, ref, timeout)
+    text = f"{found.order}: the credential of {found.credentials_refreshed_at} is delivered"
+    show.json(found) if output == "json" else print(show.said(text))
+    return 0
+
+
+async def _pause(reach: Reach, *, ref: OrderRef, paused: bool, output: str) -> int:
+    found = await act.set_paused(reach, ref, paused)
+    state = ("already paused", "paused") if paused else ("was not paused", "unpaused")
+    show.json(found) if output == "json" else print(f"{found.order}: {state[found.changed]}")
+    return 0
+
+
+async def _doctor(reach: Reach, *, service_account: str, stuck_after: float, output: str) -> int:
+    from worker.cli.doctor import doctor
+
+    found = await doctor.examined(reach, service_account, stuck_after)
+    show.json(found) if output == "json" else doctor.shown(show.console(), found)
+    return 0 if found.healthy else 1
+
+
+_FUNCTIONS: dict[str, Callable[..., Awaitable[object]]] = {
+    "list": _list,
+    "names": _names,
+    "explain": _explain,
+    "wait": _wait,
+    "resync": _resync,
+    "rotate": _rotate,
+    "refresh": _refresh,
+    "pause": partial(_pause, paused=True),
+    "unpause": partial(_pause, paused=False),
+    "doctor": _doctor,
+}
