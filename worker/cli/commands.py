@@ -36,8 +36,6 @@ def run(name: str, registry: Registry | None, given: dict[str, Any]) -> Any:
     ui = given.pop("temporal_ui", None) or ""
     reach = Reach(registry or REGISTRY, loaded, given.pop("kubeconfig"), given.pop("context"), ui)
     if order := given.pop("order", None):
-        if order.kind not in reach.registry.resources:
-            raise NotDone(f"{order.kind} is defined, but this version does not serve it", 2)
         given["ref"] = OrderRef(**order._asdict())
 
     async def connected() -> object:

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
+import asyncio
+from collections.abc import Awaitable, Iterable
 from enum import Enum
+from itertools import islice
+from typing import TypeVar
 
 from worker.cli.reach import cause, forbidden
 from workflows.api.meta import Model
 
+T = TypeVar("T")
+_AT_ONCE = 6
 ASK = "run the doctor as a cluster administrator"
 
 
@@ -45,6 +50,15 @@ def warn(area: str, text: str, remedy: str = "") -> Check:
 
 def fail(area: str, text: str, remedy: str = "") -> Check:
     return Check(area=area, state=State.FAIL, text=text, remedy=remedy)
+
+
+async def in_batches(requests: Iterable[Awaitable[T]]) -> list[T]:
+    """Like `gather`, a few at a time. Each concurrent request opens a connection, and hundreds of them time out."""
+    found: list[T] = []
+    pending = iter(requests)
+    while batch := list(islice(pending, _AT_ONCE)):
+        found += await asyncio.gather(*batch)
+    return found
 
 
 async def asked(area: str, checking: Awaitable[list[Check]], subject: str = "") -> list[Check]:

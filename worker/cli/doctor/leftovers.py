@@ -15,7 +15,7 @@ from activities.cluster import Cluster, Object
 from activities.clusters import Clusters, Unregistered
 from activities.errors import ClusterError, NotServed
 from worker.cli.children import resources
-from worker.cli.doctor.check import ASK, Check, fail, ok, warn
+from worker.cli.doctor.check import ASK, Check, fail, in_batches, ok, warn
 from worker.cli.doctor.planes import planes_of
 from worker.cli.orders import Order, age
 from worker.cli.reach import forbidden
@@ -39,8 +39,9 @@ async def children(clusters: Clusters, registry: Registry) -> list[Check]:
         for cluster, namespace, kinds in places
         for kind in kinds
         for order in registry
+        if kind is LEASE or kind in resources([order], *Beside)
     ]
-    listed = await asyncio.gather(*(_labelled(*query) for query in queries))
+    listed = await in_batches(_labelled(*query) for query in queries)
     hidden: dict[str, dict[str, None]] = {}
     for (cluster, kind, _, namespace), items in zip(queries, listed, strict=True):
         if items is None:
@@ -53,9 +54,14 @@ async def children(clusters: Clusters, registry: Registry) -> list[Check]:
         if (ref := _order_of(order, item)) is not None
     ]
     refs = {ref for *_, ref in suspects}
-    answers = dict(
-        zip(refs, await asyncio.gather(*(_why_gone(clusters, registry[ref.kind], ref) for ref in refs)), strict=True)
-    )
+    answers: dict[OrderRef, str] = {}
+
+    async def check(cluster: str) -> None:
+        there = [ref for ref in refs if ref.cluster == cluster]
+        reasons = await in_batches(_why_gone(clusters, registry[ref.kind], ref) for ref in there)
+        answers.update(zip(there, reasons, strict=True))
+
+    await asyncio.gather(*map(check, {ref.cluster for ref in refs}))
     found = [warn(AREA, f"you may not list {', '.join(kinds)} in {place}", ASK) for place, kinds in hidden.items()]
     for cluster, kind, item, ref in suspects:
         if (gone := answers[ref]) and await _still_exists(cluster, kind, item):

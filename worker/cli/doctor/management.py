@@ -11,7 +11,7 @@ from activities.cluster import Cluster
 from activities.errors import ClusterError, NotServed
 from worker.checks import REFERENCE_LEASE, renewal
 from worker.cli import FILES
-from worker.cli.doctor.check import ASK, Check, asked, fail, ok, warn
+from worker.cli.doctor.check import ASK, Check, asked, fail, in_batches, ok, warn
 from worker.cli.reach import PeopleSettings
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -49,7 +49,7 @@ async def checks(cluster: Cluster, settings: PeopleSettings, registry: Registry)
 
 async def served(area: str, cluster: Cluster, kinds: tuple[Kind, ...], namespace: str) -> list[Check]:
     """Whether the kinds are served, at the versions that are asked for."""
-    answers = await asyncio.gather(*(_is_served(cluster, kind, namespace) for kind in kinds))
+    answers = await in_batches(_is_served(cluster, kind, namespace) for kind in kinds)
     found = [
         fail(area, f"{kind.kind} ({kind.api_version}) is not served", _INSTALL.get(kind.group, ""))
         for kind, answer in zip(kinds, answers, strict=True)

@@ -6,7 +6,6 @@ right to create SubjectAccessReviews, but not to impersonate the ServiceAccount.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from importlib import resources
@@ -18,7 +17,7 @@ import yaml
 from activities.cluster import Cluster, Object
 from activities.errors import ClusterError
 from worker.cli import FILES
-from worker.cli.doctor.check import Check, fail, ok, warn
+from worker.cli.doctor.check import Check, fail, in_batches, ok, warn
 from workflows.api.kinds import Kind
 
 AREA = "rights"
@@ -31,7 +30,6 @@ _KEYSTONE = "c5c3-operator-keystone"
 _SELF = Kind("authorization.k8s.io", "v1", "selfsubjectaccessreviews", "SelfSubjectAccessReview")
 _SUBJECT = Kind("authorization.k8s.io", "v1", "subjectaccessreviews", "SubjectAccessReview")
 _WHO = Kind("authentication.k8s.io", "v1", "selfsubjectreviews", "SelfSubjectReview")
-_AT_ONCE = 20
 
 
 @dataclass(frozen=True)
@@ -135,18 +133,14 @@ async def granted(
     area: str, cluster: Cluster, rights: list[Right], subject: Object | None, whose: str, manifest: str, remedy: str
 ) -> list[Check]:
     """Reports missing rights, one line per resource. Without a subject, checks the caller's rights."""
-    slots = asyncio.Semaphore(_AT_ONCE)
 
     async def may(right: Right) -> bool:
         kind, spec = (_SUBJECT, subject) if subject else (_SELF, {})
-        async with slots:
-            answer = await cluster.create(
-                kind, {"metadata": {}, "spec": {**spec, "resourceAttributes": right.attributes}}
-            )
+        answer = await cluster.create(kind, {"metadata": {}, "spec": {**spec, "resourceAttributes": right.attributes}})
         return bool(answer["status"].get("allowed"))
 
     try:
-        answers = await asyncio.gather(*(may(right) for right in rights))
+        answers = await in_batches(map(may, rights))
     except ClusterError as error:
         if error.status != 403:
             raise
