@@ -6,11 +6,21 @@ import ast
 from functools import cache
 from pathlib import Path
 
+from temporalio import workflow
 from temporalio.worker.workflow_sandbox import SandboxedWorkflowRunner, SandboxRestrictions
 
 import workflows
 
 _ROOT = Path(workflows.__path__[0])
+_validated: set[type] = set()
+
+
+class _Sandbox(SandboxedWorkflowRunner):
+    def prepare_workflow(self, defn: workflow._Definition) -> None:
+        """Validates a class once per process instead of once per worker. Every run still gets a new sandbox."""
+        if defn.cls not in _validated:
+            super().prepare_workflow(defn)
+            _validated.add(defn.cls)
 
 
 def sandbox() -> SandboxedWorkflowRunner:
@@ -20,7 +30,7 @@ def sandbox() -> SandboxedWorkflowRunner:
     workflows inside it.
     """
     pure = [name for name, runs in modules().items() if not runs]
-    return SandboxedWorkflowRunner(SandboxRestrictions.default.with_passthrough_modules(*pure))
+    return _Sandbox(SandboxRestrictions.default.with_passthrough_modules(*pure))
 
 
 @cache
