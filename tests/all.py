@@ -13,6 +13,7 @@ import os
 import sys
 import time
 import xml.etree.ElementTree as ElementTree
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -20,15 +21,18 @@ import psutil
 
 from deploy.local import programs, stack
 from deploy.local.part import PartError
+from deploy.local.processes import GO_RUNTIME
 from tests import check
 from tests.e2e.fixtures import instances
 
 CACHE = Path(".pytest_cache")
 ON_THE_STACK = "on the stack"
+STACKS = 4 if psutil.virtual_memory().total > 20 * 1024**3 else 3
+"""Each whole stack takes about 2.5 GB."""
 GROUPS = {
     "without a cluster": ("-m", "not prove and not real and not api and not last", "-n", "2", "--dist", "loadfile"),
     "on API servers": ("-m", "api and not prove and not real and not last", "-n", "2", "--dist", "loadfile"),
-    ON_THE_STACK: ("-m", "real and not prove and not last", "-n", "3", "--dist", "loadfile"),
+    ON_THE_STACK: ("-m", "real and not prove and not last", "-n", str(STACKS), "--dist", "loadfile"),
 }
 LAST = {"looking back": ("-m", "last")}
 WHOLE = "TESTS_WHOLE"
@@ -53,11 +57,11 @@ async def run(group: str, arguments: list[str]) -> Ran:
     folder.mkdir(parents=True, exist_ok=True)
     report = folder / "report.xml"
     report.unlink(missing_ok=True)
-    began = time.monotonic()
+    began, variables = time.monotonic(), {**GO_RUNTIME, **os.environ, WHOLE: "1"}
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "pytest", *(GROUPS | LAST)[group], "-o", f"cache_dir={folder}", f"--junitxml={report}",
         "--durations=8", *arguments,
-        stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT, env={**os.environ, WHOLE: "1"},
+        stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT, env=variables,
     )  # fmt: skip
     output, _ = await process.communicate()
     if group == ON_THE_STACK:  # an idle stack takes its share of the machine all the same
@@ -123,6 +127,10 @@ def main() -> int:
     again = "--again" in arguments
     if check.run("lint", "format", "imports"):
         return 1
+    if sys.platform == "linux":
+        # Inherited by all servers: a process that wakes up does not interrupt another, which saves context switches.
+        with suppress(OSError):
+            os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
     try:
         return asyncio.run(_all([each for each in arguments if each != "--again"], again=again))
     except PartError as error:

@@ -24,6 +24,7 @@ from temporalio.testing import WorkflowEnvironment
 
 from deploy.local import stack
 from deploy.local.part import Stack
+from deploy.local.parts.temporal import ONE_PARTITION
 from tests import connections
 from tests.e2e.fixtures import place, real_stack, register, tenants, whole_again
 from tests.product import Product, alone, over
@@ -61,7 +62,7 @@ async def temporal_env() -> AsyncIterator[WorkflowEnvironment]:
         dev_server_existing_path=temporal_program(),
         dev_server_log_level="error",
         dev_server_startup_timeout=timedelta(seconds=60),
-        dev_server_extra_args=["--dynamic-config-value", "matching.enableFairness=true",
+        dev_server_extra_args=["--dynamic-config-value", "matching.enableFairness=true", *ONE_PARTITION,
                                "--disable-config-file", "--disable-config-env"],
         search_attributes=ALL,
     ) as env:  # fmt: skip

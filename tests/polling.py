@@ -7,8 +7,8 @@ import time
 
 
 async def pause(began: float, least: float = 0.05) -> None:
-    """Sleeps for a tenth of the time since `began`, up to half a second.
+    """Sleeps for a tenth of the time since `began`, between `least` and four times as long.
 
     At a fixed rate, a busy machine would get more polls per test and become busier still.
     """
-    await asyncio.sleep(max(least, min(0.5, (time.monotonic() - began) / 10)))
+    await asyncio.sleep(max(least, min(4 * least, (time.monotonic() - began) / 10)))

@@ -68,7 +68,7 @@ class Part:
         return None
 
     async def ready(self, stack: Stack) -> bool:
-        """True if the process responds. Polled about every 100 ms, with a time limit on each call."""
+        """True if the process responds. Polled several times a second, with a time limit on each call."""
         return True
 
     async def bootstrap(self, stack: Stack) -> None:

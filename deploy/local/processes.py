@@ -25,8 +25,9 @@ from deploy.local.part import PartError, Process, Stack
 FOLDER_MARK, PART_MARK, START_MARK = "C5C3_STACK_FOLDER", "C5C3_STACK_PART", "C5C3_STACK_START"
 # The only variables inherited from the launcher. Others could change a program's behaviour.
 INHERITED = ("PATH", "HOME", "USER", "LANG", "LC_ALL", "TZ", "TMPDIR", "SSL_CERT_FILE", "SSL_CERT_DIR")
-# The Go programs collect garbage less often: on two cores, processor time is scarcer than memory.
-GO_MEMORY = {"GOGC": "300"}
+# On two cores, processor time is scarcer than memory, so the Go programs collect garbage less often. Each uses half of
+# the cores, because Go's idle threads spin in search of work while the other programs wait for a core.
+GO_RUNTIME = {"GOGC": "300", "GOMAXPROCS": str(max(1, (os.cpu_count() or 1) // 2))}
 
 
 # A longer log is rotated at the next start. One old log is kept.
@@ -107,7 +108,7 @@ def start(stack: Stack, part: str, process: Process) -> Note:
     log.parent.mkdir(parents=True, exist_ok=True)
     if log.exists() and log.stat().st_size > LOG_LIMIT:
         log.replace(log.with_suffix(".log.old"))
-    env = GO_MEMORY | {k: os.environ[k] for k in INHERITED if k in os.environ}
+    env = GO_RUNTIME | {k: os.environ[k] for k in INHERITED if k in os.environ}
     mark = uuid.uuid4().hex
     env |= {**process.env, FOLDER_MARK: str(stack.folder), PART_MARK: part, START_MARK: mark}
     with log.open("ab") as out:

@@ -323,7 +323,7 @@ async def _await_answer(stack: Stack, part: Part, patience: float) -> None:
         if time.monotonic() > deadline:
             raise PartError(f"did not answer within {patience:.0f} s:\n{processes.last_words(stack, part.name)}")
         await asyncio.sleep(pause)
-        pause = min(0.15, pause * 1.5)
+        pause = min(0.3, pause * 1.2)
 
 
 async def _answers(stack: Stack, part: Part) -> bool:

@@ -80,8 +80,8 @@ async def whole_again(request: pytest.FixtureRequest) -> AsyncIterator[None]:
 async def _mend(stage: Stage) -> None:
     """Restarts dead parts, because a test may have failed after killing one."""
     here = stage.stack
-    wanted = [part.name for part in stack.chosen((*PARTS, *PRODUCT)) if part.process(here) is not None]
-    await stage.start(*(name for name in wanted if processes.running(here, name) is None and not stage.away[name]))
+    absent = [part for part in stack.chosen((*PARTS, *PRODUCT)) if processes.running(here, part.name) is None]
+    await stage.start(*(part.name for part in absent if part.process(here) is not None and not stage.away[part.name]))
 
 
 def _secrets(here: Stack) -> set[str]:

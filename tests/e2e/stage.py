@@ -26,6 +26,7 @@ from deploy.local.api import Api, ApiError
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
 from deploy.local.parts import planes, temporal
+from tests import polling
 
 Object = dict[str, Any]
 Seen = TypeVar("Seen")
@@ -51,13 +52,14 @@ async def until(
     look: Callable[[], Awaitable[Seen]], holds: Callable[[Seen], bool], seconds: float = PATIENCE, pause: float = 0.15
 ) -> Seen:
     """Polls until the predicate holds. On timeout, raises AssertionError with the last value."""
-    deadline = time.monotonic() + seconds * SLACK
+    began = time.monotonic()
+    deadline = began + seconds * SLACK
     while True:
         seen = await look()
         if holds(seen):
             return seen
         assert time.monotonic() < deadline, f"not as awaited after {seconds * SLACK:.0f} s: {str(seen)[:1500]}"
-        await asyncio.sleep(pause)
+        await polling.pause(began, pause)
 
 
 def was_provoked(stack: Stack, at: float) -> bool:

@@ -17,6 +17,7 @@ from temporalio.client import Client
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.testing import TimeSkippingConfig, WorkflowEnvironment
 
+from deploy.local.parts.temporal import ONE_PARTITION
 from tests.conftest import temporal_program
 from tests.flows.flow import Flow
 from tests.flows.gate import Gate
@@ -47,6 +48,7 @@ async def clock_server() -> AsyncIterator[WorkflowEnvironment]:
         dev_server_startup_timeout=timedelta(seconds=60),
         dev_server_extra_args=[
             *(word for value in _DYNAMIC for word in ("--dynamic-config-value", value)),
+            *ONE_PARTITION,
             "--disable-config-file",
             "--disable-config-env",
         ],

@@ -76,6 +76,7 @@ class ApiServer(Part):
                 f"--service-account-signing-key-file={private}",
                 "--enable-priority-and-fairness=false",
                 "--profiling=false",
+                "--etcd-count-metric-poll-period=0",
                 # Served by default from Kubernetes 1.36 on; tests have policies that change what the product writes.
                 "--feature-gates=MutatingAdmissionPolicy=true",
                 "--runtime-config=admissionregistration.k8s.io/v1beta1=true",

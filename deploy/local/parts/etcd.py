@@ -32,6 +32,7 @@ class Etcd(Part):
                 f"--initial-advertise-peer-urls={peer}",
                 f"--initial-cluster=default={peer}",
                 "--unsafe-no-fsync",
+                "--backend-batch-interval=2s",  # the write-ahead log has every write at once
                 "--log-level=warn",
             )
         )

@@ -29,17 +29,24 @@ REGION = "RegionOne"
 _REMEDY = "see the reason above it in the log, or remove the instance's folder to start afresh"
 
 # keystone reads the arguments of whatever program it runs in: it must not see uvicorn's.
-_WSGI = """import sys
+# Garbage is collected seldom, and never among the objects of its start.
+_WSGI = """import gc
+import sys
 
+gc.set_threshold(50_000)
 sys.argv = sys.argv[:1]
 from a2wsgi import WSGIMiddleware
 from keystone.server.wsgi import initialize_public_application
 
 application = WSGIMiddleware(initialize_public_application(), workers=8)
+gc.freeze()
 """
 
 # `keystone-manage db_sync` and `bootstrap` in one go: each alone spends seconds on importing keystone.
-_MANAGE = """import sys
+_MANAGE = """import gc
+import sys
+
+gc.disable()
 from keystone.cmd import cli
 from keystone.conf import CONF
 
@@ -53,6 +60,9 @@ _CONFIGURATION = """[DEFAULT]
 use_stderr = true
 default_log_levels = keystone=WARNING,oslo=WARNING,sqlalchemy=WARNING
 public_endpoint = {url}
+
+[api]
+response_validation = ignore
 
 [database]
 connection = mysql+pymysql://keystone:{password}@127.0.0.1:{port}/keystone?charset=utf8mb3

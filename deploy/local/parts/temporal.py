@@ -10,6 +10,8 @@ from deploy.local.kube import answers, tool
 from deploy.local.part import Part, PartError, Process, Stack, external
 
 SEARCH_ATTRIBUTES = ("OrderKind", "OrderNamespace", "OrderCluster", "ControlPlane", "OrderReady", "OrderReason")
+# Partitions spread a task queue over servers. In one process they only forward polls and tasks to each other.
+ONE_PARTITION = tuple(f"--dynamic-config-value=matching.numTaskqueue{use}Partitions=1" for use in ("Read", "Write"))
 
 
 def address(stack: Stack) -> str:
@@ -35,7 +37,7 @@ class Temporal(Part):
         flags = ("--port", "--ui-port", "--http-port", "--metrics-port")
         argv += [f"{flag}={stack.ports[name]}" for flag, name in zip(flags, self.port_names, strict=True)]
         argv += ["--sqlite-pragma=journal_mode=wal", "--sqlite-pragma=synchronous=off"]
-        argv += ["--dynamic-config-value=matching.enableFairness=true"]
+        argv += ["--dynamic-config-value=matching.enableFairness=true", *ONE_PARTITION]
         argv += [f"--search-attribute={name}=Keyword" for name in SEARCH_ATTRIBUTES]
         argv += ["--disable-config-file", "--disable-config-env"]
         # The CLI must not find the settings of a person's own Temporal.
