@@ -17,7 +17,7 @@ from rich.live import Live
 
 from deploy.local import demo_proofs as proofs
 from deploy.local import kube, stack
-from deploy.local.demo_orders import DATABASES, PROJECTS, SERVICE, Sample, table
+from deploy.local.demo_orders import DATABASES, PROJECT, PROJECTS, SERVICE, TENANT, USER, Sample, table
 from deploy.local.demo_proofs import Surprise
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import PartError, Stack
@@ -25,7 +25,7 @@ from deploy.local.show import shown
 
 PATIENCE = 120.0
 MARKS = ("c5c3.io/keystone", "c5c3.io/mariadb")
-NAMESPACES = ("openstack", "openstack-ext", "team-a", "team-b")
+NAMESPACES = ("openstack", "openstack-ext", "team-a", "team-b", "team-ext")
 
 
 async def demonstrate(instance: str, *, once: bool) -> None:
@@ -43,10 +43,13 @@ async def demonstrate(instance: str, *, once: bool) -> None:
     console.print("\nA service: an entry in the catalog, and an account whose password is delivered as a Secret.\n")
     await _order(console, here, (SERVICE,))
     await proofs.service(console, here)
+    console.print("\nA tenant, from one file: a user, a project, a role and an application credential.\n")
+    await _order(console, here, TENANT)
+    await proofs.tenant(console, here)
     console.print("\nTwo databases on the shared MariaDB: one ordered here, one on the target cluster.\n")
     await _order(console, here, DATABASES)
     await proofs.databases(console, here)
-    every = (*PROJECTS, SERVICE, *DATABASES)
+    every = (*PROJECTS, SERVICE, *TENANT, *DATABASES)
     if once:
         await _take_back(console, here, every)
         await stack.down(instance)
@@ -98,7 +101,7 @@ async def _take_back(console: Console, here: Stack, samples: Sequence[Sample]) -
 
 
 async def _children_left(here: Stack) -> list[str]:
-    kinds = ("projects", "users", "services", "endpoints", "roles", "roleassignments")
+    kinds = ("projects", "users", "services", "endpoints", "roles", "roleassignments", "applicationcredentials")
     resources = [f"{kind}.openstack.k-orc.cloud" for kind in kinds]
     resources += ["secrets", "pushsecrets.external-secrets.io", "externalsecrets.external-secrets.io"]
     resources += ["databases.k8s.mariadb.com", "vaultdynamicsecrets.generators.external-secrets.io"]
@@ -113,9 +116,9 @@ async def _children_left(here: Stack) -> list[str]:
 
 async def _identities_left(here: Stack) -> list[str]:
     async with KeystoneAPI(here) as keystone:
-        names = {sample.body["spec"].get("projectName") or sample.name for sample in (*PROJECTS, SERVICE)}
+        names = {sample.body["spec"].get("projectName") or sample.name for sample in (*PROJECTS, SERVICE, PROJECT)}
         left = [f"project {name}" for name in names if await keystone.projects(name=name)]
-        left += [f"user {SERVICE.name}" for _ in await keystone.users(name=SERVICE.name)]
+        left += [f"user {each.name}" for each in (SERVICE, USER) if await keystone.users(name=each.name)]
         return left + [f"service {SERVICE.name}" for _ in await keystone.services(name=SERVICE.name)]
 
 

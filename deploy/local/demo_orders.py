@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -25,10 +26,11 @@ class Sample:
     cluster: str
     file: str
     reasons: tuple[tuple[str, str], ...]
+    document: int = 0
 
-    @property
+    @cached_property
     def body(self) -> dict[str, Any]:
-        return dict(yaml.safe_load((SAMPLES / self.file).read_text()))
+        return dict(list(yaml.safe_load_all((SAMPLES / self.file).read_text()))[self.document])
 
     @property
     def kind(self) -> str:
@@ -79,6 +81,13 @@ SERVICE = Sample(
     "management",
     "keystoneservice.yaml",
     (("CatalogReady", "CatalogRegistered"), ("AccountReady", "AccountProvisioned")),
+)
+
+TENANT = USER, PROJECT, ROLE, CREDENTIAL = (
+    Sample("management", "tenant.yaml", (("UserReady", "UserProvisioned"), ("DeliveryReady", "Delivered")), 0),
+    Sample("management", "tenant.yaml", (("ProjectReady", "ProjectProvisioned"),), 1),
+    Sample("management", "tenant.yaml", (("AssignmentReady", "RoleAssigned"),), 2),
+    Sample("management", "tenant.yaml", (("CredentialReady", "CredentialMinted"), ("DeliveryReady", "Delivered")), 3),
 )
 
 _DELIVERED = (("DatabaseReady", "DatabaseProvisioned"), ("DeliveryReady", "Delivered"))

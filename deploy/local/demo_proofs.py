@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import secrets
+import tempfile
 import time
 from typing import Any
 
@@ -13,11 +14,13 @@ import yaml
 from rich.console import Console
 from temporalio.client import Client
 
-from deploy.local import kube
-from deploy.local.demo_orders import DATABASES, PROJECTS, SERVICE, Sample
+from deploy.local import kube, venvs
+from deploy.local.commands import run
+from deploy.local.demo_orders import CREDENTIAL, DATABASES, PROJECT, PROJECTS, SERVICE, USER, Sample
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao, temporal
+from deploy.local.parts.keystone import authority_pair
 from deploy.local.services import reachable
 
 PATIENCE = 60.0
@@ -45,8 +48,7 @@ async def projects(console: Console, here: Stack) -> None:
 async def service(console: Console, here: Stack) -> None:
     """Logs in as the service would, rotates, and shows that the old password is refused."""
     async with KeystoneAPI(here) as keystone:
-        before = await _clouds_yaml(here)
-        token = await keystone.login_with(before)
+        token = await keystone.login_with(await _clouds_yaml(here, SERVICE))
         if token is None:
             raise Surprise("Keystone refuses the delivered credentials")
         roles = ", ".join(sorted(role["name"] for role in token["roles"]))
@@ -55,27 +57,56 @@ async def service(console: Console, here: Stack) -> None:
         console.print(
             f"  the catalog lists {len(catalog[0]['endpoints']) if catalog else 0} endpoints of {SERVICE.name}"
         )
-        client = await Client.connect(temporal.address(here))
-        order = client.get_workflow_handle(f"{SERVICE.kind}:{SERVICE.namespace}/{SERVICE.name}")
-        answer = await order.execute_update("rotate", result_type=dict)
-        if not answer["delivered"]:
-            raise Surprise(f"the rotation waits: {answer['waitsOn']}")
-        after = await _clouds_yaml(here)
-        if await keystone.login_with(after) is None or await keystone.login_with(before) is not None:
-            raise Surprise("after the rotation the new password must log in, and the old one must not")
-        console.print(
-            f"  rotated to generation {answer['generation']}: the new password logs in, the old one is refused"
-        )
+    await _rotate(console, here, SERVICE)
 
 
-async def _clouds_yaml(here: Stack) -> str:
+async def tenant(console: Console, here: Stack) -> None:
+    """Runs the OpenStack client with each delivered Secret, and rotates both."""
+    project = (await PROJECT.read(here))["status"]["projectID"]
+    for sample, command in ((USER, "project list --my-projects"), (CREDENTIAL, "token issue -c project_id")):
+        output = await _openstack(here, await _clouds_yaml(here, sample), command)
+        if project not in output:
+            raise Surprise(f"`openstack {command}` does not show the project: {output}")
+        console.print(f"\n  with Secret {sample.namespace}/{sample.name}-credentials, `openstack {command}`: {output}")
+        await _rotate(console, here, sample)
+
+
+async def _openstack(here: Stack, clouds: str, command: str) -> str:
+    """The environment is emptied, because its OS_ variables may name a real cloud."""
+    client = await venvs.provide(here.home, "openstack") / "bin" / "openstack"
+    with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
+        file.write(clouds)
+        file.flush()
+        env = (f"OS_CLIENT_CONFIG_FILE={file.name}", "OS_CLOUD=admin", f"OS_CACERT={authority_pair(here).certificate}")
+        remedy = "see `make logs PART=keystone`"
+        return (await run("env", "-i", *env, client, *command.split(), "-f", "value", remedy=remedy)).strip()
+
+
+async def _rotate(console: Console, here: Stack, sample: Sample) -> None:
+    """The new credential must log in. The old one must be refused, unless it has a grace period."""
+    before, client = await _clouds_yaml(here, sample), await Client.connect(temporal.address(here))
+    if until := (await sample.read(here))["status"].get("previousCredentialDeleteAt"):
+        console.print(f"  rotated by an earlier run: the next rotation would wait until {until}")
+        return
+    await client.get_workflow_handle(f"{sample.kind}:{sample.namespace}/{sample.name}").execute_update("rotate")
+    deadline = time.monotonic() + PATIENCE
+    while (after := await _clouds_yaml(here, sample)) == before:
+        if time.monotonic() > deadline:
+            raise Surprise(f"the rotation waits: {sample.said(await sample.read(here))[1]}")
+        await asyncio.sleep(0.25)
+    overlaps = sample is CREDENTIAL
+    outcome = f"the new credential logs in, and the old one {'too, for its grace period' if overlaps else 'is refused'}"
+    async with KeystoneAPI(here) as keystone:
+        if not await keystone.login_with(after) or bool(await keystone.login_with(before)) != overlaps:
+            raise Surprise(f"expected after the rotation of {sample.name}: {outcome}")
+    console.print(f"  rotated: {outcome}")
+
+
+async def _clouds_yaml(here: Stack, sample: Sample) -> str:
     """The delivered clouds.yaml. `admin` in it is the plane's cloud name, not the user."""
-    found = await kube.get(here, "management", "secrets", SERVICE.namespace, f"{SERVICE.name}-credentials")
-    if found is None:
-        raise Surprise(f"there is no Secret {SERVICE.namespace}/{SERVICE.name}-credentials")
-    text = base64.b64decode(found["data"]["clouds.yaml"]).decode()
-    if yaml.safe_load(text)["clouds"].keys() != {"admin"}:
-        raise Surprise("the delivered clouds.yaml does not name the plane's cloud")
+    text = (await _delivered(here, sample)).get("clouds.yaml")
+    if not text or yaml.safe_load(text)["clouds"].keys() != {"admin"}:
+        raise Surprise(f"Secret {sample.namespace}/{sample.name}-credentials has no clouds.yaml for the plane's cloud")
     return text
 
 
@@ -115,13 +146,16 @@ async def schemas_left(here: Stack) -> list[str]:
 
 
 async def secrets_left(here: Stack) -> list[str]:
-    """Order roles and the account's entry that remain in OpenBao, queried as root."""
+    """Order roles and backups that remain in OpenBao, queried as root."""
     bao = openbao.connection(here).client()
 
     def work() -> list[str]:
         roles = (bao.list("database/mariadb/roles") or {}).get("data", {}).get("keys", [])
         left = [f"OpenBao role {role}" for role in roles if role.startswith("order.")]
         place = f"kv-v2/metadata/openstack/keystone/{SERVICE.namespace}/{SERVICE.name}/service-accounts/credentials"
+        tenants = f"kv-v2/metadata/openstack/keystone/{USER.body['spec']['controlPlaneRef']['namespace']}"
+        folders = (bao.list(tenants) or {}).get("data", {}).get("keys", [])
+        left += [f"OpenBao entry {tenants}/{each}" for each in folders if each.startswith((USER.name, CREDENTIAL.name))]
         return left + ([f"OpenBao entry {place}"] if bao.read(place) else [])
 
     return await asyncio.to_thread(work)

@@ -10,19 +10,16 @@ import asyncio
 import base64
 import hashlib
 import secrets
-import shutil
 import ssl
-import sys
-from importlib import resources
 from pathlib import Path
 
 import pymysql
 
+from deploy.local import venvs
 from deploy.local.authority import LOCAL_NAMES, Pair, authority, issue
 from deploy.local.commands import password, run
-from deploy.local.environment import install
-from deploy.local.files import alone, write_secret
-from deploy.local.part import Part, PartError, Process, Stack, say
+from deploy.local.files import write_secret
+from deploy.local.part import Part, Process, Stack, say
 from deploy.local.parts import mariadb
 
 REGION = "RegionOne"
@@ -115,7 +112,7 @@ class Keystone(Part):
 
     async def prepare(self, stack: Stack) -> None:
         """The virtual environment (a minute, once for all instances), keys and configuration."""
-        await _environment(stack.home)
+        await venvs.provide(stack.home, "keystone")
         folder = _folder(stack)
         issue(authority_pair(stack), folder / "tls", "keystone", LOCAL_NAMES)
         write_secret(folder / "wsgi.py", _WSGI.encode())
@@ -147,7 +144,7 @@ class Keystone(Part):
         """
         folder = _folder(stack)
         argv = (
-            *(str(_venv(stack.home) / "bin" / "python"), "-m", "uvicorn"),
+            *(str(venvs.path(stack.home, "keystone") / "bin" / "python"), "-m", "uvicorn"),
             *("--host=127.0.0.1", f"--port={stack.ports['keystone']}"),
             f"--ssl-certfile={folder / 'tls' / 'keystone.crt'}",
             f"--ssl-keyfile={folder / 'tls' / 'keystone.key'}",
@@ -185,7 +182,7 @@ async def _fill(stack: Stack) -> None:
     )
     url = auth_url(stack)
     await run(
-        _venv(stack.home) / "bin" / "python",
+        venvs.path(stack.home, "keystone") / "bin" / "python",
         *("-c", _MANAGE, folder / "keystone.conf"),
         *("--bootstrap-username", "admin", "--bootstrap-project-name", "admin", "--bootstrap-role-name", "admin"),
         *("--bootstrap-service-name", "keystone", "--bootstrap-region-id", REGION),
@@ -197,32 +194,6 @@ async def _fill(stack: Stack) -> None:
 
 def _folder(stack: Stack) -> Path:
     return stack.folder / "keystone"
-
-
-def _lock() -> Path:
-    return Path(str(resources.files("deploy.local") / "keystone.lock"))
-
-
-def _venv(home: Path) -> Path:
-    """The environment for this lock file and this Python: another lock is another folder."""
-    digest = hashlib.sha256(_lock().read_bytes()).hexdigest()[:12]
-    return home / "venvs" / f"keystone-{digest}-py{sys.version_info.major}{sys.version_info.minor}"
-
-
-async def _environment(home: Path) -> Path:
-    venv = _venv(home)
-    done = venv / "complete"
-    async with alone(home / "venvs" / ".keystone.lock"):
-        if not done.exists():
-            say("installing Keystone into a virtual environment")
-            await asyncio.to_thread(shutil.rmtree, venv, ignore_errors=True)
-            await run(sys.executable, "-m", "venv", "--without-pip", venv, remedy="install Python's venv module")
-            try:
-                await asyncio.to_thread(install, _lock(), python=venv / "bin" / "python")
-            except OSError as error:
-                raise PartError(str(error)) from None
-            done.touch()
-    return venv
 
 
 def _variables(folder: Path) -> dict[str, str]:

@@ -9,13 +9,14 @@ from __future__ import annotations
 from deploy.local import kube, programs
 from deploy.local.kube import answers
 from deploy.local.part import Part, Process, Stack
+from deploy.local.parts import keystone
 from deploy.local.parts.crds import load
 
 
 class Operator(Part):
     """An operator with its program, user, port and probe path."""
 
-    needs = ("crds", "controllers-management")
+    needs: tuple[str, ...] = ("crds", "controllers-management")
     probe = "/readyz"
 
     async def prepare(self, stack: Stack) -> None:
@@ -39,7 +40,17 @@ class Korc(Operator):
     """The OpenStack resource controller: projects, users, roles and the rest in Keystone."""
 
     name = "korc"
+    needs = (*Operator.needs, "standin-service")
     port_names = ("korc",)
+
+    def process(self, stack: Stack) -> Process:
+        """A login for a Managed Keystone names its Service and has no CA certificate."""
+        plain = super().process(stack)
+        service = {
+            "HTTP_PROXY": f"http://127.0.0.1:{stack.ports['standin-service']}",
+            "SSL_CERT_FILE": str(keystone.authority_pair(stack).certificate),
+        }
+        return Process(plain.argv, {**plain.env, **service})
 
     async def configure(self, stack: Stack) -> None:
         source = await programs.module_folder(stack.home, "operators", programs.KORC)

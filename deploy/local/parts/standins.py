@@ -1,4 +1,4 @@
-"""The two stand-ins as parts: K-ORC's RoleAssignment and mariadb-operator's Database, each a process under kopf.
+"""The stand-ins as parts: K-ORC's RoleAssignment, mariadb-operator's Database, and Keystone's Service.
 
 They are apart from the parts they stand in for, so that a cluster that has the real controller leaves just them out.
 """
@@ -13,6 +13,7 @@ from pathlib import Path
 from deploy.local import kube, pki
 from deploy.local.authority import LOCAL_NAMES, Pair, issue
 from deploy.local.part import Part, Process, Stack, external
+from deploy.local.parts import keystone
 
 ROOT = Path(__file__).parents[3]
 SOURCES = ROOT / "deploy" / "local" / "standins"
@@ -104,4 +105,19 @@ class Databases(StandIn):
         return issue(ca, pki.folder(stack, "management"), "mariadb-webhook", LOCAL_NAMES)
 
 
-PARTS = (StandIn("roleassignment", ("crds", "keystone")), Databases())
+class KeystoneService(Part):
+    """The Service of a Managed Keystone, which K-ORC reaches as its HTTP proxy."""
+
+    name = "standin-service"
+    port_names = (name,)
+
+    def process(self, stack: Stack) -> Process:
+        ports = (str(stack.ports[name]) for name in (self.name, "keystone"))
+        trust = {"SSL_CERT_FILE": str(keystone.authority_pair(stack).certificate)}
+        return Process((sys.executable, str(SOURCES / "service.py"), *ports), trust)
+
+    async def ready(self, stack: Stack) -> bool:
+        return await kube.answers(f"http://127.0.0.1:{stack.ports[self.name]}/healthz")
+
+
+PARTS = (StandIn("roleassignment", ("crds", "keystone")), Databases(), KeystoneService())
