@@ -131,7 +131,7 @@ def _credentials(kind: str, child: KorcObject, plane: ControlPlane | None) -> di
     """K-ORC's credentials for the child; empty without a plane, or for another controller's kind."""
     if plane is None or kind in _NOT_KORCS:
         return {}
-    if kind == generations.KIND and not revocation.login_refused(child):
+    if kind == generations.KIND and child.status.id and not revocation.login_refused(child):
         return {"cloudCredentialsRef": {**child.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}}
     return {"cloudCredentialsRef": plane.cred_ref if _unmanaged(child) else plane.managed_cred_ref}
 

@@ -3,8 +3,8 @@
 K-ORC reads either before deleting it, and takes a failed request for a missing resource. An object that is deleted
 during an outage disappears, and the access stays. So a fresh import has to reach Keystone first.
 
-K-ORC deletes a credential with the user's own login. If Keystone refuses that login, the plane's admin takes its place.
-That is not the default, because K-ORC then searches the credentials of all users.
+K-ORC deletes a credential with the user's own login. If Keystone refuses that login, or it has never made the
+credential, the plane's admin takes its place. That is not the default, because K-ORC then searches all users.
 """
 
 from __future__ import annotations
