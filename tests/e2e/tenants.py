@@ -7,15 +7,15 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
 from deploy.local import kube
 from deploy.local.parts import openbao
 from tests.e2e.services import KORC, RESOURCES, SECRETS, decoded
-from tests.e2e.stage import PATIENCE, TARGET, Object, Placed, Plane, Stage, condition, until
+from tests.e2e.stage import CP, PATIENCE, PLANES, TARGET, Object, Placed, Plane, Stage, condition, until
 
-CP_EXT = Plane("cp-ext", "openstack-ext")
 CHILD_RESOURCES = RESOURCES | {"ApplicationCredential": f"applicationcredentials.{KORC}"}
 _CHILDREN = {
     "KeystoneUser": ("User", "Secret", "PushSecret", "Lease"),
@@ -63,6 +63,25 @@ class Ordered(Placed):
 
     async def edit(self, **spec: object) -> None:
         await kube.patch(self.stage.stack, self.cluster, self.resource, self.namespace, self.name, {"spec": spec})
+
+    async def backdate(self, field: str) -> None:
+        """Moves a time in the status years back, and requests a reconciliation."""
+        where = (self.stage.stack, self.cluster, self.resource, self.namespace, self.name)
+        await kube.patch(*where, {"status": {field: "2020-01-01T00:00:00Z"}}, "status")
+        await self.handle.signal("resync")
+
+    async def child(self, kind: str, suffix: str) -> Object | None:
+        where = (CHILD_RESOURCES[kind], self.plane.namespace, f"{self.prefix}{suffix}")
+        return await kube.get(self.stage.stack, "management", *where)
+
+    async def patch_child(self, kind: str, suffix: str, change: Object, sub: str = "") -> None:
+        where = (CHILD_RESOURCES[kind], self.plane.namespace, f"{self.prefix}{suffix}")
+        await kube.patch(self.stage.stack, "management", *where, change, sub)
+
+    async def says(self, type_: str, text: str, seconds: float = PATIENCE) -> Object:
+        """Waits until the condition's message contains the text, and returns the condition."""
+        found = await until(self.live, lambda live: text in condition(live, type_).get("message", ""), seconds)
+        return condition(found, type_)
 
     async def reads(self, type_: str, *reasons: str, seconds: float = PATIENCE) -> Object:
         """Waits until the condition has one of these reasons, and returns it."""
@@ -115,9 +134,9 @@ class Tenant:
 
     stage: Stage = field(repr=False)
     name: str
-    namespace: str = "team-ext"
+    namespace: str = "team-a"
     cluster: str = "management"
-    plane: Plane = CP_EXT
+    plane: Plane = CP
 
     def __post_init__(self) -> None:
         self.orders: list[Ordered] = []
@@ -132,10 +151,10 @@ class Tenant:
         self.orders.append(Ordered(self.stage, kind, name, self.namespace, self.cluster, self.plane, spec))
         return self.orders[-1]
 
-    async def ready(self) -> None:
-        """Places all orders at once, and waits for them."""
-        await kube.apply(self.stage.stack, self.cluster, [each.body for each in self.orders])
-        for each in self.orders:
+    async def ready(self, *orders: Ordered) -> None:
+        """Places these orders at once, by default all, and waits for them."""
+        await kube.apply(self.stage.stack, self.cluster, [each.body for each in orders or self.orders])
+        for each in orders or self.orders:
             await each.is_ready()
 
     async def credentials(self) -> list[Object]:
@@ -144,12 +163,32 @@ class Tenant:
         found = await self.stage.keystone.request("GET", f"/users/{user['id']}/application_credentials")
         return list(found["application_credentials"])
 
+    async def roles(self) -> set[str]:
+        """The roles that are granted to the user in Keystone."""
+        (user,) = await self.stage.keystone.users(name=self.name)
+        names = {row["id"]: row["name"] for row in await self.stage.keystone.roles()}
+        return {names[each["role"]["id"]] for each in await self.stage.keystone.assignments(user=user["id"])}
+
     async def remove(self) -> None:
         """Deletes all orders at once. They must leave no child."""
         await asyncio.gather(*(each.delete() for each in self.orders))
         for each in reversed(self.orders):
             await each.gone(120)
             assert list(await each.children()) == []
+
+
+@asynccontextmanager
+async def allowing(stage: Stage, *roles: str, assigned: bool = True) -> AsyncIterator[None]:
+    """Within the block the stack's plane allows only these roles in team-a, or does not assign that namespace."""
+    where = (stage.stack, "management", PLANES, CP.namespace, CP.name)
+    before = ((await kube.get(*where)) or {})["spec"]["namespaceAssignments"]
+    entries = [each for each in before if each["namespace"] != "team-a" or "targetClusterRef" in each]
+    entries += [{"namespace": "team-a", "allowedRoles": roles}] if assigned else []
+    await kube.patch(*where, {"spec": {"namespaceAssignments": entries}})
+    try:
+        yield
+    finally:
+        await kube.patch(*where, {"spec": {"namespaceAssignments": before}})
 
 
 Tenants = Callable[..., Tenant]

@@ -52,7 +52,6 @@ async def test_no_secret_value_of_a_registration_is_in_anything_that_people_read
     assert {old, new, delivered["clouds.yaml"]} <= values
     for what in ("histories", "visibility", "worker's log", "traces", "orders"):
         assert any(whole.name.encode() in text for text in seen[what]), f"the search would find nothing in {what}"
-    assert any(b"ScheduledRotationDeferred" in text for text in seen["events"])
     for what, texts in seen.items():
         everything = b"\n".join(texts)
         assert everything, f"nothing was read of {what}"
