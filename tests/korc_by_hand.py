@@ -199,7 +199,7 @@ class KorcByHand:
                 return {**said, **await self._joined(live)}
             case "Service":
                 return {"name": _wanted(live), "type": "t", "enabled": True}
-            case "Domain" | "Role":
+            case "Domain" | "Role" | "ApplicationCredential":
                 return {"name": _wanted(live)}
             case _:
                 return {"name": _wanted(live), "domainID": "default", "enabled": True}

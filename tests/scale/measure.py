@@ -106,10 +106,10 @@ async def _change(site: Site, one: str, other: str, new: str) -> dict[str, Calla
 
 
 async def _new_orders(site: Site, size: int, rounds: int) -> AsyncIterator[Figure]:
-    """Each round places two sets, one order at a time, and ends when the product is quiet."""
+    """Each round places one set, one order at a time, and ends when the product is quiet."""
     costs = []
     for number in range(rounds):
-        orders = [(kind, f"n{size}r{number}{each}") for each in "ab" for kind in specs("")]
+        orders = [(kind, f"n{size}r{number}") for kind in specs("")]
         mark, began = site.mark(), time.monotonic()
         async with Usage(site.stack, _PARTS) as usage:
             for kind, stem in orders:

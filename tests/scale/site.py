@@ -55,8 +55,12 @@ def specs(stem: str) -> dict[str, tuple[str, Object]]:
         "catalog": {"serviceType": stem, "endpoints": endpoints},
         "account": {"project": {"name": f"{stem}-service", "create": True}, "roles": ["reader", "member"]},
     }
+    member = {"userRef": {"name": f"{stem}-user"}, "projectRef": {"name": f"{stem}-project"}}
     return {
         "KeystoneProject": (f"{stem}-project", {}),
+        "KeystoneUser": (f"{stem}-user", {}),
+        "KeystoneRoleAssignment": (f"{stem}-role", {**member, "role": "member"}),
+        "KeystoneApplicationCredential": (f"{stem}-login", member),
         "KeystoneService": (f"{stem}-service", registration),
         "MariaDBDatabase": (f"{stem}-db", {}),
     }
@@ -196,7 +200,7 @@ class Site:
 
 
 def _assignments(*namespaces: str) -> Object:
-    return {"namespaceAssignments": [{"namespace": each} for each in namespaces]}
+    return {"namespaceAssignments": [{"namespace": each, "allowedRoles": ["member"]} for each in namespaces]}
 
 
 @asynccontextmanager

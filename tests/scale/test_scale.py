@@ -7,7 +7,12 @@ import pytest
 from tests.e2e.fixtures import instance
 from tests.scale.measure import measure
 from tests.scale.report import Figure, report
-from tests.scale.site import installed
+from tests.scale.site import installed, specs
+from workflows.registry import REGISTRY
+
+
+def test_a_set_has_an_order_of_every_kind() -> None:
+    assert specs("any").keys() == REGISTRY.resources.keys()
 
 
 def test_growth_is_fitted() -> None:
