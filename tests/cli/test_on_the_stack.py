@@ -103,7 +103,7 @@ async def test_a_list_has_a_line_for_each_order_wherever_it_is(scene: Scene) -> 
     assert "ProjectCollision" in refused
     assert (await scene.refused.reads("ProjectCollision"))["message"] in refused, "cut though it is not a terminal"
     assert "openstack/no-such-plane" in said.line(place_of(scene.lost), "ControlPlaneNotFound")
-    assert "ReferencedByApplicationCredentials" in said.line(place_of(scene.held))
+    assert "ReferencedByApplicationCredentials" in said.line(place_of(scene.held), "KeystoneProject  ")
     assert "MariaDBDatabase" in said.line(f"team-a/{scene.database}")
     assert "KeystoneService" in said.line(f"team-b/{scene.service.name}", "True")
     for columns in (80, 160):

@@ -97,6 +97,12 @@ def test_a_list_fits_its_width_and_lets_no_text_out_of_its_cell(width: int, caps
     assert out.getvalue().count("long") == (60 if width == 100_000 else out.getvalue().count("long"))
 
 
+def test_a_narrow_list_shortens_the_kind_before_the_name() -> None:
+    out = io.StringIO()
+    show.orders(Console(file=out, width=48), orders.Listed(orders=(order(),)))
+    assert out.getvalue().splitlines()[1].split()[:2] == ["ksproj", "team-a/reporting"]
+
+
 def test_children_speak_in_their_controllers_words() -> None:
     meta = {"name": "x", "namespace": "openstack", "generation": 2, "uid": "u"}
 

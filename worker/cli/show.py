@@ -13,6 +13,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from worker.cli.arguments import SHORT_NAMES
 from worker.cli.errors import complain, plain
 from worker.cli.orders import TARGETS, Listed, Order, age
 
@@ -69,10 +70,13 @@ def cells(order: Order) -> tuple[str, ...]:
 
 
 def orders(out: Console, found: Listed) -> None:
-    """Prints one line per order. A narrow terminal omits plane and message, with a note, and then shortens names."""
+    """Prints one line per order. A narrow terminal omits plane and message, then shortens kinds, then names."""
     rows = [cells(order) for order in found.orders]
     *widths, message = (max(map(len, column)) for column in zip(TITLES, *rows, strict=True))
     wide = sum(width + 2 for width in widths) + min(message, _SHORTEST_MESSAGE) <= out.width
+    if sum(width + 2 for width in widths[:-1]) - 2 > out.width:
+        short = {kind: word for word, kind in SHORT_NAMES.items()}
+        rows = [(short.get(kind, kind), *rest) for kind, *rest in rows]
     table = grid(*TITLES[:-1], last=TITLES[-1]) if wide else grid(*TITLES[:-2])
     table.expand = wide and out.width < _UNCUT
     for column in table.columns:
