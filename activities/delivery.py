@@ -5,7 +5,7 @@ from __future__ import annotations
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
 
-from activities import declared, passwords
+from activities import declared, passwords, reads
 from activities.cluster import Object
 from activities.context import StepContext
 from workflows.api.kinds import SECRET, SECRET_STORE, STORE_KINDS
@@ -53,7 +53,7 @@ async def store_fault(ctx: StepContext, namespace: str) -> str:
     if kind is None:
         return f"ControlPlane {ctx.plane.key} names a store of kind {ref['kind']!r}, which does not exist."
     named = f"{kind.kind} {namespace}/{ref['name']}" if kind is SECRET_STORE else f"{kind.kind} {ref['name']}"
-    raw = await ctx.management.get(kind, namespace if kind is SECRET_STORE else None, ref["name"])
+    raw = await reads.since_scheduled(ctx.management, kind, namespace if kind is SECRET_STORE else None, ref["name"])
     if raw is None:
         return f"{named} does not exist."
     store = KorcObject.model_validate(raw)

@@ -10,6 +10,7 @@ import asyncio
 import time
 from collections.abc import Callable
 
+from activities import reads
 from activities.cluster import Cluster, Object
 from activities.errors import Moved, StepExpired
 from workflows.api.controlplane import PAUSED, ControlPlane
@@ -24,6 +25,7 @@ class WriteGuard:
 
     The first call reads order and plane again. It requires the same uid and deletion state, no pause, and the plane's
     consent. After a pause or a withdrawal of consent, writes therefore stop within `STEP_DEADLINE` plus one request.
+    That holds for any read that was sent after `begun`, so concurrent steps share these reads.
 
     gone     the order must still be absent, because a re-created order would own the children
     begun    `time.monotonic()` at the step's start; like Temporal's timeout, the deadline counts from there
@@ -58,6 +60,7 @@ class WriteGuard:
         self._planes = planes
         self._plane = plane
         self._consent = consent
+        self._begun = begun
         self._until = begun + STEP_DEADLINE.total_seconds()
 
     @property
@@ -69,7 +72,8 @@ class WriteGuard:
         """Raises `Moved` if the step is obsolete, and `StepExpired` after the deadline."""
         if not self._verified:
             order, plane = await asyncio.gather(
-                self._home.get(self._kind, self._ref.namespace, self._ref.name), self._read_plane()
+                reads.after(self._begun, self._home, self._kind, self._ref.namespace, self._ref.name),
+                self._read_plane(),
             )
             self._compare(order["metadata"] if order else {})
             if _paused(order) or _paused(plane):
@@ -96,7 +100,9 @@ class WriteGuard:
 
     async def _read_plane(self) -> Object | None:
         namespace, _, name = self._plane.partition("/")
-        return await self._planes.get(CONTROL_PLANE, namespace, name) if self._planes and name else None
+        if self._planes is None or not name:
+            return None
+        return await reads.after(self._begun, self._planes, CONTROL_PLANE, namespace, name)
 
 
 def _paused(found: Object | None) -> bool:

@@ -254,5 +254,7 @@ async def _delivered(ctx: RegistrationContext, projection: Projection, source: O
         expires=ctx.status.password_expires_at,
         rotates=ctx.status.next_password_rotation,
     )
-    await projection.get(*ctx.delivery_objects(), source, delivery.consumer(reg.order))
+    await projection.get(delivery.consumer(reg.order))
+    first = ctx.new and not projection.seen.children
+    await (projection.presume_absent if first else projection.get)(*ctx.delivery_objects(), source)
     return lambda seen: decide_publish(reg, generation, content, seen)

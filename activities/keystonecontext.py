@@ -23,6 +23,9 @@ from workflows.reconcile.verdict import Decision
 _CLAIMED = {"catalog": ("Service",), "account": ("User", "Project")}
 """The kinds that each block claims identities of."""
 
+_DEPENDENTS = ("Endpoint", "Role", "RoleAssignment")
+"""The kinds that are created only after a block's other children."""
+
 _RIVALS = {"catalog": ("Service",), "account": ("User", "Domain")}
 """The kinds that an adopting block lists for all owners, so that it never adopts another child's resource."""
 
@@ -96,9 +99,13 @@ class RegistrationContext(StepContext):
         probes  by the name of their child; a probe matters until K-ORC reports the child's id
         """
         believed = self.believes(block)
-        if self.new or believed:
+        if believed:
             await projection.get(*wanted)
-            if self.new and not projection.seen.children:
+        elif self.new:
+            await projection.get(*(body for body in wanted if body["kind"] not in _DEPENDENTS))
+            if not projection.seen.children:
+                await projection.presume_absent(*(body for body in wanted if body["kind"] in _DEPENDENTS))
+            if not projection.seen.children:
                 await self._read_rivals(projection, block)
                 return Block(block)
         if not believed:

@@ -12,6 +12,7 @@ from datetime import timedelta
 from temporalio import activity
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
+from activities import reads
 from activities.cluster import Cluster, Object
 from activities.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.errors import ClusterError, Conflict, NotServed, OpenBaoError, another_attempt, at_boundary
@@ -251,7 +252,7 @@ class Orders:
 
     async def _plane(self, order: OrderSeen) -> ControlPlane | None:
         namespace, _, name = order.plane_key.partition("/")
-        raw = await self._clusters.management.get(CONTROL_PLANE, namespace, name) if name else None
+        raw = await reads.since_scheduled(self._clusters.management, CONTROL_PLANE, namespace, name) if name else None
         return ControlPlane.model_validate(raw).lean() if raw else None
 
 

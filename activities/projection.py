@@ -3,6 +3,8 @@
 A step loads children into a `Projection` and calls `drive` with its kind's pure decision function. `drive` performs the
 requested writes, waits briefly for the controllers' events, and decides again. `workflows.reconcile` interprets the
 children.
+
+Events come from the watches that all steps share. Each subscription starts at the version of a list or of a write.
 """
 
 from __future__ import annotations
@@ -11,20 +13,20 @@ import asyncio
 import logging
 import time
 from base64 import b64decode
-from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from datetime import UTC, datetime
-from itertools import groupby
-from typing import Any, Protocol, Self, TypeVar
+from itertools import groupby, starmap
+from typing import Any, NamedTuple, Protocol, Self, TypeVar
 
 from temporalio.exceptions import ApplicationError
 
 from activities import claims, slots
-from activities.cluster import INITIAL_EVENTS_END, Cluster, Object
+from activities.cluster import Cluster, Object
 from activities.errors import ChangedBack, ClusterError, Conflict, NotServed, doing
 from activities.guard import WriteGuard
 from activities.watches import Event
-from workflows.api.kinds import KINDS, Kind
+from workflows.api.kinds import KINDS, SECRET, Kind
 from workflows.api.korc import GROUP, KorcObject
 from workflows.reconcile.child import Body, Seen, fingerprint, key, the, undeclared
 from workflows.reconcile.concurrency import side_by_side
@@ -47,6 +49,21 @@ _MOST_WRITES = 12
 _MOST_ALIKE = 3
 """Maximum consecutive rounds with identical writes. More mean that the writes are being reverted."""
 
+_NO_VERSION = "1"
+"""No object has this version. An apply that requires it creates a missing object and conflicts with an existing one."""
+
+
+class _Place(NamedTuple):
+    """The scope of one watch."""
+
+    cluster: Cluster
+    kind: str
+    namespace: str
+
+
+class _PresumedWrongly(Exception):
+    """The creation of an object that was presumed absent has been refused."""
+
 
 class Decided(Protocol):
     """The part of a decision that `Projection.drive` acts on."""
@@ -62,7 +79,7 @@ D = TypeVar("D", bound=Decided)
 
 
 class Projection:
-    """One step's view of an order's children. Leaving the context ends its watches.
+    """One step's view of an order's children. Leaving the context ends its subscriptions.
 
     marks      identify the order's children
     guard      the write guard; without it the projection is read-only
@@ -105,10 +122,15 @@ class Projection:
         self._children: dict[str, KorcObject] = {}
         self._claims: dict[str, str] = {}
         self._unserved: set[str] = set()
-        self._places: set[tuple[str, str]] = set()
-        self._since: dict[tuple[str, str], str] = {}
-        self._streams: dict[asyncio.Task[None], tuple[str, str]] = {}
-        self._subscriptions: dict[tuple[str, str], Callable[[], None]] = {}
+        self._places: set[_Place] = set()
+        self._since: dict[_Place, str] = {}
+        self._presumed: dict[str, Body] = {}
+        self._followed: set[str] = set()
+        self._deleted: set[str] = set()
+        self._secrets: set[tuple[str, str]] = set()
+        self._secrets_since: dict[tuple[str, str], str] = {}
+        self._changed_secrets: set[tuple[str, str]] = set()
+        self._subscriptions: dict[_Place | tuple[str, str], Callable[[], None]] = {}
         self._moved = asyncio.Event()
 
     async def __aenter__(self) -> Self:
@@ -117,9 +139,6 @@ class Projection:
     async def __aexit__(self, *_: object) -> None:
         for leave in self._subscriptions.values():
             leave()
-        for stream in self._streams:
-            stream.cancel()
-        await asyncio.gather(*self._streams, return_exceptions=True)
 
     @property
     def seen(self) -> Seen:
@@ -140,6 +159,21 @@ class Projection:
             *(self._get(body["kind"], body["metadata"]["namespace"], body["metadata"]["name"]) for body in bodies)
         )
 
+    async def presume_absent(self, *bodies: Body) -> None:
+        """Replaces `get` for children that are unlikely to exist and that the step is about to create.
+
+        Their creation fails if they exist. All of them are read then, and so are those that the step has not created
+        when it ends. Use `get` for an object whose absence permits a write to another object.
+        """
+        if self._guard is None:
+            await self.get(*bodies)
+            return
+        for body in bodies:
+            name = key(body["kind"], body["metadata"]["namespace"], body["metadata"]["name"])
+            if name not in self._children:
+                self._presumed[name] = body
+                self._absent.add(name)
+
     async def list(
         self, namespace: str, kinds: Iterable[str], *, any_owner: bool = False, contents: bool = False
     ) -> None:
@@ -148,7 +182,7 @@ class Projection:
         any_owner  also read objects without these labels
         contents   read the data of Secrets, not only their metadata
         """
-        await asyncio.gather(*(self._list(kind, namespace, any_owner, contents) for kind in kinds))
+        await asyncio.gather(*(self._list(kind, namespace, any_owner=any_owner, contents=contents) for kind in kinds))
 
     async def held(self, namespace: str, names: Collection[str]) -> frozenset[str]:
         """The claims among `names` that the order holds."""
@@ -165,20 +199,15 @@ class Projection:
         if self._guard is None or (name and kind == "Secret"):  # a watch returns no data of Secrets
             await (self._get(kind, namespace, name) if name else self.list(namespace, (kind,)))
             return
-        ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._watch(kind, namespace, self._stream(kind, namespace, ready, name))
-        await ready
+        await self._list(kind, namespace, name)
+        self._followed.add(key(kind, namespace, name))
+        self._subscribe(self._place(kind, namespace, name))
         if name and key(kind, namespace, name) not in self._children:
             self._absent.add(key(kind, namespace, name))
 
     def follow_secret(self, namespace: str, name: str) -> None:
         """In a step that writes, reads a Secret again whenever it changes. It need not carry the order's labels."""
-        place = ("Secret", f"{namespace}/{name}")
-        if self._guard is not None and place not in self._streams.values():
-            self._watch(*place, self._stream("Secret", namespace, name=name, contents=True))
-
-    def _watch(self, kind: str, namespace: str, stream: Coroutine[Any, Any, None]) -> None:
-        self._streams[asyncio.create_task(stream)] = kind, namespace
+        self._secrets.add((namespace, name))
 
     async def _preview(self, decide: Callable[[Seen], D]) -> D:
         """Decides without writing. Claims are read instead of taken, so that a collision is still reported."""
@@ -192,6 +221,23 @@ class Projection:
         """Decides and writes until no write is due, waiting briefly for the effect of each round."""
         if self._guard is None:
             return await self._preview(decide)
+        try:
+            decision = await self._drive(decide)
+        except _PresumedWrongly:
+            await self._read_presumed()
+        else:
+            if not await self._read_presumed():
+                return decision
+        return await self._drive(decide)
+
+    async def _read_presumed(self) -> bool:
+        """Reads the objects that are still presumed absent. True if one exists, or if its kind is not served."""
+        presumed, self._presumed = self._presumed, {}
+        self._absent -= presumed.keys()
+        await self.get(*presumed.values())
+        return not presumed.keys() <= self._absent
+
+    async def _drive(self, decide: Callable[[Seen], D]) -> D:
         until, rounds, alike, waited = 0.0, 0, 0, False
         done: tuple[Write, ...] = ()
         decision = decide(self.seen)
@@ -313,9 +359,16 @@ class Projection:
 
     async def _apply(self, kind: Kind, write: Write, live: KorcObject | None) -> None:
         body = self._fill(write.body)
-        if live is not None and write.exact:
-            body = {**body, "metadata": {**body["metadata"], "resourceVersion": live.metadata.resource_version}}
-        made = await apply_onto(self._at(write.kind, write.name), kind, body, live.metadata.uid if live else None)
+        presumed = key(write.kind, write.namespace, write.name) in self._presumed
+        if presumed or (live is not None and write.exact):
+            version = live.metadata.resource_version if live else _NO_VERSION
+            body = {**body, "metadata": {**body["metadata"], "resourceVersion": version}}
+        try:
+            made = await apply_onto(self._at(write.kind, write.name), kind, body, live.metadata.uid if live else None)
+        except ClusterError as error:
+            if presumed and (isinstance(error, Conflict | NotServed) or not error.passing):
+                raise _PresumedWrongly from None
+            raise
         self._written(write.kind, made)
         if live is None:
             self.created.add(key(write.kind, write.namespace, write.name))
@@ -338,6 +391,7 @@ class Projection:
         version = "" if settled and not exact else meta.resource_version
         left = await self._at(kind.kind, meta.name).delete(kind, meta.namespace, meta.name, meta.uid, version)
         if left is None:
+            self._deleted.add(meta.uid)
             self._children.pop(key(kind.kind, meta.namespace, meta.name), None)
         else:
             self._written(kind.kind, left)
@@ -404,6 +458,9 @@ class Projection:
     def _at(self, kind: str, name: str = "") -> Cluster:
         return self._elsewhere.get(f"{kind}/{name}") or self._elsewhere.get(kind, self._cluster)
 
+    def _place(self, kind: str, namespace: str, name: str) -> _Place:
+        return _Place(self._at(kind, name), kind, namespace)
+
     def _write_guard(self) -> WriteGuard:
         if self._guard is None:
             raise ValueError("only a step that has a write guard writes")
@@ -412,6 +469,8 @@ class Projection:
     # -- reads --------------------------------------------------------------------------------------------------
 
     async def _get(self, kind: str, namespace: str, name: str) -> None:
+        if kind == "Secret":
+            self._secrets_since[namespace, name] = self._at(kind, name).watches.position(SECRET, namespace)
         with self._unless_unserved(kind):
             raw = await self._at(kind, name).get(self._resources[kind], namespace, name)
             if raw is None:
@@ -420,11 +479,18 @@ class Projection:
             else:
                 self._record(kind, raw)
 
-    async def _list(self, kind: str, namespace: str, any_owner: bool, contents: bool) -> None:
-        labels, partial = None if any_owner else self._marks.labels, kind == "Secret" and not contents
+    async def _list(
+        self, kind: str, namespace: str, name: str = "", *, any_owner: bool = False, contents: bool = False
+    ) -> None:
+        """Unlike a get, a list of one name returns a version that is recent enough to start a watch."""
+        labels, partial = None if any_owner or name else self._marks.labels, kind == "Secret" and not contents
         with self._unless_unserved(kind):
-            found = await self._at(kind).list(self._resources[kind], namespace, labels=labels, metadata_only=partial)
-            self._since.setdefault((kind, namespace), found["metadata"]["resourceVersion"])
+            found = await self._at(kind, name).list(
+                self._resources[kind], namespace, labels=labels, name=name or None, metadata_only=partial
+            )
+            self._start_at(self._place(kind, namespace, name), found["metadata"]["resourceVersion"])
+            if not found["items"] and self._children.pop(key(kind, namespace, name), None) is not None:
+                self._moved.set()
             for item in found["items"]:
                 self._record(kind, item, partial=partial)
 
@@ -440,112 +506,102 @@ class Projection:
             _log.debug("unserved kind treated as empty: %s", error, extra={"order": self._ref.workflow_id})
 
     def _written(self, kind: str, raw: Object) -> None:
-        """Records a write's response. A later subscription starts at the first version recorded for the kind."""
+        """Records a write's response."""
         meta = raw["metadata"]
-        self._since.setdefault((kind, meta["namespace"]), meta["resourceVersion"])
+        self._start_at(self._place(kind, meta["namespace"], meta["name"]), meta["resourceVersion"])
         self._record(kind, raw)
 
+    def _start_at(self, place: _Place, version: str) -> None:
+        """Makes a later subscription start at this version or before it."""
+        self._since[place] = min(self._since.get(place, version), version, key=int)
+
     def _record(self, kind: str, raw: Object, *, partial: bool = False) -> None:
-        """Records an object, unless this version or a newer one is already recorded."""
-        child = child_of(raw).model_copy(update={"partial": partial})
-        name = key(kind, child.metadata.namespace, child.metadata.name)
+        """Records an object, unless it has been deleted, or this version or a newer one is already recorded."""
+        meta = raw["metadata"]
+        name = key(kind, meta.get("namespace", ""), meta["name"])
         known = self._children.get(name)
-        same = known is not None and known.metadata.uid == child.metadata.uid
-        if known is not None and same and not _newer(child, known) and not (known.partial and not partial):
+        completes = known is not None and known.partial and not partial
+        if meta.get("uid") in self._deleted or not (completes or _newer(meta, known)):
             return
+        child = child_of(raw).model_copy(update={"partial": True}) if partial else child_of(raw)
+        self._presumed.pop(name, None)
         self._children[name] = child
         if self._marks.own(child.metadata):
-            self._places.add((kind, child.metadata.namespace))
+            self._places.add(self._place(kind, child.metadata.namespace, child.metadata.name))
         self._moved.set()
 
     async def _change(self, until: float) -> bool:
         """Waits for an event of any observed kind. False on a timeout, or if `slots` does not allow the wait."""
         if until <= time.monotonic():
             return False
-        places = {place for place in self._places if place[0] != "Secret"}
-        for where in places - set(self._streams.values()) - self._subscriptions.keys():
-            if where in self._since:
-                self._subscribe(*where)
-            else:
-                self._watch(*where, self._stream(*where))
-        return await slots.wait_for(self._controller, self._moved, until - time.monotonic())
+        await self._optional(self._subscribe_to_all(), until)
+        if not await slots.wait_for(self._controller, self._moved, until - time.monotonic()):
+            return False
+        while self._changed_secrets:
+            await self._optional(self._get("Secret", *self._changed_secrets.pop()), self._lingering())
+        return True
+
+    async def _optional(self, read: Awaitable[None], until: float) -> None:
+        """Awaits a read that only serves a wait. If it fails, a later reconciliation continues."""
+        try:
+            async with asyncio.timeout(until - time.monotonic()):
+                await read
+        except (ClusterError, TimeoutError) as error:
+            _log.debug("a read during a wait failed: %s", error, extra={"order": self._ref.workflow_id})
 
     @property
     def _controller(self) -> str:
         """The backend that the step waits for. K-ORC counts once per plane, because each has its own Keystone."""
-        planes = [namespace for kind, namespace in self._places if self._resources[kind].group == GROUP]
+        planes = [namespace for _, kind, namespace in self._places if self._resources[kind].group == GROUP]
         return f"K-ORC in {min(planes)}" if planes else f"controllers of {self._ref.kind}"
 
-    def _subscribe(self, kind: str, namespace: str) -> None:
-        """Subscribes to a shared watch for the order's objects of one kind, from the first recorded version."""
+    async def _subscribe_to_all(self) -> None:
+        places = [each for each in self._places if each.kind != "Secret" and each not in self._subscriptions]
+        secrets = [each for each in self._secrets if each not in self._subscriptions]
+        await side_by_side(*map(self._subscribe_to_children, places), *starmap(self._subscribe_to_secret, secrets))
+
+    async def _subscribe_to_children(self, place: _Place) -> None:
+        if place not in self._since:
+            start = key(place.kind, place.namespace, "")
+            names = [each.removeprefix(start) for each in self._children if each.startswith(start)]
+            await side_by_side(*(self._list(place.kind, place.namespace, name) for name in names))
+        self._subscribe(place)
+
+    def _subscribe(self, place: _Place) -> None:
+        """Subscribes to the order's objects of one kind, from the earliest recorded version."""
+        cluster, kind, namespace = place
 
         def on_event(event: Event) -> None:
             raw, meta = event["object"], event["object"]["metadata"]
-            known = self._children.get(key(kind, namespace, meta["name"]))
-            mine = self._marks.labels.items() <= (meta.get("labels") or {}).items()
-            if mine or (known is not None and self._marks.own(known.metadata)):
+            name = key(kind, namespace, meta["name"])
+            known = self._children.get(name)
+            mine = name in self._followed or self._marks.labels.items() <= (meta.get("labels") or {}).items()
+            mine = mine or (known is not None and self._marks.own(known.metadata))
+            if mine and self._at(kind, meta["name"]) is cluster:
                 if event["type"] == "DELETED":
                     self._forget(kind, raw)
                 else:
-                    self._record(kind, raw)
+                    self._record(kind, raw, partial=kind == "Secret")
 
-        since = self._since[kind, namespace]
-        self._subscriptions[kind, namespace] = self._at(kind).watches.subscribe(
-            self._resources[kind], namespace, since, on_event
-        )
+        if (since := self._since.get(place)) and place not in self._subscriptions:
+            self._subscriptions[place] = cluster.watches.subscribe(self._resources[kind], namespace, since, on_event)
 
-    async def _stream(
-        self,
-        kind: str,
-        namespace: str,
-        ready: asyncio.Future[None] | None = None,
-        name: str = "",
-        *,
-        contents: bool = False,
-    ) -> None:
-        """Runs a dedicated watch on the order's objects of one kind: the existing ones first, then changes.
+    async def _subscribe_to_secret(self, namespace: str, name: str) -> None:
+        """Marks the Secret for another read after each change, because events have only its metadata."""
 
-        ready     completes after the existing objects, or receives an earlier error; later errors only end the watch
-        name      watch the object of this name instead, regardless of its labels
-        contents  get the object after each event, because a watch on Secrets delivers only metadata
-        """
-        partial = kind == "Secret"
-        options: dict[str, Any] = {"name": name} if name else {"labels": self._marks.labels}
-        options |= {"seconds": max(1, round(self._write_guard().left) + 1), "metadata_only": partial}
-        cluster, of = self._at(kind, name), self._resources[kind]
-        events = (
-            cluster.list_and_watch(of, namespace, **options) if ready else cluster.watch(of, namespace, "", **options)
-        )
-        try:
-            with self._unless_unserved(kind):
-                async for event in events:
-                    raw = event["object"]
-                    match event["type"]:
-                        case "BOOKMARK":
-                            ends = INITIAL_EVENTS_END in raw["metadata"].get("annotations", {})
-                            if ready and not ready.done() and ends:
-                                ready.set_result(None)
-                        case "DELETED":
-                            self._forget(kind, raw)
-                        case _ if not contents:
-                            self._record(kind, raw, partial=partial)
-                        case _ if self._has_changed(kind, raw["metadata"]):
-                            await self._get(kind, namespace, name)
-            if ready and not ready.done() and kind in self._unserved:
-                ready.set_result(None)
-        except Exception as error:
-            if ready and not ready.done():
-                ready.set_exception(error)
-            else:
-                _log.debug("stopped following %s: %s", kind, error)
-        finally:
-            if ready and not ready.done():
-                ended = f"following {kind} {namespace}"
-                ready.set_exception(ClusterError(ended, 0, "Ended", "the watch ended before it said what is there"))
+        def on_event(event: Event) -> None:
+            meta = event["object"]["metadata"]
+            if meta["name"] == name and _newer(meta, self._children.get(key("Secret", namespace, name))):
+                self._changed_secrets.add((namespace, name))
+                self._moved.set()
 
-    def _has_changed(self, kind: str, meta: Object) -> bool:
-        known = self._children.get(key(kind, meta["namespace"], meta["name"]))
-        return known is None or known.metadata.resource_version != meta["resourceVersion"]
+        cluster, since = self._at("Secret", name), self._secrets_since.get((namespace, name))
+        if not since:
+            found = await cluster.list(SECRET, namespace, name=name, metadata_only=True)
+            since = found["metadata"]["resourceVersion"]
+            for item in found["items"]:
+                on_event({"object": item})
+        self._subscriptions[namespace, name] = cluster.watches.subscribe(SECRET, namespace, since, on_event)
 
     def _forget(self, kind: str, raw: Object) -> None:
         name = key(kind, raw["metadata"]["namespace"], raw["metadata"]["name"])
@@ -570,9 +626,6 @@ async def apply_onto(cluster: Cluster, kind: Kind, body: Object, uid: str | None
     return await cluster.apply(kind, body, force=uid is not None)
 
 
-def _newer(one: KorcObject, other: KorcObject) -> bool:
-    """Compares two resource versions of one object numerically, which Kubernetes now permits."""
-    versions = one.metadata.resource_version, other.metadata.resource_version
-    with suppress(ValueError):
-        return int(versions[0]) > int(versions[1])
-    return versions[0] != versions[1]
+def _newer(meta: Object, known: KorcObject | None) -> bool:
+    """Compares resource versions numerically, which Kubernetes permits within one kind."""
+    return known is None or int(meta["resourceVersion"]) > int(known.metadata.resource_version)

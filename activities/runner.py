@@ -13,7 +13,7 @@ from typing import Any
 
 from temporalio import activity
 
-from activities import declared, removal
+from activities import declared, removal, slots
 from activities.clusters import Clusters
 from activities.context import Functions, StepContext
 from activities.errors import at_boundary
@@ -107,6 +107,7 @@ class StepRunner:
         `examine` has just made it.
         """
         begun = time.monotonic()
+        slots.writing()
         ctx = await self._context(inputs)
         if inputs.order.paused:
             return ctx

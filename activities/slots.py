@@ -7,6 +7,8 @@ too. One quick response ends that state.
 Waiting for a controller, such as K-ORC, only saves a reconciliation. It is unlimited until several waits in a row have
 timed out. After that, activities beyond the limit return without waiting.
 
+`activities.window` limits the steps whose backends do respond.
+
 The limits apply inside activities only. The watcher and the command line share the clients and have no slots.
 """
 
@@ -15,14 +17,32 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
-from typing import Any
-
-from temporalio.worker import ActivityInboundInterceptor, ExecuteActivityInput, Interceptor
+from dataclasses import dataclass, field
 
 SLOW_SECONDS = 2.0
+
+
+@dataclass(eq=False)
+class Running:
+    """A running activity.
+
+    writes      it has a write guard
+    last_event  when it last received an event from a controller
+    peers       the most steps that counted at once during its run
+    stalled_by  for each backend that it has used, a test for whether that backend stalls it now
+    """
+
+    writes: bool = False
+    last_event: float = 0.0
+    peers: int = 1
+    stalled_by: set[Callable[[Running], bool]] = field(default_factory=set)
+
+    @property
+    def counts(self) -> bool:
+        return self.writes and not any(stalls(self) for stalls in self.stalled_by)
 
 
 class _Backend:
@@ -32,20 +52,29 @@ class _Backend:
         self.limit = limit
         self.users = Counter[object]()
         self.slow_in_a_row = 0
+        self.silent_since = 0.0
         self.released = asyncio.Event()
 
     @property
     def slow(self) -> bool:
         return self.slow_in_a_row >= self.limit
 
+    def stalls(self, user: object) -> bool:
+        """True if the activity waits for this backend, and the backend currently responds to no activity."""
+        return user in self.users and (self.slow or time.monotonic() - self.silent_since > SLOW_SECONDS)
+
     def has_room(self, user: object) -> bool:
         return user in self.users or len(self.users) < self.limit
 
     @contextmanager
-    def used_by(self, user: object) -> Iterator[None]:
+    def used_by(self, user: Running) -> Iterator[None]:
+        if not self.users:
+            self.silent_since = time.monotonic()
         self.users[user] += 1
+        user.stalled_by.add(self.stalls)
         try:
             yield
+            self.silent_since = time.monotonic()
         finally:
             self.users -= Counter([user])
             self.released.set()
@@ -55,32 +84,31 @@ class _Backend:
         self.slow_in_a_row = self.slow_in_a_row + 1 if slow else 0
 
 
-_activity: ContextVar[tuple[defaultdict[str, _Backend], object]] = ContextVar("activity")
+_activity: ContextVar[tuple[defaultdict[str, _Backend], Running]] = ContextVar("activity")
 
 
-class BackendLimits(Interceptor):
-    """Applies the limits to the activities of a worker with this many slots."""
+class Backends:
+    """The backends of a worker with this many slots."""
 
     def __init__(self, slots: int) -> None:
         self._backends = defaultdict[str, _Backend](lambda: _Backend(max(1, slots // 4)))
 
-    def intercept_activity(self, next: ActivityInboundInterceptor) -> ActivityInboundInterceptor:
-        return _Limited(next, self._backends)
+    def enter(self) -> Running:
+        """Applies the limits to the current task, which runs one activity."""
+        running = Running()
+        _activity.set((self._backends, running))
+        return running
 
 
-class _Limited(ActivityInboundInterceptor):
-    def __init__(self, inner: ActivityInboundInterceptor, backends: defaultdict[str, _Backend]) -> None:
-        super().__init__(inner)
-        self._backends = backends
-
-    async def execute_activity(self, input: ExecuteActivityInput) -> Any:
-        _activity.set((self._backends, object()))  # each activity runs in its own task
-        return await super().execute_activity(input)
+def writing() -> None:
+    """Marks the current activity as a step that may give work to a controller."""
+    if current := _activity.get(None):
+        current[1].writes = True
 
 
-def _lookup(name: str) -> tuple[_Backend, object]:
+def _lookup(name: str) -> tuple[_Backend, Running]:
     current = _activity.get(None)
-    return (current[0][name], current[1]) if current and name else (_Backend(1), None)
+    return (current[0][name], current[1]) if current and name else (_Backend(1), Running())
 
 
 @asynccontextmanager
@@ -115,6 +143,7 @@ async def wait_for(controller: str, event: asyncio.Event, seconds: float) -> boo
     except TimeoutError:
         backend.record(slow=True)
         return False
+    user.last_event = time.monotonic()
     return True
 
 

@@ -1,6 +1,7 @@
 """Watches shared by all steps that wait for the same kind in the same namespace.
 
 A watch needs its own connection. Opening it costs as much as three requests, while a step waits a second or less.
+It starts at a version, so the API server sends only changes, however many objects exist. Secrets arrive as metadata.
 """
 
 from __future__ import annotations
@@ -9,23 +10,23 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import AsyncGenerator, Callable
+from contextlib import suppress
 from contextvars import Context
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from activities.errors import ClusterError
-
-if TYPE_CHECKING:
-    from workflows.api.kinds import Kind
+from workflows.api.kinds import SECRET, Kind
 
 Event = dict[str, Any]
 """A watch event: `{type, object}`."""
 
-KEPT_SECONDS = 5.0
+KEPT_SECONDS = 30.0
 """How long an unused watch stays open for the next subscriber."""
 
+_MOST_UNUSED = 64
 _LASTS_SECONDS = 600
 _SILENT_SECONDS = 5.0
-"""A watch is reopened after this much silence, because its connection may be dead and steps wait little longer."""
+"""A watch in use is reopened after this much silence. Its connection may be dead, and steps wait little longer."""
 _PAUSE_SECONDS = 0.2
 _REMEMBERED = 128
 
@@ -36,7 +37,7 @@ class Watch(Protocol):
     """The signature of `Cluster.watch`."""
 
     def __call__(
-        self, kind: Kind, namespace: str | None, resource_version: str, *, seconds: int, silence: float
+        self, kind: Kind, namespace: str | None, resource_version: str, *, seconds: int, metadata_only: bool
     ) -> AsyncGenerator[Event]: ...
 
 
@@ -60,11 +61,15 @@ class Watches:
         shared.add(version, listener)
 
         def leave() -> None:
-            shared.listeners.pop(listener, None)
-            if not shared.listeners:
-                asyncio.get_running_loop().call_later(KEPT_SECONDS, self._close_if_unused, shared)
+            shared.remove(listener)
+            for each in [each for each in self._open if not each.listeners][:-_MOST_UNUSED]:
+                self._open.pop(each).cancel()
 
         return leave
+
+    def position(self, kind: Kind, namespace: str) -> str:
+        """A past version from which a subscription needs no request. Empty if no watch is open."""
+        return next((str(each.at) for each in self._open if each.place == (kind, namespace)), "")
 
     async def close(self) -> None:
         for task in self._open.values():
@@ -72,47 +77,71 @@ class Watches:
         await asyncio.gather(*self._open.values(), return_exceptions=True)
 
     async def _follow(self, shared: _Shared) -> None:
-        """Resumes an ended watch at its last version, or with all existing objects if that version is too old."""
-        at, version = shared.since, str(shared.since)
+        """Resumes a watch in use at its last version, or with all existing objects if that version is too old."""
+        version = str(shared.since)
         try:
             while True:
                 try:
-                    events = self._watch(*shared.place, version, seconds=_LASTS_SECONDS, silence=_SILENT_SECONDS)
-                    async for event in events:
-                        at = max(at, int(event["object"]["metadata"]["resourceVersion"]))
-                        if event["type"] != "BOOKMARK":
-                            shared.publish(event)
-                    version = str(at)
+                    with suppress(TimeoutError):
+                        await shared.receive(self._watch, version)
+                    version = str(shared.at)
                 except ClusterError as error:
-                    _log.debug("restarting a shared watch: %s", error)
-                    version = "" if error.status == 410 else str(at)
+                    _log.debug("a shared watch failed: %s", error)
+                    version = "" if error.status == 410 else str(shared.at)
+                if not shared.listeners:
+                    return
                 await asyncio.sleep(_PAUSE_SECONDS)
         finally:
             self._open.pop(shared, None)
-
-    def _close_if_unused(self, shared: _Shared) -> None:
-        if not shared.listeners and (task := self._open.pop(shared, None)):
-            task.cancel()
 
 
 class _Shared:
     """One open watch, with its listeners and a buffer of recent events for late subscribers.
 
     since  the buffer has all events after this version
+    at     the latest version received
     """
 
     def __init__(self, place: tuple[Kind, str], since: int) -> None:
         self.place = place
-        self.since = since
+        self.since = self.at = since
         self.listeners: dict[Callable[[Event], None], int] = {}
         self._recent: deque[Event] = deque()
+        self._timeout: asyncio.Timeout | None = None
 
     def add(self, since: int, listener: Callable[[Event], None]) -> None:
         self.listeners[listener] = since
+        if len(self.listeners) == 1:
+            self._restart_timeout()
         for event in self._recent:
             _deliver(event, listener, since)
 
-    def publish(self, event: Event) -> None:
+    def remove(self, listener: Callable[[Event], None]) -> None:
+        self.listeners.pop(listener, None)
+        if not self.listeners:
+            self._restart_timeout()
+
+    async def receive(self, watch: Watch, version: str) -> None:
+        """Publishes the events of one request. Raises `TimeoutError` if the watch is silent or unused for too long."""
+        events = watch(*self.place, version, seconds=_LASTS_SECONDS, metadata_only=self.place[0] == SECRET)
+        try:
+            async with asyncio.timeout(None) as self._timeout:
+                self._restart_timeout()
+                async for event in events:
+                    self.at = max(self.at, _version(event))
+                    if self.listeners:
+                        self._restart_timeout()
+                    if event["type"] != "BOOKMARK":
+                        self._publish(event)
+        finally:
+            self._timeout = None
+
+    def _restart_timeout(self) -> None:
+        if self._timeout is not None and not self._timeout.expired():
+            seconds = _SILENT_SECONDS if self.listeners else KEPT_SECONDS
+            self._timeout.reschedule(asyncio.get_running_loop().time() + seconds)
+
+    def _publish(self, event: Event) -> None:
         self._recent.append(event)
         if len(self._recent) > _REMEMBERED:
             self.since = max(self.since, _version(self._recent.popleft()))

@@ -10,8 +10,16 @@ from datetime import timedelta
 from typing import Any
 
 from temporalio.client import Client
-from temporalio.common import VersioningBehavior, WorkerDeploymentVersion
-from temporalio.worker import UnsandboxedWorkflowRunner, Worker, WorkerDeploymentConfig, WorkflowRunner
+from temporalio.common import MetricGauge, VersioningBehavior, WorkerDeploymentVersion
+from temporalio.runtime import Runtime
+from temporalio.worker import (
+    FixedSizeSlotSupplier,
+    UnsandboxedWorkflowRunner,
+    Worker,
+    WorkerDeploymentConfig,
+    WorkerTuner,
+    WorkflowRunner,
+)
 
 from activities.clusters import Clusters
 from activities.context import Functions
@@ -19,7 +27,7 @@ from activities.openbao import OpenBao
 from activities.orders import Orders
 from activities.registry import FUNCTIONS
 from activities.runner import StepRunner
-from activities.slots import BackendLimits
+from activities.window import Window
 from worker.release import version
 from worker.settings import WorkerSettings
 from workflows.reconcile.kind import Registry
@@ -42,6 +50,7 @@ def build(
     runner: WorkflowRunner | None = None,
 ) -> Worker:
     """A worker that is not running yet. Tracing comes with the client, failure types with each workflow."""
+    window = Window(settings.max_concurrent_activities, _free_slots(client, settings).set)
     return Worker(
         client,
         task_queue=settings.task_queue,
@@ -49,11 +58,26 @@ def build(
         activities=activities,
         workflow_runner=runner or UnsandboxedWorkflowRunner(),
         max_cached_workflows=settings.max_cached_workflows,
-        max_concurrent_workflow_tasks=settings.max_concurrent_workflow_tasks,
-        max_concurrent_activities=settings.max_concurrent_activities,
-        interceptors=[BackendLimits(settings.max_concurrent_activities)],
+        tuner=WorkerTuner.create_composite(
+            workflow_supplier=FixedSizeSlotSupplier(settings.max_concurrent_workflow_tasks),
+            activity_supplier=window,
+            local_activity_supplier=FixedSizeSlotSupplier(settings.max_concurrent_activities),
+            nexus_supplier=FixedSizeSlotSupplier(1),
+        ),
+        interceptors=[window],
         graceful_shutdown_timeout=timedelta(seconds=settings.graceful_shutdown_seconds),
         deployment_config=_version(settings),
+    )
+
+
+def _free_slots(client: Client, settings: WorkerSettings) -> MetricGauge:
+    """The SDK's gauge of free activity slots. The SDK sets it only for its own slot suppliers."""
+    meter = (client.service_client.config.runtime or Runtime.default()).metric_meter
+    gauge = meter.create_gauge(
+        "temporal_worker_task_slots_available", "Current number of available slots per task type"
+    )
+    return gauge.with_additional_attributes(
+        {"namespace": client.namespace, "task_queue": settings.task_queue, "worker_type": "ActivityWorker"}
     )
 
 

@@ -273,6 +273,41 @@ async def test_adopt_does_not_take_over_what_another_order_keeps_without_a_claim
 # -- cost -------------------------------------------------------------------------------------------------------
 
 
+async def test_further_orders_share_the_watches_and_list_nothing_until_deleted(
+    registered: Registered, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(projection, "LINGER_SECONDS", 15.0)
+    monkeypatch.setattr("activities.watches._SILENT_SECONDS", 600)
+    monkeypatch.setattr("activities.watches.KEPT_SECONDS", 600)
+    await registered.plane()
+    await registered.removed(await registered.ready())
+    namespaces, audit = (registered.world.plane_ns, registered.world.order_ns), Audit(registered.world.stack)
+    ref = await registered.ready()
+    asked = await audit.asked(*namespaces)
+    assert [str(one) for one in asked if one.verb in ("list", "watch")] == []
+    assert {one.resource for one in asked if one.code == 404} == {"projects", "secrets", "services", "users"}
+    await registered.removed(ref)
+    assert [str(one) for one in await audit.asked(*namespaces) if one.verb == "watch"] == []
+
+
+@pytest.mark.row("S12")
+async def test_an_object_that_was_presumed_absent_is_not_written(
+    registered: Registered, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """No field of the foreign Secret conflicts, so an ordinary apply would add the password to it."""
+    monkeypatch.setattr(projection, "LINGER_SECONDS", 15.0)
+    await registered.plane()
+    ref = await registered.order(catalog=None)
+    name = delivery.source_name(ref)
+    theirs = await registered.admin.create(SECRET, {"metadata": {"name": name, "namespace": ref.namespace}})
+    audit = Audit(registered.world.stack)
+    async with registered.playing():
+        await registered.reconcile(ref)
+    assert f"{name}: it was not created by this order" in await registered.message(ref, "AccountReady")
+    assert await registered.admin.get(SECRET, ref.namespace, name) == theirs
+    assert [one.code for one in await audit.asked(ref.namespace) if (one.verb, one.name) == ("patch", name)] == [409]
+
+
 @pytest.mark.row("S22", "S25")
 async def test_a_converged_order_is_read_once_and_never_written(registered: Registered) -> None:
     await registered.plane()

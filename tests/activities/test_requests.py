@@ -75,7 +75,7 @@ async def test_an_older_api_server_is_listed_before_it_is_watched(world: World) 
         async with world.korc.playing():
             task = await world.removal(ref)
             removal = await retried(steps.remove_project, task)
-            assert (removal.left, older.refusals) == ((), 1)
+            assert (removal.left, older.refusals) == ((), 0)
             await run(world.orders.release, task)
         assert await world.find(ref) is None
 

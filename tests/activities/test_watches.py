@@ -28,7 +28,7 @@ class Server:
         self.open: list[asyncio.Queue[Event | ClusterError]] = []
 
     async def watch(
-        self, kind: Kind, namespace: str | None, resource_version: str, *, seconds: int, silence: float
+        self, kind: Kind, namespace: str | None, resource_version: str, *, seconds: int, metadata_only: bool
     ) -> AsyncGenerator[Event]:
         self.opened.append((kind.kind, namespace or "", resource_version))
         mine: asyncio.Queue[Event | ClusterError] = asyncio.Queue()
@@ -148,3 +148,28 @@ async def test_what_one_cannot_take_the_others_hear(server: Server, shared: Watc
     shared.subscribe(*PLACE, "10", heard)
     await server.tell(event(11), event(12))
     assert heard.heard == [11, 12]
+
+
+async def test_a_silent_watch_is_reopened_only_while_it_is_used(
+    server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(watches, "_SILENT_SECONDS", 0.01)
+    monkeypatch.setattr(watches, "_PAUSE_SECONDS", 0)
+    shared.subscribe(*PLACE, "10", Listener())()
+    await server.tell(event(11))
+    await asyncio.sleep(0.1)
+    assert (len(server.opened), shared.position(*PLACE)) == (1, "11")
+    shared.subscribe(*PLACE, "11", Listener())
+    async with asyncio.timeout(30):
+        while len(server.opened) < 2:
+            await server.tell()
+    assert server.opened[1] == ("Project", "openstack", "11")
+
+
+async def test_unused_watches_are_limited(server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(watches, "_MOST_UNUSED", 2)
+    shared.subscribe(*PLACE, "10", Listener())
+    for namespace in "abcd":
+        shared.subscribe(KORC_USER, namespace, "10", Listener())()
+        await server.tell()
+    assert (len(server.open), shared.position(*PLACE)) == (3, "10")

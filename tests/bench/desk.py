@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from types import TracebackType
 from typing import Self
 
@@ -19,7 +19,7 @@ from activities.errors import ClusterError
 from deploy.local import kube
 from deploy.local.part import Stack
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KINDS, KORC_PROJECT, LEASE, Kind
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KINDS, KORC_PROJECT, LEASE, SECRET, Kind
 from workflows.api.korc import KorcObject
 from workflows.keystoneproject import manifests
 from workflows.reconcile import korc, resource
@@ -42,15 +42,17 @@ class Unexpected(Exception):
 
 
 class Snapshot:
-    """The states of one kind's labelled objects, fed by a watch."""
+    """The states of one kind's labelled objects, fed by a watch. `present` has the first list's uids by name."""
 
     def __init__(self, cluster: Cluster, kind: Kind, namespace: str, labels: Mapping[str, str]) -> None:
         self._cluster, self._kind, self._namespace, self._labels = cluster, kind, namespace, labels
         self._queues: dict[str, asyncio.Queue[Object | None]] = {}
+        self.present: dict[str, str] = {}
 
     @asynccontextmanager
     async def open(self) -> AsyncIterator[Self]:
         listed = await self._cluster.list(self._kind, self._namespace, labels=self._labels)
+        self.present = {each["metadata"]["name"]: each["metadata"]["uid"] for each in listed["items"]}
         task = asyncio.create_task(self._follow(listed["metadata"]["resourceVersion"]))
         try:
             yield self
@@ -68,6 +70,12 @@ class Snapshot:
                     raise Unexpected(f"{self._kind.kind} {name} was deleted, or the watch ended")
                 if holds(seen):
                     return seen
+
+    async def gone(self) -> None:
+        """Waits until the objects of the first list are gone."""
+        for name in self.present:
+            with suppress(Unexpected):
+                await self.until(name, lambda _: False)
 
     async def _follow(self, version: str) -> None:
         """Watches, and resumes after a server outage."""
@@ -93,6 +101,8 @@ class Snapshot:
         listed = await self._cluster.list(self._kind, self._namespace, labels=self._labels)
         for seen in listed["items"]:
             self._queues.setdefault(seen["metadata"]["name"], asyncio.Queue()).put_nowait(seen)
+        for name in self.present.keys() - {seen["metadata"]["name"] for seen in listed["items"]}:
+            self._queues.setdefault(name, asyncio.Queue()).put_nowait(None)
         return str(listed["metadata"]["resourceVersion"])
 
 
@@ -208,12 +218,19 @@ class Desk:
     # -- cleanup ------------------------------------------------------------------------------------------------
 
     async def clear(self, batch: str) -> float:
-        """Deletes the batch's objects. Returns the seconds until they are gone."""
-        began = time.perf_counter()
-        for kind, namespace in ((self.kind, NAMESPACE), *self.places()):
-            await self.delete_all(kind, namespace, {LABEL: batch})
-        await eventually(lambda: self.cleared(batch), PATIENCE)
-        return time.perf_counter() - began
+        """Deletes the batch's orders, or else its children, dependents first. Returns seconds until all are gone."""
+        async with AsyncExitStack() as stack:
+            snapshots = {(self.kind, NAMESPACE): await stack.enter_async_context(self.orders(batch))}
+            if not snapshots[self.kind, NAMESPACE].present:
+                for place in (*self.places(), (SECRET, NAMESPACE)):
+                    snapshot = Snapshot(self.cluster, *place, {LABEL: batch})
+                    snapshots[place] = await stack.enter_async_context(snapshot.open())
+            began = time.perf_counter()
+            for place, snapshot in snapshots.items():
+                await asyncio.gather(*(self._delete(*place, name, uid) for name, uid in snapshot.present.items()))
+            for snapshot in snapshots.values():
+                await snapshot.gone()
+            return time.perf_counter() - began
 
     async def cleared(self, batch: str) -> bool:
         """Whether nothing carries the batch's label any more."""
@@ -223,12 +240,12 @@ class Desk:
 
     async def delete_all(self, kind: Kind, namespace: str, labels: Mapping[str, str]) -> None:
         found = await self.cluster.list(kind, namespace, labels=labels)
+        metas = [item["metadata"] for item in found["items"]]
+        await asyncio.gather(*(self._delete(kind, namespace, meta["name"], meta["uid"]) for meta in metas))
 
-        async def delete(meta: Mapping[str, str]) -> None:
-            async with self._writing:
-                await self.cluster.delete(kind, namespace, meta["name"], meta["uid"])
-
-        await asyncio.gather(*(delete(item["metadata"]) for item in found["items"]))
+    async def _delete(self, kind: Kind, namespace: str, name: str, uid: str) -> None:
+        async with self._writing:
+            await self.cluster.delete(kind, namespace, name, uid)
 
     async def left_of(self, names: Sequence[str]) -> list[str]:
         """Describes the orders' remaining children and claims. Empty after a complete deletion."""

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 
 from activities.cluster import Object
 from activities.delivery import with_values
-from tests.bench.desk import LABEL, NAMESPACE, Desk, Snapshot, available
+from tests.bench.desk import NAMESPACE, Desk, Snapshot, available
 from workflows.api.keystoneservice import KeystoneServiceSpec
 from workflows.api.kinds import (
     EXTERNAL_SECRET,
@@ -85,12 +85,6 @@ class ServiceDesk(Desk):
         pushed = await self.wrote(delivery.push_secret(reg, content), labels, sights, _ready)
         synced = pushed["status"]["syncedResourceVersion"]
         await self.wrote(delivery.external_secret(reg, content, synced), labels, sights, _ready)
-
-    async def clear(self, batch: str) -> float:
-        """Source Secrets lie beside the order, under the batch's label, and nothing waits for them."""
-        took = await super().clear(batch)
-        await self.delete_all(SECRET, NAMESPACE, {LABEL: batch})
-        return took
 
     def named(self, names: Sequence[str], namespace: str = NAMESPACE) -> set[str]:
         """The names of the orders and their claims. All other names contain one of them."""

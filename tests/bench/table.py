@@ -18,14 +18,16 @@ class Row:
     kept: bool
 
     @classmethod
-    def seconds(cls, what: str, by_hand: float, ordered: float, limit: float) -> Row:
+    def seconds(cls, what: str, by_hand: float, ordered: float, limit: float | None) -> Row:
         ratio = ordered / by_hand
-        return cls(what, f"{by_hand:.2f} s", f"{ordered:.2f} s", f"{ratio:.2f}", f"{limit}", ratio <= limit)
+        return cls(
+            what, f"{by_hand:.2f} s", f"{ordered:.2f} s", f"{ratio:.2f}", f"{limit or ''}", ratio <= (limit or ratio)
+        )
 
     @classmethod
-    def counted(cls, what: str, found: int, limit: int | None = None, by_hand: int | None = None) -> Row:
+    def counted(cls, what: str, found: float, limit: int | None = None, by_hand: int | None = None) -> Row:
         beside = "" if by_hand is None else str(by_hand)
-        return cls(what, beside, str(found), "", "" if limit is None else str(limit), limit is None or found <= limit)
+        return cls(what, beside, f"{found:g}", "", "" if limit is None else str(limit), limit is None or found <= limit)
 
 
 def printed(rows: Sequence[Row]) -> str:

@@ -14,14 +14,13 @@ from deploy.local import processes
 from deploy.local.part import Stack
 
 PARTS = ("worker", "watcher", "temporal", "management", "etcd", "korc", "keystone", "mariadb")
-_EVERY = 0.25
 
 
 class Usage:
-    """An async context manager. Up to 0.25 s of a killed process's usage is lost after its last sample."""
+    """An async context manager. A killed process's usage after its last sample is lost."""
 
-    def __init__(self, stack: Stack, parts: tuple[str, ...] = PARTS) -> None:
-        self._stack, self._parts = stack, parts
+    def __init__(self, stack: Stack, parts: tuple[str, ...] = PARTS, every: float = 0.25) -> None:
+        self._stack, self._parts, self._every = stack, parts, every
         self._cpu: dict[str, dict[tuple[int, float], float]] = defaultdict(dict)
         self._began: dict[tuple[int, float], float] = {}
         self.peak: dict[str, int] = defaultdict(int)
@@ -49,7 +48,7 @@ class Usage:
 
     async def _run(self) -> None:
         while True:
-            await asyncio.sleep(_EVERY)
+            await asyncio.sleep(self._every)
             self._sample()
 
     def _sample(self, *, first: bool = False) -> None:

@@ -1,4 +1,4 @@
-"""A backend that does not respond occupies a limited share of a worker's slots."""
+"""The limits on a worker's slots: a share for each backend, and the window of steps that write."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ import asyncio
 import time
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager
 from datetime import timedelta
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from temporalio import activity, workflow
@@ -17,6 +18,7 @@ from temporalio.testing import WorkflowEnvironment
 from activities import slots
 from activities.errors import ClusterError, OpenBaoError
 from activities.openbao import OpenBao
+from activities.window import Window
 from tests.activities.test_silence import mute
 from tests.bao_by_hand import LOGIN, serving
 from tests.watcher.server import client
@@ -46,6 +48,7 @@ async def crowd(
 
     @activity.defn(name="use")
     async def step() -> None:
+        slots.writing()
         running.append(asyncio.ensure_future(use()))
         (result,) = await asyncio.gather(running[-1], return_exceptions=True)
         results.put_nowait(result)
@@ -101,3 +104,45 @@ async def test_few_activities_wait_for_a_controller_that_keeps_timing_out(tempor
 
     async with crowd(temporal_env, wait, ORDERS - SHARE) as results:
         assert set(results) == {False}
+
+
+async def test_steps_that_wait_for_silent_controllers_leave_the_window(temporal_env: WorkflowEnvironment) -> None:
+    stuck = iter(range(SLOTS - 1))
+
+    async def wait() -> bool:
+        plane = next(stuck, None)
+        return plane is None or await slots.wait_for(f"K-ORC in {plane}", asyncio.Event(), 3600)
+
+    async with crowd(temporal_env, wait, ORDERS - SLOTS + 1) as results:
+        assert set(results) == {True}
+
+
+async def test_a_burst_of_steps_stays_within_the_window(temporal_env: WorkflowEnvironment) -> None:
+    running, full = 0, asyncio.Event()
+
+    async def work() -> int:
+        nonlocal running
+        running += 1
+        if running == SLOTS // 2:
+            full.set()
+        await full.wait()
+        await asyncio.sleep(0.3)
+        running -= 1
+        return running + 1
+
+    async with crowd(temporal_env, work, ORDERS) as results:
+        assert set(results) <= set(range(1, SLOTS // 2 + 1))
+
+
+async def test_the_window_follows_the_speed_of_the_controller(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("activities.window.time", SimpleNamespace(monotonic=lambda: 0.0))
+    window, sizes = Window(16, lambda _: None), []
+    for seconds_per_step in (0.1, 1.25, 10, 0.75):
+        for _ in range(5):
+            size = window.size
+            with ExitStack() as stack:
+                for _ in range(size):
+                    step = stack.enter_context(window.running())
+                    step.writes, step.last_event = True, size * seconds_per_step
+        sizes.append(window.size)
+    assert sizes == [16, 6, 4, 10]

@@ -1,0 +1,122 @@
+"""Limits the steps that write at the same time, so that each finishes before its deadline.
+
+K-ORC handles the objects of a kind one after another, so a step takes longer the more steps run beside it. A step that
+misses its deadline costs a status write and another reconciliation. The worker therefore takes activities from Temporal
+only while its window has room. The others stay in Temporal's queue, where waiting is free and planes take turns.
+
+Each step that received events yields an estimate: the number of concurrent steps at which it would have taken
+`TARGET_SECONDS`. The window is the lowest recent estimate, between a quarter of the slots and all of them.
+
+Read-only activities do not count, and neither do steps whose backend does not respond.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from temporalio.worker import (
+    ActivityInboundInterceptor,
+    CustomSlotSupplier,
+    ExecuteActivityInput,
+    Interceptor,
+    SlotMarkUsedContext,
+    SlotPermit,
+    SlotReleaseContext,
+    SlotReserveContext,
+)
+
+from activities.slots import Backends, Running
+from workflows.reconcile.steps import STEP_DEADLINE
+
+TARGET_SECONDS = STEP_DEADLINE.total_seconds() / 2
+
+_ESTIMATES = 16
+_RECHECK_SECONDS = 0.5
+"""How often a full window is checked for steps that have stalled."""
+
+
+class Window(CustomSlotSupplier, Interceptor):
+    """Supplies a worker's activity slots, and intercepts its activities. `report` receives the number of free slots."""
+
+    def __init__(self, slots: int, report: Callable[[int], None]) -> None:
+        self.slots = slots
+        self._report = report
+        self._backends = Backends(slots)
+        self._reserved = 0
+        self._running: set[Running] = set()
+        self._estimates = deque([slots / 2], _ESTIMATES)
+        self._changed = asyncio.Event()
+        self._next = asyncio.Lock()
+        self._loop = asyncio.get_running_loop()
+        report(slots)
+
+    @property
+    def size(self) -> int:
+        """At least two, because the steps of one order run side by side."""
+        return min(self.slots, max(2, self.slots // 4, round(min(self._estimates))))
+
+    def intercept_activity(self, next: ActivityInboundInterceptor) -> ActivityInboundInterceptor:
+        return _Counted(next, self)
+
+    @contextmanager
+    def running(self) -> Iterator[Running]:
+        """Wraps the execution of an activity."""
+        running, begun = self._backends.enter(), time.monotonic()
+        self._running.add(running)
+        self._report(self.slots - len(self._running))
+        self._changed.set()
+        try:
+            yield running
+        finally:
+            steps = [each for each in self._running if each.counts]
+            for each in steps:
+                each.peers = max(each.peers, len(steps))
+            self._running.remove(running)
+            self._report(self.slots - len(self._running))
+            if running.last_event > begun:
+                self._estimates.append(running.peers * TARGET_SECONDS / (running.last_event - begun))
+
+    async def reserve_slot(self, ctx: SlotReserveContext) -> SlotPermit:
+        async with self._next:
+            while not self._has_room():
+                self._changed.clear()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(_RECHECK_SECONDS if self._running else None):
+                        await self._changed.wait()
+            self._reserved += 1
+            return SlotPermit()
+
+    def try_reserve_slot(self, ctx: SlotReserveContext) -> None:
+        """Refuses eager activities, which would overtake the queue."""
+
+    def mark_slot_used(self, ctx: SlotMarkUsedContext) -> None:
+        """`running` records the use."""
+
+    def release_slot(self, ctx: SlotReleaseContext) -> None:
+        """The SDK calls this on its own threads, possibly after the event loop has closed."""
+        with suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(self._release)
+
+    def _release(self) -> None:
+        self._reserved -= 1
+        self._changed.set()
+
+    def _has_room(self) -> bool:
+        """The slot of an open poll counts, because the poll may return a step that writes."""
+        exempt = sum(not each.counts for each in self._running)
+        return self._reserved < min(self.slots, self.size + exempt)
+
+
+class _Counted(ActivityInboundInterceptor):
+    def __init__(self, inner: ActivityInboundInterceptor, window: Window) -> None:
+        super().__init__(inner)
+        self._window = window
+
+    async def execute_activity(self, input: ExecuteActivityInput) -> Any:
+        with self._window.running():
+            return await super().execute_activity(input)
