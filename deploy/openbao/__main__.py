@@ -16,8 +16,10 @@ from __future__ import annotations
 
 import argparse
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
+from activities import saved
 from deploy.openbao import layout
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
 from deploy.openbao.kubernetes import Cluster, tenant
@@ -69,7 +71,7 @@ def run(options: argparse.Namespace) -> None:
         return
     reviewer = _reviewer(options) if options.step in ("setup-auth", "all") else None
     cert = (options.cert, options.key)
-    connection = Connection(options.url, options.ca, cert, _secret(options.token_file), options.openbao_namespace)
+    connection = Connection(options.url, options.ca, cert, _read(options.token_file), options.openbao_namespace)
     bootstrap = Bootstrap(connection, overwrite=getattr(options, "overwrite", False), report=print)
     if options.step == "setup-database-tenant":
         cluster = Cluster(options.kubeconfig, options.kubectl)
@@ -89,20 +91,15 @@ def _reviewer(options: argparse.Namespace) -> Reviewer:
         raise BootstrapError("--kubernetes-ca and --reviewer-token-file are given together or not at all")
     if not options.kubernetes_ca:
         return Reviewer(options.kubernetes_host)
-    ca = Path(options.kubernetes_ca).read_text("utf-8-sig")
-    return Reviewer(options.kubernetes_host, ca, _secret(options.reviewer_token_file))
+    ca = _read(options.kubernetes_ca, lambda content: saved.pem(content).decode())
+    return Reviewer(options.kubernetes_host, ca, _read(options.reviewer_token_file))
 
 
-def _secret(file: str) -> str:
-    """Reads a token. Other content is refused here, because the HTTP client would quote it in its error."""
-    content = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
-    text = content.decode("utf-8-sig", errors="replace").strip()
-    source = "standard input" if file == "-" else file
-    if not text:
-        raise BootstrapError(f"{source} is empty, expected a token")
-    if not (text.isascii() and text.isprintable()):
-        raise BootstrapError(f"{source} is not one line of ASCII text, expected a token")
-    return text
+def _read(file: str, parse: Callable[[bytes], str] = saved.token) -> str:
+    try:
+        return parse(sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes())
+    except saved.Unreadable as error:
+        raise BootstrapError(f"{'standard input' if file == '-' else file} {error}") from None
 
 
 def main(program: str = PROGRAM) -> int:

@@ -242,7 +242,7 @@ def test_the_command_prepares_a_namespace_and_prints_each_object(
 
 def test_a_token_file_with_more_lines_is_refused_without_its_content(empty: Connection, tmp_path: Path) -> None:
     (token := tmp_path / "token").write_text(f"{empty.token}\nsecond line\n")
-    with pytest.raises(BootstrapError, match="not one line") as caught:
+    with pytest.raises(BootstrapError, match="has more than one line") as caught:
         command(empty, token, "setup-policies")
     assert empty.token not in str(caught.value)
 
