@@ -26,11 +26,11 @@ from tests import check
 from tests.e2e.fixtures import instances
 
 CACHE = Path(".pytest_cache")
-ON_THE_STACK = "on the stack"
+WITHOUT_A_CLUSTER, ON_THE_STACK = "without a cluster", "on the stack"
 STACKS = 4 if psutil.virtual_memory().total > 20 * 1024**3 else 3
 """Each whole stack takes about 2.5 GB."""
 GROUPS = {
-    "without a cluster": ("-m", "not prove and not real and not api and not last", "-n", "2", "--dist", "loadfile"),
+    WITHOUT_A_CLUSTER: ("-m", "not prove and not real and not api and not last", "-n", "2", "--dist", "loadfile"),
     "on API servers": ("-m", "api and not prove and not real and not last", "-n", "2", "--dist", "loadfile"),
     ON_THE_STACK: ("-m", "real and not prove and not last", "-n", str(STACKS), "--dist", "loadfile"),
 }
@@ -57,7 +57,9 @@ async def run(group: str, arguments: list[str]) -> Ran:
     folder.mkdir(parents=True, exist_ok=True)
     report = folder / "report.xml"
     report.unlink(missing_ok=True)
-    began, variables = time.monotonic(), {**GO_RUNTIME, **os.environ, WHOLE: "1"}
+    # For the Temporal servers of the flow tests. The other groups may have to build programs, which needs all cores.
+    variables = {**(GO_RUNTIME if group == WITHOUT_A_CLUSTER else {}), **os.environ, WHOLE: "1"}
+    began = time.monotonic()
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "pytest", *(GROUPS | LAST)[group], "-o", f"cache_dir={folder}", f"--junitxml={report}",
         "--durations=8", *arguments,
