@@ -101,11 +101,18 @@ async def _provide_programs() -> None:
             await programs.provide(stack.home(), name)
 
 
+async def _compile() -> None:
+    """Collects the tests before the first run, or each process would compile all modules. The groups report errors."""
+    if not CACHE.exists():
+        command = (sys.executable, "-m", "pytest", "--collect-only")
+        await (await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.DEVNULL)).wait()
+
+
 async def _all(arguments: list[str], *, again: bool) -> int:
     await _forget_earlier()
-    if not arguments:
-        await _provide_programs()
     types = asyncio.create_task(asyncio.to_thread(check.run, "types"))
+    if not arguments:
+        await asyncio.gather(_provide_programs(), _compile())
     ran = dict(zip(GROUPS, await asyncio.gather(*(run(group, arguments) for group in GROUPS)), strict=True))
     if again:
         for group, first in ran.items():

@@ -6,28 +6,31 @@ test still gets its own `Cluster`, so watches and remembered failures do not car
 
 from __future__ import annotations
 
+from dataclasses import fields
 from pathlib import Path
 
 from activities.cluster import Cluster
 from activities.clusters import connect_management
+from activities.transport import Transport
 
-_open: dict[Path, Cluster] = {}
+_open: dict[Path, Transport] = {}
 
 
-class _Borrowed(Cluster):
+class _Shared(Transport):
     async def close(self) -> None:
-        await self.watches.close()
+        """Stays open for the next test."""
 
 
 async def borrow(kubeconfig: Path, name: str = "") -> Cluster:
-    """A client whose connections stay open when it is closed."""
+    """A client whose connections stay open when it, or a wrapper of it, is closed."""
     if kubeconfig not in _open:
-        _open[kubeconfig] = await connect_management(kubeconfig)
-        if tls := _open[kubeconfig]._api.tls:
-            tls.set_ecdh_curve("prime256v1")  # each watch needs a handshake, and larger curves cost several times more
-    return _Borrowed(name, _open[kubeconfig]._api)
+        login = (await connect_management(kubeconfig))._api
+        if login.tls:  # each watch needs a handshake, and larger curves cost several times more
+            login.tls.set_ecdh_curve("prime256v1")
+        _open[kubeconfig] = _Shared(**{each.name: getattr(login, each.name) for each in fields(login) if each.init})
+    return Cluster(name, _open[kubeconfig])
 
 
 async def close() -> None:
     while _open:
-        await _open.popitem()[1].close()
+        await Transport.close(_open.popitem()[1])
