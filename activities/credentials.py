@@ -15,9 +15,11 @@ from workflows.api.kinds import SECRET, Kind
 from workflows.api.korc import KorcObject
 from workflows.api.rotation import CredentialStatus
 from workflows.reconcile import clouds, credentials
+from workflows.reconcile.child import Seen
 from workflows.reconcile.generations import CREDENTIAL, KIND, LOGIN, Generations, Series, failed
-from workflows.reconcile.manifests import REQUESTED, Manifests, requested
+from workflows.reconcile.manifests import REQUESTED, requested
 from workflows.reconcile.removal import Removing
+from workflows.reconcile.revocation import as_admin
 from workflows.reconcile.verdict import Decision
 
 _log = logging.getLogger(__name__)
@@ -63,14 +65,24 @@ async def retire(
         return await projection.drive(partial(credentials.decide_retirement, series, status, reporting))
 
 
-async def renew(ctx: StepContext, children: Manifests, values: Values) -> None:
-    """Brings an existing login up to date."""
-    async with ctx.projection(fill=partial(_fill, values)) as projection:
+async def renew(ctx: StepContext, values: Values | None, *, changing: bool) -> None:
+    """Brings an existing login up to date, if its values are known.
+
+    changing  the user's password is being replaced, so the plane's admin deletes the credentials
+    """
+    children = ctx.children
+
+    def decide(seen: Seen) -> Removing:
+        known = values is not None and children.own("Secret", LOGIN, seen)
+        do = credentials.decide_login(children, fingerprints(values or {}), seen).do if known else ()
+        for number, child in children.generations(KIND, CREDENTIAL, seen).items():
+            do += as_admin(child, children.child(KIND, f"{CREDENTIAL}{number}"), ctx.plane)
+        return Removing(do=do)
+
+    async with ctx.projection(fill=partial(_fill, values or {})) as projection:
         await projection.get(children.child("Secret", LOGIN))
-        if children.own("Secret", LOGIN, projection.seen):
-            await projection.drive(
-                lambda seen: Removing(do=credentials.decide_login(children, fingerprints(values), seen).do)
-            )
+        await projection.list(ctx.plane.namespace, (KIND,) if changing else ())
+        await projection.drive(decide)
 
 
 async def request_credential(ctx: StepContext, generation: int) -> None:

@@ -5,12 +5,17 @@ from __future__ import annotations
 import logging
 
 from activities import credentials, delivery, membership, references
+from activities.cluster import Object
 from activities.context import StepContext
 from activities.errors import ClusterError
+from workflows.api.keystoneuser import KeystoneUserSpec
+from workflows.api.kinds import KORC_USER
+from workflows.api.korc import KorcObject
 from workflows.api.rotation import CredentialStatus
 from workflows.keystoneapplicationcredential import decide, reasons
 from workflows.reconcile import backup, clouds, passwords
 from workflows.reconcile.generations import VALUE
+from workflows.reconcile.manifests import requested
 from workflows.reconcile.membership import WAITING_FOR_PROJECT, WAITING_FOR_USER, Membership
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
@@ -51,12 +56,21 @@ async def renew_login(ctx: StepContext) -> Removing:
     try:
         found = await references.targets(ctx)
         if found["user"] and found["project"]:
-            login = await _login(ctx, await membership.read(ctx, found))
-            if not isinstance(login, Verdict):
-                await credentials.renew(ctx, ctx.children, login)
+            member = await membership.read(ctx, found)
+            login, changing = await _login(ctx, member), await _password_changes(ctx, member, found["user"][0])
+            await credentials.renew(ctx, None if isinstance(login, Verdict) else login, changing=changing)
     except ClusterError as error:
         _log.info("the login was not renewed: %s", error, extra=ctx.log)
     return Removing()
+
+
+async def _password_changes(ctx: StepContext, member: Membership, order: Object) -> bool:
+    """True if a later generation than the one in the user's status is wanted."""
+    raw = await ctx.management.get(KORC_USER, ctx.plane.namespace, member.user_children.name("user"))
+    user = KorcObject.model_validate(raw) if raw else None
+    declared = KeystoneUserSpec.model_validate(order["spec"]).password_generation
+    wanted = max(declared, requested(user), passwords.generation_of(user) if user else 0)
+    return wanted > (member.user.password_generation or 1)
 
 
 async def _login(ctx: StepContext, member: Membership) -> delivery.Values | Verdict:

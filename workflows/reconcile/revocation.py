@@ -3,8 +3,8 @@
 K-ORC reads either before deleting it, and takes a failed request for a missing resource. An object that is deleted
 during an outage disappears, and the access stays. So a fresh import has to reach Keystone first.
 
-K-ORC deletes a credential with the user's own login. If Keystone refuses that login, or it has never made the
-credential, the plane's admin takes its place. That is not the default, because K-ORC then searches all users.
+K-ORC deletes a credential with the user's own login. The plane's admin takes its place if that login is refused, is
+being replaced, or has never made the credential. That is not the default, because K-ORC then searches all users.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from workflows.reconcile.binding import ASSIGNMENT
 from workflows.reconcile.child import Body, ChildState, Phase, Seen, credited, decide_declared, write
 from workflows.reconcile.generations import KIND, LOGIN
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.verdict import Act
+from workflows.reconcile.verdict import Act, Write
 
 RESPONSE_TRUST = timedelta(seconds=30)
 """How long a response to a probe counts as proof that Keystone is up."""
@@ -51,12 +51,16 @@ def decide_revocation(
     if not found.ready or found.child is None:
         return found.model_copy(update={"message": f"{message}: {found.message}"})
     if korc.read_probe(found.child) is korc.Probe.PENDING:
-        as_admin = {**body, "spec": {"cloudCredentialsRef": plane.managed_cred_ref}}
-        do = credited(child, as_admin) if login_refused(found.child) else ()
+        do = as_admin(child, body, plane) if login_refused(found.child) else ()
         return ChildState(phase=Phase.WAITING, message=f"{message} (K-ORC: {korc.words(found.child)})", do=do)
     if seen.now - (korc.latched_since(found.child) or seen.now) > RESPONSE_TRUST:
         return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, wanted),))
     return found
+
+
+def as_admin(child: KorcObject, body: Body, plane: ControlPlane) -> tuple[Write, ...]:
+    """Gives the child the login of the plane's admin."""
+    return credited(child, {**body, "spec": {"cloudCredentialsRef": plane.managed_cred_ref}})
 
 
 def login_refused(child: KorcObject) -> bool:
