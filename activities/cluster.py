@@ -37,12 +37,6 @@ REQUEST_SECONDS = 10.0
 _CONCURRENT_REQUESTS = 200  # watches do not count
 _APPLY = "application/apply-patch+yaml"
 
-INITIAL_EVENTS_END = "k8s.io/initial-events-end"
-"""Annotation of the bookmark that ends a watch's initial events."""
-
-INITIAL_SECONDS = 5.0
-"""How long each of the initial events of a watch may take, the closing bookmark included."""
-
 RENEWED_SECONDS = 10.0
 """Minimum interval between two reloads of rejected credentials."""
 
@@ -85,7 +79,6 @@ class Cluster:
         self._former: list[Transport] = []
         self._renew = renew
         self._renewed_at = float("-inf")
-        self._lists_first = False
         self._silences = 0
         self._silent_until = 0.0
         self._silent_since = 0.0
@@ -235,19 +228,16 @@ class Cluster:
         seconds: int,
         silence: float = 70.0,
         metadata_only: bool = False,
-        initial: bool = False,
     ) -> AsyncGenerator[Object]:
         """Yields events `{type, object}` after a version, until the server ends the watch after about `seconds`.
 
-        Without a version, the existing objects come first; `list_and_watch` also marks their end. Bookmarks are yielded
-        too. Raises `ClusterError` with status 0 after `silence` seconds without data, and with the Status' code on an
+        Without a version, the existing objects come first. Bookmarks are yielded too.
+        Raises `ClusterError` with status 0 after `silence` seconds without data, and with the Status' code on an
         `ERROR` event (410 if the version is too old).
         """
         query = {"watch": "true", "allowWatchBookmarks": "true", "timeoutSeconds": str(seconds)}
         if resource_version:
             query["resourceVersion"] = resource_version
-        if initial:
-            query |= {"sendInitialEvents": "true", "resourceVersionMatch": "NotOlderThan"}
         if labels:
             query["labelSelector"] = selector(labels)
         if name:
@@ -277,49 +267,6 @@ class Cluster:
             raise ClusterError(doing, 0, SILENT, f"nothing was heard for {silence:g} s") from None
         except (TimeoutError, aiohttp.ClientError, OSError) as error:
             raise ClusterError(doing, 0, type(error).__name__, self._api.explain(error)) from None
-
-    async def list_and_watch(
-        self,
-        kind: Kind,
-        namespace: str,
-        *,
-        labels: Mapping[str, str] | None = None,
-        name: str | None = None,
-        seconds: int,
-        metadata_only: bool = False,
-    ) -> AsyncGenerator[Object]:
-        """Yields the existing objects, a bookmark annotated `INITIAL_EVENTS_END`, and then the changes.
-
-        This takes one request if the API server supports WatchList, otherwise a list and a watch.
-        """
-        which: dict[str, Any] = {"labels": labels, "name": name, "metadata_only": metadata_only}
-        if not self._lists_first:
-            # A pause must not count as a missing bookmark.
-            await self._pauses.wait(kind, f"watching {kind.plural}{_at(self.name)}", time.monotonic())
-            try:
-                events, initial = self.watch(kind, namespace, "", seconds=seconds, initial=True, **which), True
-                while True:
-                    async with asyncio.timeout(INITIAL_SECONDS if initial else None):
-                        event = await anext(events, None)
-                    if event is None:
-                        return
-                    marks = event["object"]["metadata"].get("annotations") or {}
-                    initial = initial and not (event["type"] == "BOOKMARK" and INITIAL_EVENTS_END in marks)
-                    yield event
-            except TimeoutError:  # some servers and proxies never send the closing bookmark
-                pass
-            except ClusterError as error:
-                if error.status not in (400, 422):
-                    raise
-            self._lists_first = True
-            _log.info("this API server does not support WatchList, listing before each watch")
-        found = await self.list(kind, namespace, **which)
-        for item in found["items"]:
-            yield {"type": "ADDED", "object": item}
-        yield {"type": "BOOKMARK", "object": {"metadata": {"annotations": {INITIAL_EVENTS_END: "true"}}}}
-        version = found["metadata"]["resourceVersion"]
-        async for event in self.watch(kind, namespace, version, seconds=seconds, **which):
-            yield event
 
     async def _request(
         self,

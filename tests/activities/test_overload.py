@@ -34,9 +34,8 @@ async def test_nothing_is_sent_during_a_pause(source: str) -> None:
         watch = cluster.watch(KEYSTONE_PROJECT, None, "1", seconds=9)
         with pytest.raises(ClusterError):
             await (anext(watch) if source in ("watch", "event") else cluster.list(KEYSTONE_PROJECT))
-        for events in (cluster.watch(SECRET, "a", "1", seconds=9), cluster.list_and_watch(SECRET, "a", seconds=9)):
-            with pytest.raises(Overloaded):
-                await anext(events)
+        with pytest.raises(Overloaded):
+            await anext(cluster.watch(SECRET, "a", "1", seconds=9))
         with pytest.raises(ApplicationError) as failed, at_boundary():
             await cluster.patch(SECRET, "a", "b", {"data": {}})
         assert not failed.value.non_retryable

@@ -14,11 +14,9 @@ from aiohttp.test_utils import TestServer
 from temporalio.exceptions import ApplicationError
 
 from activities import cluster as requests
-from activities.cluster import INITIAL_EVENTS_END, Object
 from activities.clusters import connect_management
 from activities.errors import ClusterError, at_boundary
-from tests.watcher.objects import order
-from tests.watcher.server import Watching, client, serving
+from tests.watcher.server import client
 from workflows.api.kinds import KEYSTONE_PROJECT
 
 
@@ -85,30 +83,6 @@ async def test_the_management_cluster_is_always_asked(monkeypatch: pytest.Monkey
                 await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
         assert server.asked == requests.SILENCES + 3
         await cluster.close()
-
-
-async def test_a_watch_that_never_ends_its_initial_events_is_begun_with_a_list(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(requests, "INITIAL_SECONDS", 0.3)
-
-    async def endless(watching: Watching) -> None:
-        await watching.send("ADDED", order())
-        await asyncio.sleep(60)
-
-    async with serving() as (server, cluster):
-        server.objects = [order()]
-        server.watches.append(endless)
-        for _ in range(2):
-            assert [each["type"] for each in await _initial(cluster)][-2:] == ["ADDED", "BOOKMARK"]
-
-
-async def _initial(cluster: requests.Cluster) -> list[Object]:
-    found = []
-    async with asyncio.timeout(5):
-        async for event in cluster.list_and_watch(KEYSTONE_PROJECT, "team-a", seconds=10):
-            found.append(event)
-            if INITIAL_EVENTS_END in (event["object"]["metadata"].get("annotations") or {}):
-                break
-    return found
 
 
 async def test_a_login_that_has_ended_is_read_anew(tmp_path: Path) -> None:

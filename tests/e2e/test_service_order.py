@@ -19,7 +19,7 @@ from tests.e2e.stage import Object, Stage, condition, unique, until
 pytestmark = [pytest.mark.real, pytest.mark.timeout(600)]
 Register = Callable[..., Service]
 
-REQUESTS_TO_READY, REQUESTS_TO_DELETE, EVENTS = 60, 30, 150
+REQUESTS_TO_READY, REQUESTS_TO_DELETE, EVENTS = 50, 30, 150
 RANKS = ("roleassignments", "roles", "endpoints", "services", "users", "projects")
 """K-ORC's kinds in deletion order."""
 

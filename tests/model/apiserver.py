@@ -15,7 +15,7 @@ from datetime import UTC, datetime
 from operator import itemgetter
 from typing import Any, cast
 
-from activities.cluster import INITIAL_EVENTS_END, Cluster, Object, selector
+from activities.cluster import Cluster, Object, selector
 from activities.errors import ClusterError, Conflict
 from activities.transport import Transport
 from workflows.api.kinds import Kind
@@ -111,16 +111,12 @@ class Server(Cluster):
         seconds: int,
         silence: float = 70.0,
         metadata_only: bool = False,
-        initial: bool = False,
     ) -> AsyncGenerator[Object]:
         query = {"labelSelector": selector(labels or {}), "fieldSelector": f"metadata.name={name}" if name else ""}
         at, until = int(resource_version or self.version), time.monotonic() + seconds
         if not resource_version:
             for _, live in self._select(kind, namespace, query):
                 yield {"type": "ADDED", "object": _partial(live) if metadata_only else live}
-        if initial:
-            meta = {"resourceVersion": str(at), "annotations": {INITIAL_EVENTS_END: "true"}}
-            yield {"type": "BOOKMARK", "object": {"metadata": meta}}
         while (left := until - time.monotonic()) > 0:
             moved = self._moved
             first = bisect_right(self._events, at, key=itemgetter(0))
