@@ -95,11 +95,9 @@ def _made(now: Generations, number: int) -> ChildState:
             message = refusal(body["kind"], live.metadata.namespace, live.metadata.name)
             return ChildState(phase=Phase.REFUSED, message=message)
     if child is not None:
-        spoiled = not now.has_secret(number) or now.expired(number) or korc.vanished(child)
-        if child.deleting or failed(child) or not spoiled:
-            return _observed(now, number)
-        do = write(Act.DELETE, credential)  # it was never delivered, so it is made again
-    elif now.has_secret(number):
+        again = ChildState(phase=Phase.WAITING, message=f"Generation {number} is unusable and is made again.")
+        return again if now.spoiled(number) else _observed(now, number)
+    if now.has_secret(number):
         lost = now.live and not now.has_secret(now.live)
         log = f"the secret of credential generation {now.live} is lost; rotating" if lost else ""
         do = write(Act.CREATE, credential, log=log)
@@ -162,7 +160,7 @@ def _working(now: Generations, reporting: Reporting, message: str, pending: str)
 def _removal(now: Generations, wanted: int) -> Removing:
     """Removes the generations that are neither live, wanted, delivered nor in their grace period."""
     children = now.series.children
-    kept = {now.live, wanted, now.delivered, now.previous if now.in_grace else 0}
+    kept = {now.live, 0 if now.spoiled(wanted) else wanted, now.delivered, now.previous if now.in_grace else 0}
 
     def keeps(name: str) -> bool:
         suffix = name.removeprefix(children.marks.prefix)

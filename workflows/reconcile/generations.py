@@ -155,17 +155,25 @@ class Generations:
         expiry = reported or korc.credential_expiry(self.credentials[number])
         return expiry is not None and expiry <= self.seen.now
 
+    def spoiled(self, number: int) -> bool:
+        """True if a generation that was begun can never be delivered. It is revoked like a stray, and made again."""
+        child = self.credentials.get(number)
+        if child is None or failed(child):
+            return False
+        return not self.has_secret(number) or self.expired(number) or korc.vanished(child)
+
     def recovered(self) -> Self:
         """Restores a lost status from the delivered Secret, and forgets a previous generation that is gone."""
         if self.delivered > max(self.live, self.previous):
-            older = max((number for number in self.credentials if number < self.delivered), default=0)
+            older = max((n for n in self.credentials if n < self.delivered and not self._ended(n)), default=0)
             made = None if self.live else self.credentials[self.delivered].metadata.creation_timestamp
             return self._with(generation=older).switched(self.delivered, made or self.seen.now)
         return self if self.previous in self.credentials else self._superseding(0, self.seen.now)
 
     def switched(self, number: int, at: datetime) -> Self:
         """With this generation as the live one. The old one's grace period begins, unless it was never delivered."""
-        kept = self if self.previous and self.delivered == self.previous else self._superseding(self.live, at)
+        undelivered = self.previous and (self.delivered == self.previous or not self.live)
+        kept = self if undelivered else self._superseding(self.live, at)
         if not number:
             return kept._with(generation=None, id=None, expires_at=None, last_rotation=None)
         child = self.credentials[number]
