@@ -128,10 +128,14 @@ class ExternalSecretsByHand:
             await changed.wait()
             changed.clear()
             with suppress(ClusterError):
-                for live in (await self.cluster.list(PUSH_SECRET, self.namespace))["items"]:
-                    await self._answer_push(live)
-                for live in (await self.cluster.list(EXTERNAL_SECRET, self.namespace))["items"]:
-                    await self._answer_fetch(live)
+                await self.turn()
+
+    async def turn(self) -> None:
+        """Reconciles every object in the namespace once."""
+        for live in (await self.cluster.list(PUSH_SECRET, self.namespace))["items"]:
+            await self._answer_push(live)
+        for live in (await self.cluster.list(EXTERNAL_SECRET, self.namespace))["items"]:
+            await self._answer_fetch(live)
 
     async def _answer_push(self, live: Object) -> None:
         meta = live["metadata"]

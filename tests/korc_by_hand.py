@@ -199,7 +199,9 @@ class KorcByHand:
                 return {**said, **await self._joined(live)}
             case "Service":
                 return {"name": _wanted(live), "type": "t", "enabled": True}
-            case "Domain" | "Role" | "ApplicationCredential":
+            case "ApplicationCredential":
+                return {"name": _wanted(live), "projectID": "0" * 32}
+            case "Domain" | "Role":
                 return {"name": _wanted(live)}
             case _:
                 return {"name": _wanted(live), "domainID": "default", "enabled": True}

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import uuid
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
@@ -17,6 +17,7 @@ from activities.cluster import Cluster, Object
 from activities.errors import ClusterError
 from tests.korc_by_hand import NOT_THERE, TAKEN, VANISHED, KorcByHand
 from workflows.api.kinds import (
+    KORC_APPLICATION_CREDENTIAL,
     KORC_DOMAIN,
     KORC_ENDPOINT,
     KORC_PROJECT,
@@ -65,14 +66,28 @@ class Korc:
         self._namespace = namespace
         self.keystone = Keystone()
         self.newer = False
-        self._hands = {kind.kind: KorcByHand(cluster, namespace, kind=kind) for kind in KINDS}
+        kinds = (*KINDS, KORC_APPLICATION_CREDENTIAL)
+        self._hands = {kind.kind: KorcByHand(cluster, namespace, kind=kind) for kind in kinds}
         # An object may be gone by its turn. Waiting for it would hold up all others.
-        self._automatic = {kind.kind: KorcByHand(cluster, namespace, kind=kind, waits=False) for kind in KINDS}
+        self._automatic = {kind.kind: KorcByHand(cluster, namespace, kind=kind, waits=False) for kind in kinds}
         self._live: dict[tuple[str, str], Object] = {}
         self._secrets: set[str] = set()
 
     def of(self, kind: str) -> KorcByHand:
         return self._hands[kind]
+
+    async def turn(self, kinds: Sequence[Kind]) -> None:
+        """Reconciles the objects of these kinds once. Include the kinds that they refer to."""
+        lists = await asyncio.gather(*(self._cluster.list(kind, self._namespace) for kind in kinds))
+        found = {
+            (kind.kind, item["metadata"]["name"]): item
+            for kind, listed in zip(kinds, lists, strict=True)
+            for item in listed["items"]
+        }
+        self._secrets = {name for kind, name in found if kind == SECRET.kind}
+        self._live = {key: live for key, live in found.items() if key[0] != SECRET.kind}
+        for (kind, _), live in self._live.items():
+            await self._answer(kind, live)
 
     @asynccontextmanager
     async def playing(self) -> AsyncIterator[None]:

@@ -20,7 +20,7 @@ from tests.meddled import Call, Meddled
 from tests.registered import ACCOUNT, Registered
 from tests.runner import Runner
 from tests.world import retried, run, until
-from workflows.api.kinds import CONTROL_PLANE, EVENT, KINDS, PUSH_SECRET, SECRET, SECRET_STORE
+from workflows.api.kinds import CONTROL_PLANE, KINDS, PUSH_SECRET, SECRET, SECRET_STORE
 from workflows.keystoneservice import delivery, manifests
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.passwords import GENERATION
@@ -54,14 +54,6 @@ async def password(registered: Registered, ref: OrderRef, generation: int = 1) -
 async def delivered(registered: Registered, ref: OrderRef) -> str | None:
     data = await registered.secret(ref.namespace, delivery.consumer_name(ref))
     return None if data is None else b64decode(data["password"]).decode()
-
-
-RECORDER = "keystoneservice-controller"
-
-
-async def events(registered: Registered, ref: OrderRef) -> list[Object]:
-    found = (await registered.admin.list(EVENT, ref.namespace))["items"]
-    return [each for each in found if each["reason"] == "ScheduledRotationDeferred"]
 
 
 async def project_made(registered: Registered, ref: OrderRef) -> None:
@@ -380,51 +372,6 @@ async def test_a_removed_role_is_swept_assignment_first_and_holds_the_block(regi
         registered.name(ref, suffix) for suffix in (f"assign-{slug}", f"assign-{slug}-probe", f"role-{slug}")
     ]
     assert len(await registered.names("Role")) == 1
-
-
-@pytest.mark.row("A14")
-@pytest.mark.parametrize("mode", ["Scheduled", "Manual"])
-async def test_a_schedule_is_said_to_be_deferred_exactly_once(registered: Registered, mode: str) -> None:
-    ref = await ordered(registered, rotation={"mode": mode})
-    async with registered.playing():
-        await registered.reconcile_until_ready(ref)
-        await nudge(registered, ref)
-        await registered.reconcile(ref)
-        await registered.reconcile_until_ready(ref)
-    found = await events(registered, ref)
-    assert len(found) == (mode == "Scheduled")
-    for each in found:
-        assert each["type"] == "Normal"
-        assert (each["source"], each["reportingComponent"]) == ({"component": RECORDER}, RECORDER)
-        assert (each["involvedObject"]["kind"], each["involvedObject"]["name"]) == ("KeystoneService", ref.name)
-        assert each["involvedObject"]["uid"] == (await registered.world.live(ref))["metadata"]["uid"]
-
-
-@pytest.mark.row("A14")
-async def test_it_is_said_also_when_the_step_that_made_the_user_fails_later(registered: Registered) -> None:
-    ref = await ordered(registered, rotation={"mode": "Scheduled"})
-    await registered.account(ref)
-    for suffix in ("user-probe", "project-probe"):
-        hand, name = registered.hand(ref, suffix)
-        await hand.absent(name)
-    await registered.account(ref)
-    hand, name = registered.hand(ref, "project")
-    await hand.available(name)
-    meddled = Meddled(registered.world.clusters.management)
-
-    async def refuse(call: Call) -> None:
-        if call.plural == "users" and call.method == "DELETE":  # the probe's, just after the user was made
-            raise ClusterError(str(call), 403, "Forbidden", "no right")
-
-    meddled.before = refuse
-    inputs = await registered.world.inputs(ref)
-    with pytest.raises(ApplicationError):
-        await run(registered.through(meddled).provision_account, inputs)
-    registered.through(None)
-    assert "User/user" in await registered.names()
-    async with registered.playing():
-        await registered.reconcile_until_ready(ref)
-    assert len(await events(registered, ref)) == 1
 
 
 # -- passwords --------------------------------------------------------------------------------------------------

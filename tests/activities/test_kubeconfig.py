@@ -216,6 +216,7 @@ def test_both_lists_of_a_registration_as_saved(text: str) -> None:
         ),
     ],
 )
+@pytest.mark.row("U29")
 def test_an_invalid_list_refuses_the_registration(lists: dict[str, bytes], words: str) -> None:
     with pytest.raises(BadKubeconfig, match="cluster edge") as refused:
         kubeconfig_of(secret("edge", kubeconfig=b"{}", **lists))

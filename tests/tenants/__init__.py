@@ -1,0 +1,1 @@
+"""Users, role assignments and application credentials on real API servers, with fake controllers."""

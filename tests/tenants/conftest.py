@@ -1,0 +1,21 @@
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+import pytest
+
+from activities import projection
+from tests.tenants.tenant import Tenant
+from tests.world import World
+
+
+@pytest.fixture
+async def tenant(world: World) -> AsyncIterator[Tenant]:
+    """A plane that admits the test's namespace on both clusters."""
+    one = Tenant(world)
+    await one.registered.plane()
+    await one.allow("member", "reader")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(projection, "LINGER_SECONDS", 0)
+        patch.setattr(world.clusters, "management", one.operator)
+        yield one
