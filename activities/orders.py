@@ -19,15 +19,16 @@ from activities.errors import ClusterError, Conflict, NotServed, OpenBaoError, a
 from activities.instrument import observe
 from activities.namespaces import Namespaces
 from activities.registered import AnotherName, Registered
-from activities.runner import StepRunner
+from activities.runner import CheckResult, StepRunner
 from workflows.api.controlplane import PAUSED, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.mariadbdatabase import REFRESH
-from workflows.reconcile import gates
+from workflows.reconcile import conditions, gates, pace
+from workflows.reconcile.consents import narrowed
 from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.kind import OrderKind
 from workflows.reconcile.order import OrderRef, plane_of
 from workflows.reconcile.steps import Admitted, OrderSeen, Report, State, StepInput, Wait
-from workflows.reconcile.verdict import Outcome
 
 _log = logging.getLogger(__name__)
 
@@ -129,7 +130,10 @@ class Orders:
         # The preceding reconciliation has just read everything, so the first attempt only schedules the next.
         if due or (info.attempt > 1 and (wait.blind or await self._moved_on(wait))):
             return
-        delay = wait.every if wait.refresh is None else max(1.0, min(wait.every, wait.refresh - age))
+        waits = wait.tearing_down or not all(verdict.status for verdict in wait.verdicts)
+        # The age of a first attempt is its time in the task queue.
+        every = pace.interval(wait.every, age) if waits and info.attempt > 1 else wait.every
+        delay = every if wait.refresh is None else max(1.0, min(every, wait.refresh - age))
         raise ApplicationError(
             f"{wait.words} (next look in {delay:.0f} s)",
             type="Settling",
@@ -158,41 +162,43 @@ class Orders:
             if self._owes_finalizer(wait.ref, admitted):
                 return True
             result = await self._runner.check(inputs)
-            return (result.due and not order.paused) or result.outcome.verdicts != wait.verdicts
+            if result.outcome.verdicts != wait.verdicts:
+                return True
+            return not order.paused and (result.due or _unreported(self._kinds[wait.ref.kind], order, result))
         except Exception as error:
             _log.info("read-only check failed, reconciling: %s", error, extra={"order": wait.ref.workflow_id})
             return True
 
     async def _with_outcome(self, ref: OrderRef, admitted: Admitted) -> Admitted:
         """Adds the outcome of an order that is still Ready, and the cluster name that its children carry."""
-        found = await self._found(ref, admitted)
-        if found is None and ref.cluster and not admitted.refused:
+        checked = await self._checked(ref, admitted)
+        if checked.found is None and ref.cluster and not admitted.refused:
             try:
                 made = await self._registered.with_children(ref, admitted.order, admitted.plane)
             except AnotherName as error:
                 return admitted.model_copy(update={"trouble": str(error)})
             if made != ref:
-                ref, found = made, await self._found(made, admitted)
-        return admitted.model_copy(update={"found": found, "made_on": ref.made_on})
+                ref, checked = made, await self._checked(made, admitted)
+        return checked.model_copy(update={"made_on": ref.made_on})
 
-    async def _found(self, ref: OrderRef, admitted: Admitted) -> Outcome | None:
-        """The outcome of a Ready order if a read-only check confirms it. None means that the steps must run.
+    async def _checked(self, ref: OrderRef, admitted: Admitted) -> Admitted:
+        """Adds the outcome of a Ready order if a read-only check confirms it. Otherwise the steps must run.
 
         Most reconciliations have nothing to do and end with this activity. An order that was not Ready is not checked,
         because the steps would repeat the reads.
         """
         if admitted.refused or not admitted.order.was_ready:
-            return None
+            return admitted
         kind, began = self._kinds[ref.kind], time.perf_counter()
         try:
             result = await self._runner.check(StepInput(ref=ref, order=admitted.order, plane=admitted.plane))
         except (ClusterError, OpenBaoError):
-            return None  # the steps get the same error and report it on their own conditions
+            return admitted  # the steps get the same error and report it on their own conditions
         if result.due or not all(verdict.status for verdict in result.outcome.verdicts):
-            return None
+            return admitted.model_copy(update={"broken": _broken(kind, result)})
         for condition in kind.conditions:
             observe(condition.metric, time.perf_counter() - began)
-        return result.outcome
+        return admitted.model_copy(update={"found": result.outcome})
 
     async def _read(self, ref: OrderRef, *, gated: bool) -> tuple[Admitted, Object | None, Cluster | None]:
         """The order, its plane and, if asked, the gates. Writes nothing."""
@@ -217,7 +223,7 @@ class Orders:
         if gated and (gate := gates.cluster_name(ref) or gates.order_name(ref)):
             return read.model_copy(update={"refused": kind.refused(order.spec, gate)}), raw, home
         try:
-            read = read.model_copy(update={"plane": await self._plane(order)})
+            read = read.model_copy(update={"plane": _for_namespace(await self._plane(order), ref.namespace)})
         except ClusterError as error:
             if another_attempt(error):
                 raise
@@ -254,6 +260,28 @@ class Orders:
         namespace, _, name = order.plane_key.partition("/")
         raw = await reads.since_scheduled(self._clusters.management, CONTROL_PLANE, namespace, name) if name else None
         return ControlPlane.model_validate(raw).lean() if raw else None
+
+
+def _broken(kind: OrderKind, result: CheckResult) -> bool:
+    """True if a delivery, or a step that leads to it, is not True. The delivered credential may not work then."""
+    chain = {each.condition.type for step in kind.steps if step.after for each in (step, step.after)}
+    return kind.delivers and any(not verdict.status and verdict.type in chain for verdict in result.outcome.verdicts)
+
+
+def _unreported(kind: OrderKind, order: OrderSeen, result: CheckResult) -> bool:
+    """True if the check finds the order Ready, and its status reads otherwise in any field."""
+    verdicts, fields, now = result.outcome.verdicts, result.outcome.fields, activity.info().started_time
+    return all(verdict.status for verdict in verdicts) and bool(
+        conditions.changes(order.status, order.generation, kind.condition_types, verdicts, fields, "", now)
+    )
+
+
+def _for_namespace(plane: ControlPlane | None, namespace: str) -> ControlPlane | None:
+    """Omits the consents of other namespaces, because each step's input would store them in the history."""
+    if plane is None:
+        return None
+    entries = [each for each in plane.spec.namespace_assignments if each.namespace == namespace]
+    return narrowed(plane, entries, {namespace}.intersection(plane.spec.korc.service_registrations.allowed_namespaces))
 
 
 def _with_plane_pause(read: Admitted) -> Admitted:

@@ -111,7 +111,10 @@ def written() -> Reasons:
                     }
                 if found:
                     said |= {(name, condition, each) for condition in around(node, of_the_kind) for each in found}
-        said |= {(name, conditions.READY, each) for each in (conditions.ALL_READY, conditions.NOT_ALL_READY)}
+        said |= {
+            (name, conditions.READY, each)
+            for each in (conditions.ALL_READY, conditions.NOT_ALL_READY, conditions.PAUSED)
+        }
     return {each for each in said if (each[0], each[2]) not in NEVER and each[2] not in NOT_A_CONDITION}
 
 

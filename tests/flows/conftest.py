@@ -37,7 +37,7 @@ _numbers = itertools.count(1)
 
 
 @asynccontextmanager
-async def clock_server() -> AsyncIterator[WorkflowEnvironment]:
+async def clock_server(*options: str) -> AsyncIterator[WorkflowEnvironment]:
     async with await WorkflowEnvironment.start_time_skipping_v2(
         ts_config=TimeSkippingConfig(enabled=False, max_session_skip_count=1000),
         data_converter=pydantic_data_converter,
@@ -51,6 +51,7 @@ async def clock_server() -> AsyncIterator[WorkflowEnvironment]:
             *ONE_PARTITION,
             "--disable-config-file",
             "--disable-config-env",
+            *options,
         ],
         search_attributes=ALL,
     ) as env:

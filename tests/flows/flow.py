@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
@@ -17,6 +18,7 @@ from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
 from tests.flows.world import World
+from tests.polling import pause
 from workflows.reconcile.order import CHANGED, RESYNC
 from workflows.reconcile.run_state import Described, RunState
 from workflows.reconcile.steps import Wait
@@ -147,13 +149,13 @@ class Flow:
 
 async def until(condition: Callable[[], Any], patience: float = PATIENCE) -> None:
     """Waits until the predicate, sync or async, holds."""
-    end = asyncio.get_running_loop().time() + patience
+    began = time.monotonic()
     while True:
         holds = condition()
         if asyncio.iscoroutine(holds):
             holds = await holds
         if holds:
             return
-        if asyncio.get_running_loop().time() > end:
+        if time.monotonic() > began + patience:
             raise TimeoutError("what was waited for did not come")
-        await asyncio.sleep(0.05)
+        await pause(began)

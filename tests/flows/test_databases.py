@@ -38,9 +38,9 @@ async def test_one_on_a_target_cluster_looks_again_every_ten_minutes(serve: Serv
         await flow.send_signal()
         await flow.settled()
         (wait,) = await flow.waits()
-        assert (wait.every, wait.refresh) == (600, 600)
+        assert (wait.every, wait.refresh) == (600, None)
         await flow.pass_time(seconds=601)
-        await until(lambda: world.count("admit") == 2)
+        await until(lambda: world.looks == 1)
 
 
 async def test_what_is_not_provisioned_is_not_delivered_and_keeps_what_was(serve: Serve) -> None:
@@ -92,6 +92,7 @@ async def test_an_error_that_no_condition_is_for_is_in_ready_and_the_conditions_
         assert world.reasons == ("DatabaseProvisioned", "Delivered")
         world.database = ClusterError("listing Databases", 403, "Forbidden", "no right")
         await flow.resync_now()
+        await flow.pass_time(seconds=30)
         assert world.reasons == ("DatabaseProvisioned", "Delivered")
         assert "listing Databases" in world.condition("Ready")["message"]
 
@@ -159,3 +160,13 @@ async def test_an_order_at_rest_is_reconciled_when_a_condition_expires(serve: Se
         world.database = waits(reasons.REFRESH_OVERDUE)
         await flow.pass_time(minutes=11)
         await until(lambda: world.reasons[0] == reasons.REFRESH_OVERDUE)
+
+
+async def test_after_three_retries_the_watchers_probe_of_openbao_takes_over(serve: Serve) -> None:
+    world = DatabaseWorld("probed")
+    world.database = OpenBaoError("OpenBao answered 403", 403)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        await flow.pass_time(minutes=10)
+        assert [wait.every for wait in await flow.waits()] == [10, 20, 40, 1800]

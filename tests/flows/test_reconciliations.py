@@ -145,6 +145,7 @@ async def test_search_attributes_and_details_say_what_an_order_waits_for(serve: 
             "OrderReason": "WaitingForProject",
         }
         details = await flow.details()
+        assert details.startswith("## Not Ready: WaitingForProject\n")
         assert "`team-a/searched` is serving" in details
         assert "- **ProjectReady** False `WaitingForProject`: K-ORC is creating it" in details
         assert "next look in 10 s" in details
@@ -154,6 +155,7 @@ async def test_search_attributes_and_details_say_what_an_order_waits_for(serve: 
         attributes = (await flow.handle.describe()).typed_search_attributes
         assert (attributes.get(search.READY), attributes.get(search.REASON)) == ("True", "AllReady")
         assert "- **ProjectReady** True `ProjectProvisioned`" in await flow.details()
+        assert (await flow.details()).startswith("## Ready\n")
         upserts = [e for e in await flow.events() if e.event_type == _UPSERTED]
         assert len(upserts) == 2, "an event only when a value changed"
 
@@ -186,13 +188,16 @@ async def test_a_paused_order_is_only_reported(serve: Serve) -> None:
         assert world.home.writes == ["patch keystoneprojects"], "its status alone"
         assert world.condition("ProjectReady")["status"] == "True"
         assert world.condition("Ready")["status"] == "False"
+        assert world.live is not None
+        assert world.live["status"]["conditions"][0]["reason"] == "Paused"
+        assert (await flow.handle.describe()).typed_search_attributes.get(search.REASON) == "Paused"
         assert PAUSED in world.condition("Ready")["message"]
         assert not (await flow.describe()).ready
 
-        await flow.pass_time(seconds=70)
-        assert world.looks == 1, "it looks once a minute whether it is still paused"
+        await flow.pass_time(seconds=190)
+        assert world.looks == 1, "it checks every three minutes whether it is still paused"
         world.touch(annotations={})
-        await flow.pass_time(seconds=70)
+        await flow.pass_time(seconds=190)
         await until(lambda: world.condition("Ready")["status"] == "True")
 
 
@@ -244,6 +249,7 @@ async def test_an_unreadable_plane_is_told_in_ready_and_keeps_the_conditions(ser
         world.management.refuse["get controlplanes"] = ClusterError("reading ControlPlane", 403, "Forbidden", "no")
         await flow.send_signal()
         await flow.settled()
+        await flow.pass_time(seconds=30)
         assert world.condition("ProjectReady")["status"] == "True"
         assert world.condition("Ready")["status"] == "False"
         assert "reading ControlPlane: 403 Forbidden" in world.condition("Ready")["message"]
@@ -260,7 +266,7 @@ async def test_a_gate_reads_on_the_condition_and_creates_nothing(serve: Serve) -
         assert world.condition("ProjectReady")["reason"] == "WaitingForAdminCredential"
         assert world.count("provision_project") == 0
         world.plane()
-        await flow.pass_time(seconds=11)
+        await flow.pass_time(seconds=181)
         await until(lambda: world.condition("Ready")["status"] == "True")
 
 
@@ -280,9 +286,12 @@ async def test_what_a_step_does_not_say_is_kept(serve: Serve) -> None:
         assert world.count("provision_project") == 1
 
 
-async def test_a_plane_with_a_large_annotation_does_not_weigh_on_the_history(serve: Serve) -> None:
+async def test_a_plane_with_a_large_annotation_and_many_namespaces_does_not_weigh_on_the_history(serve: Serve) -> None:
     world = World("large-plane")
     world.plane(annotations={"kubectl.kubernetes.io/last-applied-configuration": "x" * 200_000})
+    spec = world.management.objects["controlplanes", "openstack", "cp"]["spec"]
+    spec["namespaceAssignments"] += [{"namespace": f"team-{n}"} for n in range(2000)]
+    spec["korc"] = {"serviceRegistrations": {"allowedNamespaces": [f"team-{n}" for n in range(2000)]}}
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)

@@ -58,7 +58,7 @@ async def test_a_deletion_goes_on_under_the_same_id_and_ends_with_the_finalizer(
         assert len(await flow.events()) == events, "waiting for a deletion costs no history either"
 
         world.remove = Removal()
-        await flow.pass_time(seconds=15)
+        await flow.pass_time(seconds=35)
         await flow.ended()
         assert world.live is None
         assert world.calls[-1] == "release"
@@ -149,7 +149,7 @@ async def test_other_finalizers_stay_and_the_teardown_is_not_done_twice(serve: S
         assert world.live["metadata"]["finalizers"] == ["example.org/hold", "example.org/other"]
 
 
-async def test_what_refers_to_the_order_holds_its_deletion_and_is_looked_at_every_minute(serve: Serve) -> None:
+async def test_what_refers_to_the_order_holds_its_deletion_and_is_checked_every_three_minutes(serve: Serve) -> None:
     world = World("referred-to")
     reason = membership.REFERENCED_BY_ASSIGNMENTS
     held = Verdict(
@@ -161,11 +161,11 @@ async def test_what_refers_to_the_order_holds_its_deletion_and_is_looked_at_ever
         await flow.send_signal(run_state=RunState())
         await flow.settled()
         assert world.condition("ProjectReady")["reason"] == "ReferencedByRoleAssignments"
-        await flow.pass_time(minutes=3, seconds=10)
+        await flow.pass_time(minutes=9, seconds=10)
         assert world.looks == 3
         assert world.count("remove_project") == 1
         world.remove = Removal()
-        await flow.pass_time(seconds=70)
+        await flow.pass_time(seconds=190)
         await flow.ended()
         assert world.live is None
 
@@ -183,11 +183,11 @@ async def test_the_deletion_of_a_paused_order_waits_and_says_so(serve: Serve, wh
         await flow.settled()
         assert world.condition("Ready")["message"].startswith("Deletion waits: ")
         assert PAUSED in world.condition("Ready")["message"]
-        await flow.pass_time(minutes=2)
+        await flow.pass_time(minutes=4)
         assert world.count("remove_project") == 0
         world.touch(annotations={})
         world.plane()
-        await flow.pass_time(seconds=70)
+        await flow.pass_time(seconds=190)
         await flow.ended()
         assert world.live is None
 

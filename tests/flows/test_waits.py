@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime, timedelta
+
 import pytest
 from temporalio.exceptions import ApplicationError
 
@@ -14,6 +16,7 @@ from workflows.api.kinds import CONTROL_PLANE
 from workflows.keystoneproject.decide import decide
 from workflows.reconcile.child import Seen
 from workflows.reconcile.run_state import RunState
+from workflows.reconcile.verdict import Decision
 
 PLANES = CONTROL_PLANE.plural
 FORBIDDEN = ClusterError("applying Project", 403, "Forbidden", "no right to patch projects")
@@ -32,15 +35,15 @@ async def test_an_hour_of_waiting_adds_no_history_and_says_what_it_waits_for(ser
         assert world.count("admit") == admits
 
         look = await flow.settled()
-        assert 60 <= look.attempt <= 63
+        assert 20 <= look.attempt <= 23
         told = look.last_failure.message
         assert told.startswith(
             "NamespaceNotAssigned: No entry of spec.namespaceAssignments on ControlPlane openstack/cp"
         )
-        assert told.endswith("(next look in 60 s)")
+        assert told.endswith("(next look in 180 s)")
         next_look = look.next_attempt_schedule_time.ToDatetime() - look.last_attempt_complete_time.ToDatetime()
-        assert 55 < next_look.total_seconds() < 65
-        assert (await flow.describe()).next_look_seconds == 60
+        assert 175 < next_look.total_seconds() < 185
+        assert (await flow.describe()).next_look_seconds == 180
 
 
 @pytest.mark.row("T05")
@@ -52,10 +55,10 @@ async def test_a_wait_ends_with_the_look_that_finds_something_else(serve: Serve)
         look = await flow.settled()
         assert look.last_failure.message == "WaitingForProject: K-ORC: creating (next look in 10 s)"
         await flow.pass_time(minutes=2)
-        assert 11 <= world.looks <= 18
+        assert 6 <= world.looks <= 9
         assert world.count("admit") == 1
         world.find = world.provisioned()
-        await flow.pass_time(seconds=15)
+        await flow.pass_time(seconds=55)
         await flow.idle(2)
         assert world.condition("Ready")["status"] == "True"
 
@@ -81,31 +84,75 @@ async def interval(flow: Flow) -> float:
 
 
 @pytest.mark.row("P15")
-async def test_an_order_on_a_target_cluster_is_passed_every_ten_minutes(serve: Serve) -> None:
+async def test_an_order_on_a_target_cluster_is_checked_every_ten_minutes(serve: Serve) -> None:
     world = World("refreshed", cluster="edge-1")
     async with serve(world) as flow:
         await flow.send_signal()
-        for passes in (1, 2, 3):
-            await until(lambda passes=passes: world.count("admit") == passes)  # type: ignore[misc]
+        for checks in (0, 1, 2):
+            await until(lambda checks=checks: world.looks == checks)  # type: ignore[misc]
             assert await interval(flow) == pytest.approx(600, abs=5)
-            assert world.home.reads["keystoneprojects"] == passes, "nothing is read between two passes"
+            assert world.home.reads["keystoneprojects"] == checks + 1, "nothing is read between two checks"
             await flow.pass_time(minutes=10)
-        assert world.count("report") == 1
+        assert world.count("admit") == world.count("report") == 1
+        world.find = world.provisioned().model_copy(update={"fields": {"projectID": "id-2"}})
+        await flow.pass_time(minutes=10)
+        await until(lambda: world.live and world.live["status"]["projectID"] == "id-2")
 
 
 @pytest.mark.row("P15")
-async def test_a_wait_on_a_target_cluster_is_refreshed_too(serve: Serve) -> None:
-    world = World("waits-and-refreshed", cluster="edge-1")
-    world.find = waiting("it", requeue_after=60)
+@pytest.mark.parametrize("cluster", ["", "edge-1"])
+async def test_a_steps_wait_slows_down_to_three_minutes(serve: Serve, cluster: str) -> None:
+    world = World("slows-down", cluster=cluster)
+    world.find = waiting("it")
     async with serve(world) as flow:
         await flow.send_signal()
-        assert await interval(flow) == pytest.approx(60, abs=1)
-        await flow.pass_time(minutes=5)
+        await flow.settled()
+        await flow.pass_time(minutes=11)
+        assert await interval(flow) == pytest.approx(180, abs=1)
         assert world.count("admit") == 1
-        assert world.looks >= 4
-        await flow.pass_time(minutes=5, seconds=30)
-        await until(lambda: world.count("admit") == 2)
-        assert world.looks <= 10
+
+
+async def test_a_ready_order_keeps_the_interval_that_its_step_requests(serve: Serve) -> None:
+    world = World("successor")
+    world.find = Decision(verdict=world.provisioned().verdict.model_copy(update={"requeue_after": 60}))
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        await flow.pass_time(minutes=5)
+        assert await interval(flow) == pytest.approx(60, abs=1)
+
+
+@pytest.mark.parametrize(("cluster", "ready"), [("", False), ("edge-1", False), ("edge-1", True)])
+async def test_a_date_interrupts_the_poll(serve: Serve, cluster: str, ready: bool) -> None:
+    world, date = World(f"dated-{ready}".lower(), cluster=cluster), datetime.now(UTC) + timedelta(minutes=15)
+    verdict = (world.provisioned() if ready else waiting("it", requeue_after=600)).verdict
+    world.find = Decision(verdict=verdict.model_copy(update={"until": date}))
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        await flow.pass_time(minutes=13)
+        assert world.count("admit") == 1
+        await flow.pass_time(minutes=2)
+        await until(lambda: world.count("admit") > 1)  # no poll causes that, because the verdict is the same
+
+
+async def test_a_distant_date_is_checked_daily(serve: Serve) -> None:
+    world, date = World("distant"), datetime.now(UTC) + timedelta(days=90)
+    world.find = Decision(verdict=world.provisioned().verdict.model_copy(update={"until": date}))
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.idle(1)
+        await flow.pass_time(hours=49)
+        assert world.count("admit") == 3
+
+
+async def test_an_old_collision_is_checked_hourly_until_a_resync(serve: Serve) -> None:
+    world = World("collides")
+    world.find = waiting("taken", reason="ProjectCollision")
+    async with serve(world) as flow:
+        await flow.send_signal(run_state=RunState(collided_since=datetime.now(UTC) - timedelta(days=1)))
+        assert await interval(flow) == pytest.approx(3600, abs=1)
+        assert (await flow.resync_now()).next_look_seconds == 10
 
 
 @pytest.mark.row("P15")
@@ -124,19 +171,19 @@ async def test_a_reserved_name_is_looked_at_every_ten_minutes(serve: Serve, clus
 
 @pytest.mark.row("P15")
 @pytest.mark.parametrize("cluster", ["", "edge-1"])
-async def test_a_frozen_order_is_looked_at_every_minute(serve: Serve, cluster: str) -> None:
+async def test_a_frozen_order_is_checked_every_three_minutes(serve: Serve, cluster: str) -> None:
     world = World("frozen", cluster=cluster)
     world.plane(assigned=False)
     async with serve(world) as flow:
         await flow.send_signal()
         for times in (1, 2, 3, 4):
             await until(lambda times=times: world.management.reads.get(PLANES, 0) >= times)  # type: ignore[misc]
-            assert await interval(flow) == pytest.approx(60, abs=1)
-            await flow.pass_time(minutes=1)
+            assert await interval(flow) == pytest.approx(180, abs=1)
+            await flow.pass_time(minutes=3)
         assert world.count("admit") == 1
         assert world.condition("ProjectReady")["reason"] == "NamespaceNotAssigned"
         world.plane()
-        await flow.pass_time(minutes=1)
+        await flow.pass_time(minutes=3)
         await until(lambda: world.condition("Ready")["status"] == "True")
 
 
@@ -178,6 +225,7 @@ async def test_trouble_pauses_longer_each_time_and_a_resync_clears_that(serve: S
         await flow.pass_time(seconds=15)
         await until(lambda: world.condition("Ready")["status"] == "True")
         world.find = FORBIDDEN
+        world.touch(generation=2)
         await flow.send_signal()
         await until(lambda: world.condition("Ready")["status"] == "False")
         await flow.settled()

@@ -343,11 +343,26 @@ async def drops_a_database(flow: Flow) -> None:
     await flow.ended()
 
 
+async def stays_ready_and_is_paused(flow: Flow) -> None:
+    """Stays Ready through a short error, and then reads Paused."""
+    world = flow.world
+    await flow.send_signal()
+    await flow.idle(1)
+    world.find = ClusterError("reading Project", 403, "Forbidden", "no")
+    await flow.resync_now()
+    world.find = world.provisioned()
+    world.touch(annotations={PAUSED: "true"})
+    await flow.resync_now()
+    await flow.resync_now()
+    await flow.settled()
+
+
 DATABASE_WAYS = (orders_a_database, drops_a_database)
 SERVICE_WAYS = (registers_and_rotates, looks_at_every_block, registers_with_trouble, is_unregistered)
 WAYS: tuple[Callable[[Flow], Awaitable[None]], ...] = (
     becomes_ready,
     is_frozen_and_troubled,
+    stays_ready_and_is_paused,
     is_rung_without_end,
     is_deleted,
     is_deleted_after_a_late_step,

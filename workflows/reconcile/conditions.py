@@ -14,15 +14,16 @@ from workflows.reconcile.verdict import Verdict, cut
 READY = "Ready"
 ALL_READY = "AllReady"
 NOT_ALL_READY = "NotAllReady"
+PAUSED = "Paused"
 
 
-def ready(types: Sequence[str], verdicts: Mapping[str, bool], note: str) -> Verdict:
+def ready(types: Sequence[str], verdicts: Mapping[str, bool], note: str, reason: str = NOT_ALL_READY) -> Verdict:
     """The aggregate condition: True if every listed type is present and True, and there is no note."""
     missing = [type_ for type_ in types if not verdicts.get(type_)]
     if not missing and not note:
         return Verdict(type=READY, status=True, reason=ALL_READY, message="Everything that was ordered is there.")
     text = note or f"{', '.join(missing)} {'is' if len(missing) == 1 else 'are'} not True."
-    return Verdict(type=READY, status=False, reason=NOT_ALL_READY, message=text)
+    return Verdict(type=READY, status=False, reason=reason, message=text)
 
 
 def changes(
@@ -33,11 +34,13 @@ def changes(
     fields: Mapping[str, Any],
     note: str,
     now: datetime,
+    reason: str = NOT_ALL_READY,
 ) -> dict[str, Any] | None:
     """The JSON merge patch for `status`, or None if nothing changes.
 
-    types  the kind's sub-conditions, in order; a condition without a verdict is kept
-    note   a message for `Ready` about a pause, an error or a teardown; it makes `Ready` False
+    types   the kind's sub-conditions, in order; a condition without a verdict is kept
+    note    a message for `Ready` about a pause, an error or a teardown; it makes `Ready` False
+    reason  the reason of `Ready` if it is False
 
     `lastTransitionTime` changes only when a condition's status flips. Foreign conditions are kept.
     """
@@ -46,12 +49,14 @@ def changes(
     status_of = {type_: before[type_].get("status") == "True" for type_ in types if type_ in before}
     status_of |= {verdict.type: verdict.status for verdict in verdicts}
     after = dict(before)
-    for verdict in (*found.values(), ready(types, status_of, note)):
+    for verdict in (*found.values(), ready(types, status_of, note, reason)):
         after[verdict.type] = _condition(before.get(verdict.type), verdict, generation, now)
     wanted: dict[str, Any] = {"observedGeneration": generation, **fields}
     patch = {key: _replacing(live.get(key), value) for key, value in wanted.items() if live.get(key) != value}
     if list(after.values()) != list(before.values()):
-        patch["conditions"] = list(after.values())
+        # The column Reason of `kubectl get -o wide` shows the first False condition.
+        aggregate = after.pop(READY)
+        patch["conditions"] = [aggregate, *after.values()] if reason == PAUSED else [*after.values(), aggregate]
     return patch or None
 
 

@@ -5,6 +5,8 @@ Both run under the order's workflow id and continue as each other, so provisioni
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from temporalio import workflow
 
 from workflows.reconcile.run import Over, Run, Trouble
@@ -15,15 +17,21 @@ with workflow.unsafe.imports_passed_through():
     from workflows.reconcile.sequence import run_steps
     from workflows.reconcile.verdict import Outcome
 
+# The status of a Ready order must not wait for six attempts. The run retries a usable order within its grace period.
+_RETRY_USABLE = replace(steps.RETRY, maximum_attempts=2)
+_RETRY_BROKEN = replace(steps.RETRY, maximum_attempts=3)
+
 
 class Serving(Run):
     """Admits the order, runs the steps of its kind, and writes its status."""
 
     phase = "serving"
+    _retry = steps.RETRY
 
     async def reconcile(self) -> None:
         outcome = await self.outcome(await self._admit())
         await self.report(outcome, note=self.order.paused)
+        self.usable = self.usable or self.describe().ready
 
     async def outcome(self, admitted: steps.Admitted) -> Outcome:
         """A gate's refusal, the result of the read-only check of a Ready order, or the result of the steps."""
@@ -37,17 +45,22 @@ class Serving(Run):
 
     async def execute(self, step: Step, inputs: steps.StepInput) -> Outcome:
         """Runs one step as an activity. A failure becomes a verdict, so that the other steps continue."""
+        summary = step.summary.format(order=self.ref.key)
         try:
-            return await self.step(steps.Activity(step.name, Outcome), inputs, step.summary.format(order=self.ref.key))
+            outcome = await self.step(steps.Activity(step.name, Outcome), inputs, summary, self._retry)
         except Trouble as trouble:
             if step.errors is not None and trouble.type not in step.errors:
                 raise
             return self.trouble_verdict(step.condition.type, step.condition.error, trouble)
+        self.usable = self.usable and all(verdict.status for verdict in outcome.verdicts)
+        return outcome
 
     async def _admit(self) -> steps.Admitted:
         """Reads the order. If it is deleted, the run continues as its teardown."""
         teardown = f"{self.kind.name}Teardown"
-        found = await self.step(steps.ADMIT, self.ref, f"admit {self.ref.key}")
+        # After a reconciliation without a change, this is the first line of the UI's timeline.
+        state = " (Ready)" if self.describe().ready else ""
+        found = await self.step(steps.ADMIT, self.ref, f"admit {self.ref.key}{state}")
         self.order, self.ref = found.order, self.ref.under(found.made_on or self.ref.cluster)
         if found.state is steps.State.GONE:
             if self.orphaned is None or found.unknown:
@@ -62,6 +75,9 @@ class Serving(Run):
             self.finds_deleted()
             await self.hand_over(teardown)
         self.finds_served(begun=found.begun or not found.order.finalized)
+        self.gated = bool(found.refused)
+        self.usable = found.order.was_ready and not (found.broken or found.refused or found.order.paused)
+        self._retry = _RETRY_USABLE if self.usable else _RETRY_BROKEN if found.broken else steps.RETRY
         if found.trouble:
             raise Trouble(found.trouble)
         return found

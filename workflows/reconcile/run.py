@@ -9,17 +9,17 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, ClassVar, NoReturn, TypeVar
 
 from temporalio import workflow
-from temporalio.common import Priority
+from temporalio.common import Priority, RetryPolicy
 from temporalio.exceptions import ActivityError, ApplicationError, CancelledError
 from temporalio.exceptions import TimeoutError as TemporalTimeout
 from temporalio.workflow import ActivityCancellationType
 
 with workflow.unsafe.imports_passed_through():
-    from workflows.reconcile import conditions, search, steps
+    from workflows.reconcile import conditions, pace, search, steps
     from workflows.reconcile.kind import OrderKind
     from workflows.reconcile.naming import fairness_key, shortened
     from workflows.reconcile.order import OrderRef
@@ -30,8 +30,6 @@ with workflow.unsafe.imports_passed_through():
 LONG_HISTORY = 500
 CONVERGED_HISTORY = 100
 MANY_SIGNALS = 200
-FIRST_PAUSE = 10.0
-LONGEST_PAUSE = 60.0
 
 Answer = TypeVar("Answer")
 
@@ -86,6 +84,14 @@ class Run:
         self.orphaned = before.orphaned
         self._first_run = run_state is None or workflow.info().attempt > 1
         self._moves = 0
+        self._patches: set[str] = set()
+        self._collided_since = before.collided_since
+        self._grace_until = before.grace_until
+        self._failed_after = timedelta()
+        self._in_grace = False
+        self._refreshed = False
+        self.usable = False  # the status reads Ready, and nothing is known to be wrong with the order
+        self.gated = False
 
     # -- handlers -----------------------------------------------------------------------------------------------
 
@@ -95,7 +101,7 @@ class Run:
 
     @workflow.signal(description="Reconcile now and reset the back-off. Sent by people; no payload.")
     def resync(self) -> None:
-        self._troubles = 0
+        self._troubles, self._collided_since = 0, None
         self._request_reconcile()
 
     @workflow.update(description="Reconcile now and return the result.")
@@ -148,6 +154,7 @@ class Run:
             self._signalled = False
             self._reconciles_begun += 1
             self._note, self._left, self._due_at = "", (), None
+            self._in_grace, self._failed_after = False, timedelta()
             begun = workflow.now()
             try:
                 wait = await self._attempt()
@@ -172,15 +179,20 @@ class Run:
         except Moved:
             self._moves += 1
             # A client that writes the order continuously must not cause continuous reads.
-            return doubled(0.2, self._moves, FIRST_PAUSE)
+            return doubled(0.2, self._moves, pace.FIRST_PAUSE)
         except Trouble as trouble:
             self._moves = 0
+            if self._stays_ready():
+                self._note = str(trouble)
+                return pace.GRACE_PAUSE
             pause = self._pause()
             await self._report_trouble(trouble)
             return pause
         self._moves = 0
+        if self._in_grace:
+            return pace.GRACE_PAUSE
         if not any(verdict.trouble for verdict in self._verdicts):
-            self._troubles, self._troubled_since = 0, None
+            self._troubles, self._troubled_since, self._grace_until = 0, None, None
         return None
 
     async def _ends(self, begun: datetime) -> bool:
@@ -193,21 +205,27 @@ class Run:
         self._closing = not self._signalled
         return self._closing
 
-    async def step(self, activity: steps.Activity[Answer], argument: object, summary: str) -> Answer:
+    async def step(
+        self, activity: steps.Activity[Answer], argument: object, summary: str, retry: RetryPolicy = steps.RETRY
+    ) -> Answer:
         """Runs one activity. Raises `Moved` or `Trouble`; this is the one place that catches `ActivityError`."""
+        begun = workflow.now()
+        finishes = activity in (steps.REPORT, steps.RELEASE) or any(
+            step.name == activity.name and step.after for step in self.kind.steps
+        )
         try:
             result: Answer = await workflow.execute_activity(
                 activity.name,
                 argument,
                 result_type=activity.result,
                 start_to_close_timeout=steps.START_TO_CLOSE,
-                retry_policy=steps.RETRY,
+                retry_policy=retry,
                 summary=shortened(summary),
-                priority=self._fair(),
+                priority=self._fair(finishes=finishes),
             )
             return result
         except ActivityError as error:
-            cause = error.cause
+            cause, self._failed_after = error.cause, workflow.now() - begun
             if isinstance(cause, ApplicationError):
                 if cause.type == steps.MOVED:
                     raise Moved from None
@@ -226,8 +244,11 @@ class Run:
         That decision is replayed. Rewording a note or a text in `conditions` changes the commands of runs that wrote
         the old text, and needs `workflow.patched`.
         """
+        retried = any(verdict.trouble for verdict in outcome.verdicts) and self._stays_ready()
         self._verdicts, self._note = outcome.verdicts, note
         self._due_at = min((verdict.until for verdict in outcome.verdicts if verdict.until), default=None)
+        if retried:
+            return
         patch = conditions.changes(
             self.order.status,
             self.order.generation,
@@ -236,6 +257,7 @@ class Run:
             outcome.fields,
             note,
             workflow.now(),
+            conditions.PAUSED if self._paused() else conditions.NOT_ALL_READY,
         )
         if patch is None:
             self.orphaned = None  # an order that has this status already is not new
@@ -254,9 +276,8 @@ class Run:
         """
         reason = trouble.type if trouble.type == steps.TRANSPORT_RETRY_FAILED else reason
         text = f"{trouble} (tried again after a pause)"
-        verdict = Verdict(
-            type=type_, status=False, reason=reason, message=text, requeue_after=self._pause(), trouble=True
-        )
+        pause = self._pause(probed=reason == steps.OPENBAO)
+        verdict = Verdict(type=type_, status=False, reason=reason, message=text, requeue_after=pause, trouble=True)
         return Outcome(verdicts=(verdict,), fields=dict(trouble.known))
 
     def leave(self, left: Sequence[str]) -> None:
@@ -273,6 +294,8 @@ class Run:
             troubles=self._troubles,
             troubled_since=self._troubled_since,
             late_until=self._late_until,
+            grace_until=self._grace_until,
+            collided_since=self._collided_since,
             orphaned=self.orphaned,
         )
         workflow.continue_as_new(args=[run_state], workflow=workflow_type)
@@ -307,16 +330,39 @@ class Run:
 
     # -- inner parts --------------------------------------------------------------------------------------------
 
-    def _fair(self) -> Priority:
-        """Workers alternate between control planes, so that one tenant's load does not delay the others."""
-        return Priority(fairness_key=fairness_key(self.order.plane_key or self.ref.namespace))
+    def _fair(self, *, finishes: bool = False) -> Priority:
+        """Workers alternate between control planes, and finish a reconciliation before they begin another."""
+        key = fairness_key(self.order.plane_key or self.ref.namespace)
+        return Priority(priority_key=2 if finishes else None, fairness_key=key)
 
-    def _pause(self) -> float:
+    def _patched(self, name: str) -> bool:
+        """Like `workflow.patched`, but a run that replayed the old behaviour changes at its next reconciliation."""
+        if name in self._patches or workflow.patched(f"{name}-{self._reconciles_begun}"):
+            self._patches.add(name)
+        return name in self._patches
+
+    def _paused(self) -> bool:
+        return bool(self.order.paused) and self._patched("reason-paused")
+
+    def _stays_ready(self) -> bool:
+        """True if a failure is not reported yet, because another attempt can end within the order's grace period."""
+        if not self.usable or not self._patched("ready-while-retried"):
+            return False
+        now = workflow.now()
+        if self._grace_until is None:
+            end = now - self._failed_after + timedelta(seconds=pace.GRACE_SECONDS)
+            self._grace_until = min([end, *(verdict.until for verdict in self._verdicts if verdict.until)])
+        self._in_grace = now + timedelta(seconds=pace.GRACE_PAUSE) + self._failed_after <= self._grace_until
+        if self._in_grace:
+            self._troubles = 0
+        return self._in_grace
+
+    def _pause(self, *, probed: bool = False) -> float:
         if self._paused_in != self._reconciles_begun:  # failures in one reconciliation count once
             self._paused_in = self._reconciles_begun
             self._troubles += 1
         self._troubled_since = self._troubled_since or workflow.now()
-        return doubled(FIRST_PAUSE, self._troubles - 1, LONGEST_PAUSE)
+        return pace.pause(self._troubles, probed=probed)
 
     async def _report_trouble(self, trouble: Trouble) -> None:
         """Reports a failure that belongs to no sub-condition on `Ready`, if the order can be written."""
@@ -346,21 +392,39 @@ class Run:
 
     def _plan(self, pause: float | None) -> None:
         """Sets the requeue delay. None means that the order is not polled."""
-        refresh = self._refresh()
         delays = [verdict.requeue_after for verdict in self._verdicts if verdict.requeue_after is not None]
-        delays += [FIRST_PAUSE] if self._left else []
+        delays += [pace.FIRST_PAUSE] if self._left else []
         delays += [FROZEN_SECONDS] if self.order.paused else []
-        delays += [refresh] if refresh is not None else []
-        self._requeue_after = pause if pause is not None else min(delays, default=None)
+        if pause is not None or any(verdict.trouble for verdict in self._verdicts):
+            self._requeue_after = min(delays) if pause is None else pause
+            return
+        delays += [REFRESH_SECONDS] if self.ref.cluster and not self._final() else []
+        watched = self.gated or bool(self.order.paused) or self._refreshed
+        requested = max(min(delays, default=0), self._collision_interval())
+        interval = requested if self.describe().ready else pace.first_interval(requested, watched=watched)
+        self._requeue_after = interval if delays else None
+
+    def _collision_interval(self) -> float:
+        """The least interval of an order that keeps probing for a taken name, otherwise zero."""
+        polled = (v.reason for v in self._verdicts if (v.requeue_after or FROZEN_SECONDS) < FROZEN_SECONDS)
+        if not any(map(pace.is_collision, polled)):
+            self._collided_since = None
+            return 0
+        self._collided_since = self._collided_since or workflow.now()
+        return round(pace.collision_interval((workflow.now() - self._collided_since).total_seconds()))
 
     async def _wait(self, pause: float | None) -> None:
+        self._refreshed = False
         if self._signalled:
             return
         if self._requeue_after is None:
             await workflow.wait_condition(lambda: self._signalled)
             return
         blind = pause is not None or any(verdict.trouble for verdict in self._verdicts)
-        await self._poll(self._requeue_after, self._refresh(), blind)
+        waits = self.phase == "serving" and not self._final() and not all(verdict.status for verdict in self._verdicts)
+        refresh_at = workflow.now() + timedelta(seconds=UNREADY_REFRESH_SECONDS - 1)
+        await self._poll(self._requeue_after, UNREADY_REFRESH_SECONDS if waits else None, blind)
+        self._refreshed = waits and workflow.now() >= refresh_at
 
     def _set_timer(self) -> None:
         """Keeps one durable timer for the nearest date. An unchanged date adds no events to the history."""
@@ -374,21 +438,13 @@ class Run:
     async def _wake_at(self, date: datetime) -> None:
         left = (date - workflow.now()).total_seconds()
         # A worker whose clock is slow returns a date that has passed.
-        await workflow.sleep(left if left > 0 else FIRST_PAUSE, summary=f"until {date:%Y-%m-%dT%H:%M:%SZ}")
+        seconds = min(left, pace.LONGEST_TIMER) if left > 0 else pace.FIRST_PAUSE
+        await workflow.sleep(seconds, summary=f"until {date:%Y-%m-%dT%H:%M:%SZ}")
         self._request_reconcile()
 
-    def _refresh(self) -> float | None:
-        """Seconds until an unconditional reconciliation; None if not needed, or for a refusal without a requeue.
-
-        An order on a target cluster can miss events of its plane. A waiting order can need a step that polls do not
-        cover, such as writing its role in OpenBao.
-        """
-        unready = [verdict for verdict in self._verdicts if not verdict.status]
-        if any(verdict.requeue_after is None for verdict in unready):
-            return None
-        if self.ref.cluster:
-            return REFRESH_SECONDS
-        return UNREADY_REFRESH_SECONDS if unready and self.phase == "serving" else None
+    def _final(self) -> bool:
+        """True for a refusal without a requeue."""
+        return any(not verdict.status and verdict.requeue_after is None for verdict in self._verdicts)
 
     async def _poll(self, every: float, refresh: float | None, blind: bool) -> None:
         wait = steps.Wait(
@@ -441,36 +497,46 @@ class Run:
 
     def _waiting_for(self) -> str:
         waits = [*self._left, *(f"{v.reason}: {v.message}" for v in self._verdicts if not v.status)]
-        return (self._note and not self._left and self._note) or (waits[0] if waits else "the next refresh")
+        return (self._note and not self._left and self._note) or (waits[0] if waits else "Ready")
 
     def _show(self) -> None:
         """Search attributes (an event only when one changed) and the current details, for people in the UI."""
-        described = self.describe()
-        unready = next(
-            (v.reason for v in self._verdicts if not v.status), "" if self.phase == "serving" else "Deleting"
-        )
+        ready = self.describe().ready or self._in_grace
+        reason = conditions.ALL_READY if ready else conditions.PAUSED if self._paused() else self._unready_reason()
         wanted: Mapping[Any, str] = {
             search.KIND: self.kind.name,
             search.NAMESPACE: self.ref.namespace,
             search.CLUSTER: self.ref.cluster or search.MANAGEMENT,
             search.PLANE: shortened(self.order.plane_key) or "unknown",
-            search.READY: "True" if described.ready else "False",
-            search.REASON: unready or ("AllReady" if described.ready else "NotAllReady"),
+            search.READY: "True" if ready else "False",
+            search.REASON: reason,
         }
         known = workflow.info().typed_search_attributes
         updates = [key.value_set(value) for key, value in wanted.items() if known.get(key) != value]
         if updates:
             workflow.upsert_search_attributes(updates)
-        lines = [f"- **{v.type}** {'True' if v.status else 'False'} `{v.reason}`: {shortened(v.message, 500)}" for v in self._verdicts]  # fmt: skip  # noqa: E501
+        headline = "Ready" if ready else f"Not Ready: {reason}"
+        workflow.set_current_details("\n".join([f"## {headline}", "", *self._details()]))
+
+    def _unready_reason(self) -> str:
+        otherwise = conditions.NOT_ALL_READY if self.phase == "serving" else "Deleting"
+        return next((verdict.reason for verdict in self._verdicts if not verdict.status), otherwise)
+
+    def _details(self) -> list[str]:
+        lines = [f"`{self.ref.key}` is {self.phase}", ""]
+        lines += [f"- **{v.type}** {v.status} `{v.reason}`: {shortened(v.message, 500)}" for v in self._verdicts]
         lines += [f"- waits for {shortened(each, 500)}" for each in self._left]
-        if self._note:
+        if self._in_grace:
+            lines.append(f"- a failed step is being retried. {shortened(self._note, 500)}")
+        elif self._note:
             lines.append(f"- **Ready** False: {shortened(self._note, 500)}")
-        lines.append(
-            f"- next look {f'in {self._requeue_after:g} s' if self._requeue_after is not None else 'when it is rung'}"
-        )
+        if self._requeue_after is None:
+            lines.append("- waits for a change")
+        else:
+            lines.append(f"- next look in {self._requeue_after:g} s, or at once after a change")
         if self._due_at is not None:
             lines.append(f"- next date {self._due_at:%Y-%m-%dT%H:%M:%SZ}")
-        workflow.set_current_details("\n".join([f"`{self.ref.key}` is {self.phase}", "", *lines]))
+        return lines
 
 
 def _headline(verdicts: Sequence[Verdict], note: str) -> str:

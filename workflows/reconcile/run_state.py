@@ -14,14 +14,18 @@ from workflows.reconcile.verdict import Verdict
 class RunState(Model):
     """The state that survives continue-as-new.
 
-    late_until  the time until which a timed-out or abandoned step might still write
-    orphaned    the input for a teardown if the order vanishes; set from adding the finalizer until it is confirmed
+    late_until      the time until which a timed-out or abandoned step might still write
+    grace_until     the time until which a Ready order does not report its failing step
+    collided_since  when the order found its name taken
+    orphaned        the input for a teardown if the order vanishes; set from adding the finalizer until it is confirmed
     """
 
     verdicts: tuple[Verdict, ...] = ()
     troubles: int = 0
     troubled_since: datetime | None = None
     late_until: datetime | None = None
+    grace_until: datetime | None = None
+    collided_since: datetime | None = None
     orphaned: StepInput | None = Field(None, alias="bereft")
 
 

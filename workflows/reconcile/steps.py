@@ -100,6 +100,7 @@ class Admitted(Model):
 
     refused  verdicts of the gate that holds the order
     found    the outcome of the read-only check, if the order was Ready and still is; no step has to run then
+    broken   the order was Ready, but the read-only check found a fault in its credential
     trouble  a failure that occurred after the order was read
     begun    this admission added the finalizer
     unknown  the order is not served under this name: its cluster is not registered, or has an older registration
@@ -112,6 +113,7 @@ class Admitted(Model):
     plane: ControlPlane | None = None
     refused: tuple[Verdict, ...] = ()
     found: Outcome | None = None
+    broken: bool = False
     trouble: str = ""
     begun: bool = False
     unknown: bool = False

@@ -16,22 +16,22 @@ MESSAGE_LIMIT = 32768
 _CUT = " […truncated]"
 
 WAIT_SECONDS = 10.0
-"""Poll interval while waiting for K-ORC, a store or a credential."""
+"""First poll interval while waiting for K-ORC, a store or a credential. `pace` lengthens these intervals."""
 FROZEN_SECONDS = 60.0
-"""Poll interval of an order without an assignment, and of a deletion held by references."""
+"""Marks a wait that only an event ends: for an assignment, or for the references that hold a deletion."""
 REFRESH_SECONDS = 600.0
-"""Reconciliation interval of an order on a target cluster, and of a refusal that only an edit elsewhere resolves."""
-UNREADY_REFRESH_SECONDS = 6 * 3600.0
-"""Reconciliation interval of any other waiting order."""
+"""Poll interval of an order on a target cluster, and of a refusal that only an edit elsewhere resolves."""
+UNREADY_REFRESH_SECONDS = 12 * 3600.0
+"""Reconciliation interval of a waiting order. It can need a step that polls omit, such as writing an OpenBao role."""
 
 
 class Verdict(Model):
     """The result for one condition.
 
     type           the condition type
-    requeue_after  seconds until the next poll; None waits for a signal
+    requeue_after  seconds until the next poll at the earliest; None waits for a signal
     trouble        the step failed, so a reconciliation follows after `requeue_after` instead of a poll
-    until          when a True condition expires without any event; the order is reconciled then
+    until          when the verdict expires without any event; the order is reconciled then
     """
 
     type: str

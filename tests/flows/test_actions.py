@@ -1,0 +1,78 @@
+"""The billable actions of one order in a day, by the Temporal server's own counter. `-s` prints them."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import AsyncIterator
+
+import aiohttp
+import pytest
+import pytest_asyncio
+from prometheus_client.parser import text_string_to_metric_families
+from temporalio.testing import WorkflowEnvironment
+
+from activities.errors import OpenBaoError
+from tests.flows.conftest import clock_server, serving
+from tests.flows.databases import DatabaseWorld
+from tests.flows.flow import until
+from tests.flows.world import World, waiting
+from workflows.api.controlplane import PAUSED
+
+pytestmark = [pytest.mark.prove, pytest.mark.timeout(900)]
+
+Metered = tuple[WorkflowEnvironment, int]
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="session")
+async def metered() -> AsyncIterator[Metered]:
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    async with clock_server("--metrics-port", str(port)) as env:
+        yield env, port
+
+
+async def actions(port: int) -> int:
+    """Leaves out the updates of a workflow's options, by which the test skips time."""
+    await asyncio.sleep(2)  # the server publishes its counters once a second
+    async with aiohttp.request("GET", f"http://127.0.0.1:{port}/metrics") as answer:
+        lines = [line for line in (await answer.text()).splitlines() if line.startswith("action{")]
+    samples = [each for family in text_string_to_metric_families("\n".join(lines)) for each in family.samples]
+    ours = [each for each in samples if each.labels["namespace"] == "default"]
+    assert ours
+    return int(sum(each.value for each in ours if "Options" not in each.labels["operation"]))
+
+
+def world_in(state: str) -> World:
+    if state == "openbao-sealed":
+        database = DatabaseWorld(state)
+        database.database = OpenBaoError("sealed", 503)
+        return database
+    world = World(state, cluster="edge-1" if state.endswith("on-target") else "")
+    if state == "no-plane":
+        world.order(plane="typo")
+    if state == "paused":
+        world.order(annotations={PAUSED: "true"})
+    if state == "waits-on-target":
+        world.find = waiting("K-ORC")
+    return world
+
+
+@pytest.mark.parametrize(
+    ("state", "most"),
+    [("ready", 0), ("ready-on-target", 150), ("no-plane", 500), ("paused", 500), ("waits-on-target", 500),
+     ("openbao-sealed", 500)],
+)  # fmt: skip
+async def test_actions_in_the_day_after_the_first_status(metered: Metered, state: str, most: int) -> None:
+    (env, port), world = metered, world_in(state)
+    async with serving(env, world) as flow:
+        await flow.send_signal()
+        await until(lambda: world.condition("Ready"))
+        await (flow.settled() if most else flow.idle(1))
+        before = await actions(port)
+        for _ in range(24):
+            await flow.pass_time(hours=1)
+        spent = await actions(port) - before
+        await flow.stop()
+    print(f"\n{state}: {spent} actions")
+    assert most / 2 <= spent <= most

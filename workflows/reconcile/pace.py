@@ -1,0 +1,55 @@
+"""How often a waiting order is checked. Temporal Cloud bills every attempt of an activity, including each poll.
+
+The watcher signals an order when the cause of its wait changes, so a poll every three minutes is enough. Only a step's
+wait begins faster, because some of its decisions depend on the time since its last write. A Ready order keeps the
+interval that its steps request, because the watcher drops the events of its healthy children.
+"""
+
+from __future__ import annotations
+
+from workflows.reconcile.times import doubled
+from workflows.reconcile.verdict import FROZEN_SECONDS
+
+POLL_SECONDS = 180.0
+FIRST_PAUSE = 10.0
+LONGEST_PAUSE = 60.0
+
+PROBED_PAUSE = 1800.0
+"""The pause after repeated failures of a dependency that the watcher probes."""
+
+LONGEST_TIMER = 24 * 3600.0
+"""A distant date is checked daily, because a clock may have been wrong when its timer was set."""
+
+GRACE_SECONDS = 28.0
+"""How long a failing step is retried before a Ready order reports it. The report then arrives within 30 seconds."""
+GRACE_PAUSE = 5.0
+
+_EAGER_SECONDS = 160.0
+"""Longer than the longest pause after which a step repeats a write."""
+_LONGEST_COLLISION = 3600.0
+
+
+def first_interval(requested: float, *, watched: bool) -> float:
+    """The first interval of a wait. `watched` is True if only an event can end the wait."""
+    return max(requested, POLL_SECONDS) if watched or requested >= FROZEN_SECONDS else requested
+
+
+def interval(first: float, waited: float) -> float:
+    """The interval after a poll that found no change."""
+    return max(first, waited / 3 if waited < _EAGER_SECONDS else POLL_SECONDS)
+
+
+def pause(failures: int, *, probed: bool) -> float:
+    """The pause after this many failed reconciliations in a row."""
+    seconds = doubled(FIRST_PAUSE, failures - 1, LONGEST_PAUSE)
+    return PROBED_PAUSE if probed and seconds == LONGEST_PAUSE else seconds
+
+
+def collision_interval(lasted: float) -> float:
+    """Each check of a taken name repeats a probe, which takes several reconciliations."""
+    return min(lasted / 4, _LONGEST_COLLISION)
+
+
+def is_collision(reason: str) -> bool:
+    """True for every kind's reason for a taken name."""
+    return reason.endswith("Collision") and reason != "ProbingForCollision"
