@@ -11,6 +11,7 @@ import json
 from typing import Any
 
 from activities.cluster import Object
+from workflows.api.controlplane import PAUSED
 from workflows.reconcile import korc
 from workflows.reconcile.passwords import GENERATION
 from workflows.reconcile.resource import KEYSTONE_ID
@@ -46,10 +47,11 @@ def ours(found: Object) -> tuple[bool, bool]:
 
 
 def plane(found: Object) -> object:
-    """Planes: spec, annotations (the pause), deletion and the flips of the gates; no other status."""
+    """Planes: spec, pause, deletion and the flips of the gates. `watcher.planes` selects the orders."""
     meta = _meta(found)
     gates = [[c.get("type"), c.get("status")] for c in conditions_of(found) if c.get("type") in PLANE_GATES]
-    return [_life(meta), meta.get("generation"), meta.get("annotations") or {}, sorted(map(str, gates))]
+    paused = (meta.get("annotations") or {}).get(PAUSED) == "true"
+    return [_life(meta), meta.get("generation"), paused, sorted(map(str, gates))]
 
 
 def declared(found: Object) -> object:
@@ -195,6 +197,18 @@ def unreported(found: Object) -> bool:
     """True if the order has no Ready condition for its current generation. A deletion raises the generation too."""
     generation = _meta(found).get("generation")
     return not any(_ready(c) and c.get("observedGeneration") == generation for c in conditions_of(found))
+
+
+def unmet(found: Object) -> frozenset[str]:
+    """The reasons for which an order waits. The conditions of a terminating order are outdated."""
+    conditions = conditions_of(found) if not_deleted(found) else ()
+    return frozenset(str(c.get("reason")) for c in conditions if c.get("status") == "False" and not _ready(c))
+
+
+def version(found: Object) -> int:
+    """The resource version as a number, or zero. It is good only for guessing which object was written last."""
+    text = str(_meta(found).get("resourceVersion"))
+    return int(text) if text.isdecimal() else 0
 
 
 def _ready(condition: dict[str, Any]) -> bool:

@@ -1,6 +1,6 @@
 """The active replica's work: the streams on every cluster, and the work queue that they feed.
 
-An engine starts without state and signals every order once, so it is always safe to start or stop. Each target cluster
+An engine needs no state and signals every order once, so it is always safe to start or stop. Each target cluster
 runs in its own task, so its failures do not affect the others.
 """
 
@@ -25,12 +25,15 @@ from activities.clusters import (
     connect_target,
     kubeconfig_of,
     namespaces_of,
+    placed_namespaces_of,
 )
 from activities.errors import ClusterError
+from watcher.checkpoint import Checkpoint
 from watcher.handler import EventHandler
 from watcher.index import Index
 from watcher.mapping import Source
 from watcher.metrics import Snapshot
+from watcher.probes import Probes
 from watcher.registrations import Registrations
 from watcher.signals import NotTaken, Signaller
 from watcher.sources import sources_of
@@ -46,12 +49,15 @@ _log = logging.getLogger(__name__)
 MISSED_SECONDS = 300.0
 """Interval of the search for orders without a run. An order is signalled when two searches in a row find it."""
 
+STOPPED_SECONDS = 10.0
+"""Interval of the query for cancelled and terminated runs."""
+
 HELD_SECONDS = 10.0
 """How long existing orders wait at a start for the first lists of all other kinds."""
 
 
 class Engine:
-    """Runs until it is cancelled. `stale` and `snapshot` report its state."""
+    """Runs until it is cancelled. `stale` and `snapshot` report its state. `namespace` holds its checkpoint."""
 
     def __init__(
         self,
@@ -62,6 +68,7 @@ class Engine:
         *,
         rates: Rates | None = None,
         pace: Pace | None = None,
+        namespace: str = "",
     ) -> None:
         self._kinds = tuple(registry.resources)
         self._sources = sources_of(registry)
@@ -70,6 +77,8 @@ class Engine:
         self.streams: list[Stream] = []
         self.engaged: dict[str, bool] = {}
         self._management = management
+        self._clusters = {"": management}
+        self._checkpoint = Checkpoint(management, namespace, self.index, self.queue)
         self._signaller = signaller
         self._clusters_namespace = clusters_namespace
         self._pace = pace or Pace()
@@ -77,14 +86,17 @@ class Engine:
         self._first_lists: asyncio.Queue[tuple[str, str, str | None]] = asyncio.Queue()
 
     async def run(self) -> None:
+        await self._checkpoint.load()
         async with asyncio.TaskGroup() as group:
             group.create_task(self.queue.run())
             group.create_task(self._enqueue_orphans())
             group.create_task(self._enqueue_without_run())
+            group.create_task(self._enqueue_stopped())
+            group.create_task(Probes(self.index, self._clusters, self.queue.enqueue).run())
             registrations = Registrations(self._engage)
             group.create_task(registrations.run())
-            streams = self._streams(self._management, None)
-            group.create_task(self._enqueue_when_listed(streams))
+            streams = self._streams(self._management, None, None)
+            group.create_task(self._cold_start(streams))
             for stream in streams:
                 group.create_task(stream.run())
             secrets = Stream(
@@ -145,13 +157,18 @@ class Engine:
                 found[stream.kind.kind] += stream.listener.orphans(known)
         return dict(found)
 
-    def _streams(self, cluster: Cluster, namespaces: Sequence[str | None] | None) -> list[Stream]:
-        """One stream per kind, and per namespace if the target cluster's registration names namespaces."""
+    def _streams(
+        self, cluster: Cluster, namespaces: Sequence[str | None] | None, placed: Sequence[str | None] | None
+    ) -> list[Stream]:
+        """One stream per kind, and per namespace if the target cluster's registration names namespaces.
+
+        Children other than Secrets exist only in the `placed` namespaces.
+        """
         made = [
             self._stream(source, cluster, namespace)
             for source in self._sources
             if not cluster.name or source.on_targets
-            for namespace in namespaces or (None,)
+            for namespace in (placed if source.is_child and source.kind is not SECRET else namespaces) or (None,)
         ]
         self.streams += made
         self._held[cluster.name] = [], []
@@ -172,6 +189,10 @@ class Engine:
             cluster, source.kind, handler, namespace=namespace, metadata_only=source.metadata_only, pace=self._pace
         )
 
+    async def _cold_start(self, streams: Sequence[Stream]) -> None:
+        await self._enqueue_when_listed(streams)
+        await self._checkpoint.keep()
+
     async def _enqueue_when_listed(self, streams: Sequence[Stream]) -> None:
         """Enqueues the cluster's orders once all related kinds have been listed.
 
@@ -188,6 +209,9 @@ class Engine:
             here = (ref for kind in self._kinds for ref in self.index.of_kind(kind) if name in ("", ref.cluster))
             again = again.union(here)
         self.queue.cold((), sorted(again, key=lambda ref: ref.workflow_id))
+        self.queue.prefer(
+            self._checkpoint.changed(ref for ref in self.index if name in ("", ref.cluster) or ref in again)
+        )
         served = sum(stream.served is True for stream in streams)
         where, took = cluster_name(name), time.monotonic() - began
         _log.info("watching %s: %d of %d kinds are served there, listed in %.1f s", where, served, len(streams), took)
@@ -196,21 +220,42 @@ class Engine:
         """After each first list of orders, signals the open runs whose order was deleted while unwatched."""
         pause = 0.5
         while True:
-            kind, cluster, namespace = where = await self._first_lists.get()
+            # One query for each kind serves all lists so far, because a cluster can have hundreds of namespaces.
+            lists = {await self._first_lists.get()}
+            lists.update(self._first_lists.get_nowait() for _ in range(self._first_lists.qsize()))
             try:
-                async for ref in self._signaller.open_runs(kind):
-                    here = ref.cluster == cluster and namespace in (None, ref.namespace)
-                    if here and ref not in self.index:
-                        self.queue.enqueue([ref])
+                for kind in {kind for kind, _, _ in lists}:
+                    async for ref in self._signaller.open_runs(kind):
+                        listed = any((kind, ref.cluster, where) in lists for where in (None, ref.namespace))
+                        if listed and ref not in self.index:
+                            self.queue.enqueue([ref])
                 pause = 0.5
             except NotTaken as error:
-                _log.warning("the open runs of %s cannot be listed yet: %s", kind, error)
-                self._first_lists.put_nowait(where)
+                _log.warning("the open runs cannot be listed yet: %s", error)
+                for each in lists:
+                    self._first_lists.put_nowait(each)
                 await asyncio.sleep(pause * random.uniform(0.5, 1))
                 pause = min(30.0, pause * 2)
 
+    async def _enqueue_stopped(self) -> None:
+        """Starts a new run for each order whose run a person has cancelled or terminated."""
+        level = logging.WARNING
+        while True:
+            await asyncio.sleep(STOPPED_SECONDS)
+            try:
+                stopped = [ref for ref in await self._signaller.stopped_runs() if ref in self.index]
+            except NotTaken as error:
+                _log.log(level, "cancelled and terminated runs cannot be listed: %s", error)
+                level = logging.DEBUG
+                continue
+            level = logging.WARNING
+            if stopped:
+                text = "signalling %d orders whose run was cancelled or terminated, %s first. To stop one, pause it"
+                _log.info(text, len(stopped), stopped[0].workflow_id)
+                self.queue.enqueue(stopped)
+
     async def _enqueue_without_run(self) -> None:
-        """Signals orders whose run was ended from outside, because no event may ever restart it.
+        """Signals orders whose run was deleted or lost, because no event may ever restart it.
 
         Every order in the index should have an open run. A run ends by itself only if its order is gone, is terminating
         without our finalizer, or is on an unregistered cluster, and the index has no such orders. Temporal may not yet
@@ -267,8 +312,8 @@ class Engine:
         """Runs the streams of a target cluster until its Secret's content changes."""
         name = cluster.name
         self.index.names.register(Registration.of(secret))
-        streams = self._streams(cluster, namespaces_of(secret))
-        self.engaged[name] = True
+        streams = self._streams(cluster, namespaces_of(secret), placed_namespaces_of(secret))
+        self.engaged[name], self._clusters[name] = True, cluster
         try:
             async with asyncio.TaskGroup() as group:
                 tasks = [group.create_task(stream.run()) for stream in streams]
@@ -278,6 +323,10 @@ class Engine:
                     task.cancel()
         finally:
             self.streams = [stream for stream in self.streams if stream not in streams]
+            del self._clusters[name]
+            for stream in streams:
+                if isinstance(stream.listener, EventHandler):
+                    stream.listener.close()
             self.queue.enqueue(self.index.drop_cluster(name))
             _log.info("cluster %s: stopped the watches of its registration", name)
 

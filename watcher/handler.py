@@ -7,19 +7,26 @@ list of orders is a cold start: all orders go to the work queue's rate-limited b
 from __future__ import annotations
 
 import logging
+import sys
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Any, NamedTuple, Protocol
+from weakref import WeakValueDictionary
 
 from activities.cluster import Object
 from watcher import changes, metrics
 from watcher.index import Dependency, Index, Place
 from watcher.mapping import Source, keystone_of, references_of, wants_us
+from watcher.tally import Total
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.reconcile.kind import Keeps
 from workflows.reconcile.order import OrderRef, plane_of
+from workflows.reconcile.pace import is_collision
 from workflows.reconcile.resource import KEYSTONE_ID
 
 _log = logging.getLogger(__name__)
+
+_SHARED: WeakValueDictionary[tuple[OrderRef, ...], frozenset[OrderRef]] = WeakValueDictionary()
+"""One set for all objects that name the same orders. A copy would be twice as large as the rest of a snapshot."""
 
 
 class Listener(Protocol):
@@ -57,6 +64,11 @@ class _Snapshot(NamedTuple):
     orders: frozenset[OrderRef]
     ours: tuple[bool, ...] = ()
     unnamed: bool = False
+
+    @property
+    def number(self) -> int:
+        """Its share of an order's fingerprint."""
+        return int.from_bytes(self.facts[:7]) + sum(self.ours)
 
     def lost_ours(self, before: _Snapshot) -> bool:
         """True if our finalizer or the conditions were removed."""
@@ -138,6 +150,25 @@ class EventHandler:
             routine = untouched and not self._undeclared(found)
             of = (self._source.kind.kind, self._cluster, *key) if routine else None
             self._enqueue(orders, irrelevant_when_ready=routine and self._source.irrelevant_when_ready(found), of=of)
+            if waiting := self._safely(found, lambda: self._source.awaited_by(self._cluster, found, self._index)):
+                self._enqueue(waiting)
+
+    def close(self) -> None:
+        """Takes the snapshots out of the index's tally when the stream ends."""
+        for key in list(self._known):
+            self._forget(key)
+
+    def _remember(self, key: tuple[str, str], now: _Snapshot, version: int) -> None:
+        before = self._known.get(key)
+        if before is None or (before.number, before.orders) != (now.number, now.orders):
+            self._forget(key)
+            self._index.tally.add(now.orders or [(self._cluster, *key)], Total(1, now.number, version))
+        self._known[key] = now
+
+    def _forget(self, key: tuple[str, str]) -> _Snapshot | None:
+        if before := self._known.pop(key, None):
+            self._index.tally.add(before.orders or [(self._cluster, *key)], Total(-1, -before.number))
+        return before
 
     def _created(self, type_: str, found: Object) -> bool:
         """True for the creation of an object without status, which cannot harm a Ready order."""
@@ -173,18 +204,20 @@ class EventHandler:
             self._index.place(key, self._place(found))
             self._index.refer(key, self._references(found))
         if not named and not self._source.kept(key[1]) and not self._looked_up(found):
-            self._known.pop(key, None)
+            self._forget(key)
             return self._count("news" if before else "foreign", self._concerned(key, before.orders) if before else ())
         facts, written = self._source.facts(found), changes.written(found)
         ours = changes.ours(found) if self._source.is_order and changes.not_deleted(found) else ()
         now = _Snapshot(
             changes.digest(facts), changes.digest(written), changes.ids(found), named, ours, changes.unnamed(found)
         )
-        self._known[key] = now
+        self._remember(key, now, changes.version(found))
         if self._source.is_order:
             self._update_index(found, named)
         if before is not None and before.facts == now.facts and not now.lost_ours(before):
             return self._count("unchanged")
+        if self._source.kind is CONTROL_PLANE:
+            return self._count("news", self._index.edit(key, found))
         if (
             before is None
             and self._source.ignores_creation
@@ -205,8 +238,9 @@ class EventHandler:
 
     def _gone(self, key: tuple[str, str], found: Object | None = None) -> set[OrderRef]:
         found = found or {"metadata": {"namespace": key[0], "name": key[1]}}
-        before = self._known.pop(key, None)
+        before = self._forget(key)
         if self._source.kind is CONTROL_PLANE:
+            self._index.planes.pop(key, None)
             self._index.place(key, None)
             self._index.refer(key, frozenset())
         orders = self._concerned(key, self._named(found) | (before.orders if before else frozenset()))
@@ -214,7 +248,7 @@ class EventHandler:
         if self._source.is_order:
             for ref in orders:
                 self._link(ref, None)
-                self._index.drop(ref)
+                self._drop(ref)
         return self._count("deleted" if orders else "foreign", orders)
 
     def _update_index(self, found: Object, orders: Iterable[OrderRef]) -> None:
@@ -222,12 +256,27 @@ class EventHandler:
             if wants_us(self._source.kind, found):
                 ready, keeps = changes.converged(found), self._keeps(ref, found)
                 uid, unreported = str(found["metadata"].get("uid") or ""), changes.unreported(found)
-                self._index.put(ref, plane_of(found), uid=uid, ready=ready, unreported=unreported, keeps=keeps)
+                self._index.put(
+                    ref,
+                    plane_of(found),
+                    uid=uid,
+                    ready=ready,
+                    unreported=unreported,
+                    keeps=keeps,
+                    unmet=changes.unmet(found),
+                )
                 self._index.statistics.put(ref, found)
                 self._link(ref, found)
             else:
-                self._index.drop(ref)
+                self._drop(ref)
                 self._link(ref, found)  # it holds its targets until it is gone
+
+    def _drop(self, ref: OrderRef) -> None:
+        """Also enqueues the plane's orders whose name is taken, because this order has released its claims."""
+        plane, colliding = self._index.plane(ref), self._index.waiting(is_collision)
+        self._index.drop(ref)
+        if others := [each for each in colliding - {ref} if self._index.plane(each) == plane]:
+            self._enqueue(others)
 
     def _link(self, ref: OrderRef, found: Object | None) -> None:
         """Enqueues the orders at the other end of this order's references. A first list enqueues all orders anyway."""
@@ -253,7 +302,8 @@ class EventHandler:
             return frozenset()
 
     def _named(self, found: Object) -> frozenset[OrderRef]:
-        return self._safely(found, lambda: self._source.names(self._cluster, found))
+        named = self._safely(found, lambda: self._source.names(self._cluster, found))
+        return _SHARED.setdefault(tuple(named), named)
 
     def _concerned(self, key: tuple[str, str], named: Iterable[OrderRef]) -> frozenset[OrderRef]:
         """The named orders that can have children in the object's namespace, according to the index."""
@@ -288,7 +338,7 @@ def _finally_gone(found: Object) -> Object:
 def _key(found: Any) -> tuple[str, str] | None:
     try:
         meta = found["metadata"]
-        return str(meta.get("namespace") or ""), str(meta["name"])
+        return sys.intern(str(meta.get("namespace") or "")), str(meta["name"])
     except (AttributeError, KeyError, TypeError):
         return None
 

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
+
+from activities.cluster import Object
 from watcher.names import Names
+from watcher.planes import PlaneViews
 from watcher.references import References
 from watcher.statistics import OrderStatistics
+from watcher.tally import Tally
 from workflows.reconcile.kind import Keeps, Registry
 from workflows.reconcile.order import OrderRef
 
@@ -25,6 +30,10 @@ class Index:
         self.statistics = OrderStatistics(registry)
         self.links = References([reference for kind in registry for reference in kind.references])
         self.names = Names()
+        self.tally = Tally()
+        self.planes: dict[Plane, PlaneViews] = {}
+        self._registry = registry
+        self._waiting: dict[str, set[OrderRef]] = {}
         self._keystones: dict[Plane, Place] = {}
         self._references: dict[Plane, frozenset[Dependency]] = {}
         self._ready: set[OrderRef] = set()
@@ -35,6 +44,27 @@ class Index:
 
     def __contains__(self, ref: OrderRef) -> bool:
         return ref in self._plane_of
+
+    def __iter__(self) -> Iterator[OrderRef]:
+        return iter(self._plane_of)
+
+    def waiting(self, matches: Callable[[str], bool]) -> set[OrderRef]:
+        """The orders that have a False condition with a matching reason."""
+        return {ref for reason, orders in self._waiting.items() if matches(reason) for ref in orders}
+
+    def view(self, ref: OrderRef) -> bytes:
+        """A digest of a known order's view of its plane; empty without the plane."""
+        views = self.planes.get(self._plane_of[ref])
+        return views.view(ref) if views else b""
+
+    def edit(self, plane: Plane, found: Object) -> frozenset[OrderRef]:
+        """Records a new version of a plane, and returns the orders that it changes."""
+        before = self.planes.pop(plane, None)
+        try:
+            now = self.planes[plane] = PlaneViews(found, self._registry)
+        except ValueError:
+            return self.of_plane(plane)
+        return now.changed(before, self.of_plane(plane)) if before else self.of_plane(plane)
 
     def of_kind(self, kind: str) -> frozenset[OrderRef]:
         """The orders of a kind, each by the name under which it is served."""
@@ -66,8 +96,11 @@ class Index:
         ready: bool = False,
         unreported: bool = False,
         keeps: Keeps | None = None,
+        unmet: frozenset[str] = frozenset(),
     ) -> None:
         self._strike(ref)
+        for reason in unmet:
+            self._waiting.setdefault(reason, set()).add(ref)
         if ref.cluster and uid:
             self.names.put(ref, uid)
         if ready:
@@ -91,6 +124,10 @@ class Index:
 
     def _strike(self, ref: OrderRef) -> None:
         self.names.drop(ref)
+        for reason, orders in list(self._waiting.items()):
+            orders.discard(ref)
+            if not orders:
+                del self._waiting[reason]
         self._ready.discard(ref)
         self._unreported.discard(ref)
         self._keeps.pop(ref, None)

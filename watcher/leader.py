@@ -40,6 +40,8 @@ class Leader:
         self._duration = duration
         self._renew = renew
         self._holder = ""
+        self._throttled = False
+        self._held: Object | None = None
         self._trouble = False
         self._seen: tuple[str, float] = ("", 0.0)
 
@@ -80,31 +82,49 @@ class Leader:
             if done:
                 return
             before = time.monotonic()
-            if await self._try():
+            # Stepping down under load would cause a cold start, which adds load.
+            if await self._try() or self._throttled:
                 renewed = before
             elif self._holder != self._identity:
                 return
 
     async def _try(self) -> bool:
         """Acquires or renews the Lease. False if another replica holds it or a request fails."""
+        self._throttled = False
         try:
             async with asyncio.timeout(self._renew):
-                lease = await self._cluster.get(LEASE, self._namespace, NAME)
-                if lease is None:
-                    meta = {"name": NAME, "namespace": self._namespace}
-                    lease = await self._cluster.create(LEASE, self._written({"metadata": meta}, self._identity))
-                elif self._may_take(lease):
-                    lease = await self._cluster.update(LEASE, self._written(lease, self._identity))
+                lease = await self._renewed() or await self._acquired()
                 self._observe(lease)
+                self._held = lease if self._holder == self._identity else None
         except Conflict:
             return False
         except (ClusterError, TimeoutError) as error:
             level = logging.DEBUG if self._trouble else logging.WARNING
-            self._trouble = True
+            self._trouble, self._throttled = True, isinstance(error, ClusterError) and error.status == 429
             what = f"the Lease {self._namespace}/{NAME} cannot be read or written"
             _log.log(level, "%s, retrying every few seconds: %s", what, str(error) or "no answer")
             return False
         return self._holder == self._identity
+
+    async def _renewed(self) -> Object | None:
+        """Updates the Lease as this replica last wrote it. None if it has to be read first."""
+        held, self._held = self._held, None
+        try:
+            return await self._cluster.update(LEASE, self._written(held, self._identity)) if held else None
+        except ClusterError as error:
+            if error.status not in (404, 409):
+                raise
+            return None
+
+    async def _acquired(self) -> Object:
+        """The Lease, after taking it if that is allowed."""
+        lease = await self._cluster.get(LEASE, self._namespace, NAME)
+        if lease is None:
+            meta = {"name": NAME, "namespace": self._namespace}
+            return await self._cluster.create(LEASE, self._written({"metadata": meta}, self._identity))
+        if self._may_take(lease):
+            return await self._cluster.update(LEASE, self._written(lease, self._identity))
+        return lease
 
     def _may_take(self, lease: Object) -> bool:
         self._observe(lease)

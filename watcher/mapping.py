@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
 from activities.cluster import Object
+from watcher import changes
 from watcher.index import Dependency, Index, Place
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
@@ -13,7 +14,10 @@ from workflows.api.kinds import (
     SECRET_STORE,
     Kind,
 )
+from workflows.keystoneservice.reasons import STORE_NOT_READY
 from workflows.mariadbdatabase.delivery import ca_secret
+from workflows.mariadbdatabase.manifests import CLIENT
+from workflows.mariadbdatabase.reasons import OPENBAO_ERROR, WAITING_FOR_CERTIFICATE
 from workflows.reconcile.kind import Keeps
 from workflows.reconcile.naming import order_named
 from workflows.reconcile.order import OrderRef, finalizer
@@ -64,6 +68,7 @@ class Source:
     names                  the orders that an object names; they are also signalled when it stops naming them
     near                   the places where an object affects a named order, because any user can write labels
     looked_up              the orders that depend on an object without being named
+    awaited_by             the orders whose wait an event of the object may end, even if `facts` are unchanged
     kept                   whether to track an object of this name that names no order, to detect its deletion
     on_targets             the kind is watched on target clusters too
     metadata_only          only metadata is watched
@@ -78,6 +83,7 @@ class Source:
     names: Mapping = no_orders
     near: Near = beside_plane_or_order
     looked_up: Lookup = no_orders
+    awaited_by: Lookup = no_orders
     kept: Callable[[str], bool] = never
     on_targets: bool = False
     metadata_only: bool = False
@@ -151,6 +157,23 @@ def by_owner(kind: Kind) -> Mapping:
 def by_plane(_: str, found: Object, index: Index) -> Iterable[OrderRef]:
     """A plane concerns every order that names it, wherever the order lives."""
     return index.of_plane((_namespace(found), found["metadata"]["name"]))
+
+
+def awaiting_store(_: str, found: Object, index: Index) -> Iterable[OrderRef]:
+    """The orders that wait for this store, once it is Ready."""
+    for ref in index.waiting(STORE_NOT_READY.__eq__) if changes.delivered(found) else ():
+        views = index.planes.get(index.plane(ref) or ("", ""))
+        near = views and _namespace(found) in ("", ref.namespace, views.plane.namespace)
+        if views and near and views.plane.store_ref["name"] == found["metadata"]["name"]:
+            yield ref
+
+
+def awaiting_certificate(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
+    """The orders that cannot reach OpenBao, if this Secret is their plane's client certificate."""
+    if cluster or found["metadata"]["name"] != CLIENT:
+        return ()
+    waiting = index.waiting(lambda reason: reason in (WAITING_FOR_CERTIFICATE, OPENBAO_ERROR))
+    return (ref for ref in waiting if (plane := index.plane(ref)) and plane[0] == _namespace(found))
 
 
 def has_consumer_name(name: str) -> bool:

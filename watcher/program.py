@@ -77,7 +77,14 @@ async def _work(settings: WatcherSettings, registry: Registry, telemetry: Teleme
     )
 
     async def lead() -> None:
-        engine = Engine(management, signaller, settings.clusters_namespace, registry, rates=rates)
+        engine = Engine(
+            management,
+            signaller,
+            settings.clusters_namespace,
+            registry,
+            rates=rates,
+            namespace=settings.operator_namespace,
+        )
         health.engine = engine
         try:
             await engine.run()

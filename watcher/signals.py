@@ -6,16 +6,21 @@ argument because they read their state from the cluster.
 
 from __future__ import annotations
 
+import time
 from collections.abc import AsyncIterator
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Protocol
 
 from opentelemetry import trace
-from temporalio.client import Client
+from temporalio.api.enums.v1 import TaskQueueType
+from temporalio.api.taskqueue.v1 import TaskQueue
+from temporalio.api.workflowservice.v1 import DescribeTaskQueueRequest
+from temporalio.client import Client, WorkflowExecution
 from temporalio.common import Priority, RetryPolicy, SearchAttributePair, TypedSearchAttributes, WorkflowIDReusePolicy
 from temporalio.service import RPCError, RPCStatusCode
 
 from watcher.index import Plane
+from workflows.api.controlplane import PAUSED
 from workflows.reconcile import search
 from workflows.reconcile.naming import fairness_key
 from workflows.reconcile.order import CHANGED, OrderRef
@@ -32,6 +37,11 @@ OF_ONE_ORDER = frozenset({RPCStatusCode.INVALID_ARGUMENT, RPCStatusCode.ALREADY_
 
 LONGEST_ID = 255
 """The longest workflow id in Temporal's SQL stores. A request with a longer id blocks a share of all runs."""
+
+VISIBILITY_LAG = timedelta(minutes=1)
+"""How long after its end a run may first be listed as closed."""
+
+_DETAILS = f"A cancelled or terminated run is started again. To stop the order, annotate it with `{PAUSED}=true`."
 
 _tracer = trace.get_tracer("c5c3.watcher")
 
@@ -54,11 +64,21 @@ class Signaller(Protocol):
     def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
         """The orders of a kind that have a run open. Raises NotTaken."""
 
+    async def stopped_runs(self) -> list[OrderRef]:
+        """The orders with a run that was cancelled or terminated since the last call. Raises NotTaken."""
+
+    async def queued_tasks(self) -> int:
+        """The number of tasks that wait for a busy worker. Zero if it is unknown, or if no worker polls."""
+
 
 class TemporalSignaller:
     def __init__(self, client: Client, task_queue: str) -> None:
         self._client = client
         self._task_queue = task_queue
+        self._stopped: set[str] = set()
+        # The server's time at the last query is at least this. It comes from close times, because clocks may differ.
+        self._server_time = datetime(2000, 1, 1, tzinfo=UTC)
+        self._asked_at = time.monotonic()
 
     def use(self, client: Client) -> None:
         """Switches to another client."""
@@ -100,15 +120,45 @@ class TemporalSignaller:
                 ]
             ),
             static_summary=f"{ref.kind} {ref.key}" + (f" on cluster {ref.cluster}" if ref.cluster else ""),
+            static_details=_DETAILS,
             rpc_timeout=RPC_TIMEOUT,
         )
 
     async def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
-        query = f'{search.KIND.name} = "{kind}" AND ExecutionStatus = "Running"'
+        async for ref, _ in self._runs(f'{search.KIND.name} = "{kind}" AND ExecutionStatus = "Running"'):
+            yield ref
+
+    async def stopped_runs(self) -> list[OrderRef]:
+        since, now = self._server_time - VISIBILITY_LAG, time.monotonic()
+        query = f'ExecutionStatus IN ("Canceled", "Terminated") AND CloseTime > "{since:%Y-%m-%dT%H:%M:%SZ}"'
+        found, latest = {}, self._server_time + timedelta(seconds=now - self._asked_at)
+        async for ref, run in self._runs(f"{query} AND {search.KIND.name} IS NOT NULL"):
+            found[run.run_id], latest = ref, max(latest, run.close_time or latest)
+        new = [ref for run_id, ref in found.items() if run_id not in self._stopped]
+        self._stopped, self._server_time, self._asked_at = set(found), latest, time.monotonic()
+        return new
+
+    async def queued_tasks(self) -> int:
+        queued = 0
+        for type_ in (TaskQueueType.TASK_QUEUE_TYPE_WORKFLOW, TaskQueueType.TASK_QUEUE_TYPE_ACTIVITY):
+            request = DescribeTaskQueueRequest(
+                namespace=self._client.namespace,
+                task_queue=TaskQueue(name=self._task_queue),
+                task_queue_type=type_,
+                report_stats=True,
+            )
+            try:
+                answer = await self._client.workflow_service.describe_task_queue(request, timeout=RPC_TIMEOUT)
+            except RPCError:
+                return 0
+            queued += answer.stats.approximate_backlog_count if answer.pollers else 0
+        return queued
+
+    async def _runs(self, query: str) -> AsyncIterator[tuple[OrderRef, WorkflowExecution]]:
         try:
             async for run in self._client.list_workflows(query, rpc_timeout=RPC_TIMEOUT):
                 try:
-                    yield OrderRef.parse(run.id)
+                    yield OrderRef.parse(run.id), run
                 except ValueError:
                     continue  # not our workflow, despite its search attributes
         except RPCError as error:

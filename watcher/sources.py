@@ -35,7 +35,13 @@ def sources_of(registry: Registry) -> tuple[Source, ...]:
         *map(_orders, registry),
         Source(kinds.CONTROL_PLANE, changes.plane, looked_up=mapping.by_plane, kept=lambda _: True),
         *(
-            Source(store, changes.declared, looked_up=mapping.by_reference(store), kept=lambda _: True)
+            Source(
+                store,
+                changes.declared,
+                looked_up=mapping.by_reference(store),
+                awaited_by=mapping.awaiting_store,
+                kept=lambda _: True,
+            )
             for store in kinds.STORE_KINDS.values()
         ),
         *(_children(registry, resource) for resource in children),
@@ -79,7 +85,13 @@ def _children(registry: Registry, resource: Kind) -> Source:
     if resource is not kinds.SECRET:
         return source
     by_name = mapping.by_secret_name([kind.name for kind in registry if kind.delivers])
-    return replace(source, looked_up=by_name, kept=mapping.has_consumer_name, metadata_only=True)
+    return replace(
+        source,
+        looked_up=by_name,
+        awaited_by=mapping.awaiting_certificate,
+        kept=mapping.has_consumer_name,
+        metadata_only=True,
+    )
 
 
 def _mappings(kind: OrderKind, children: Children) -> Iterator[Mapping]:

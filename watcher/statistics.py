@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from activities.cluster import Object
 from watcher import changes, metrics
 from workflows.reconcile import backup, gates, korc, membership, steps
-from workflows.reconcile.conditions import ALL_READY, NOT_ALL_READY
+from workflows.reconcile.conditions import ALL_READY, NOT_ALL_READY, PAUSED
 from workflows.reconcile.kind import Registry
 from workflows.reconcile.order import OrderRef
 
@@ -32,7 +32,16 @@ def reasons_of(registry: Registry) -> frozenset[str]:
         value for each in modules for name, value in vars(each).items() if name.isupper() and isinstance(value, str)
     )
     return frozenset(
-        {*declared, *korc.CLASSES, steps.TRANSPORT_RETRY_FAILED, ALL_READY, NOT_ALL_READY, DELETING, NOT_OBSERVED}
+        {
+            *declared,
+            *korc.CLASSES,
+            steps.TRANSPORT_RETRY_FAILED,
+            ALL_READY,
+            NOT_ALL_READY,
+            PAUSED,
+            DELETING,
+            NOT_OBSERVED,
+        }
     )
 
 
@@ -95,6 +104,7 @@ class OrderStatistics:
         ]
         reason = str(unmet[0].get("reason")) if unmet else NOT_ALL_READY
         reason = reason if reason in self._reasons else OTHER
+        reason = PAUSED if _condition(found, "Ready").get("reason") == PAUSED else reason
         if meta.get("deletionTimestamp"):
             since = _seconds(meta["deletionTimestamp"])
             return OrderState(False, True, reason if reason in self._holds else DELETING, since)

@@ -15,7 +15,7 @@ import time
 from dataclasses import dataclass
 
 from activities.cluster import SILENT, Cluster, Object
-from activities.errors import ClusterError, NotServed
+from activities.errors import ClusterError, NotServed, Overloaded
 from watcher import metrics
 from watcher.handler import Listener
 from workflows.api.kinds import Kind
@@ -100,6 +100,10 @@ class Stream:
             except NotServed as error:
                 unserved = True
                 self._unserved(error)
+            except Overloaded as error:
+                self._log_trouble(self._sentence(error), f"{error.status} {error.reason}")
+                await asyncio.sleep(error.seconds)
+                continue
             except ClusterError as error:
                 if error.status == 410:
                     self._version = ""

@@ -6,6 +6,8 @@ because signals carry no data. An event that arrives while a signal is in flight
 Events of children are folded for longer, because a step that has just written a child watches it itself. For the same
 reason they are held while the order has no status for its current generation. A signal is dropped if the order is Ready
 when it is due and all its events are irrelevant to a Ready order.
+
+Planes take turns among the signals that are due, so an edit of a large plane does not delay the others.
 """
 
 from __future__ import annotations
@@ -16,11 +18,12 @@ import itertools
 import logging
 import random
 import time
+from collections import OrderedDict
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from watcher import metrics
-from watcher.index import Index
+from watcher.index import Index, Plane
 from watcher.signals import NotTaken, Signaller
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.times import doubled
@@ -29,6 +32,9 @@ _log = logging.getLogger(__name__)
 
 _HELD_SECONDS = 0.25
 """How often a held signal is checked for whether its order has a status."""
+
+_BUSY_TASKS = 10
+"""With more tasks in Temporal's queue, a cold start signals one converged order a second. Changes would wait there."""
 
 
 @dataclass(frozen=True)
@@ -102,7 +108,9 @@ class WorkQueue:
         self._signalled_at: dict[OrderRef, float] = {}
         self._queue: list[tuple[float, int, OrderRef]] = []
         self._count = itertools.count()
-        self._backlog: dict[OrderRef, bool] = {}
+        self._due = _Turns()
+        self._urgent = _Turns()
+        self._backlog: OrderedDict[OrderRef, None] = OrderedDict()
         self._wake = asyncio.Event()
         self._more = asyncio.Event()
         self._slots = asyncio.Semaphore(self._rates.concurrency)
@@ -115,13 +123,27 @@ class WorkQueue:
 
     @property
     def backlog(self) -> int:
-        return len(self._backlog)
+        return len(self._urgent) + len(self._backlog)
+
+    @property
+    def unsent(self) -> set[OrderRef]:
+        """The orders with a pending signal."""
+        return {*self._wanted, *self._in_flight}
+
+    def in_backlog(self, ref: OrderRef) -> bool:
+        return ref in self._backlog or ref in self._urgent
 
     @property
     def oldest(self) -> float:
-        """Age in seconds of the oldest pending signal, ignoring orders that Temporal rejects individually."""
+        """Age in seconds of the oldest pending signal, ignoring orders that Temporal rejects individually.
+
+        A signal that only waits for the rate limit counts from the last one that Temporal accepted.
+        """
         waiting = itertools.chain(self._wanted.values(), self._in_flight.values())
-        since = min((wanted.since for wanted in waiting if not wanted.alone), default=None)
+        since = min(
+            (each.since if each.attempts else max(each.since, self._taken_at) for each in waiting if not each.alone),
+            default=None,
+        )
         return 0.0 if since is None else time.monotonic() - since
 
     def enqueue(
@@ -143,6 +165,7 @@ class WorkQueue:
         for ref in map(self._index.names.served, orders):
             if not irrelevant_when_ready and of is None:  # any other signal may be dropped later
                 self._backlog.pop(ref, None)
+                self._urgent.discard(ref)
             due = max(now, self._signalled_at.get(ref, 0.0) + fold)
             wanted = self._wanted.get(ref)
             if wanted is None:
@@ -160,9 +183,17 @@ class WorkQueue:
 
     def cold(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
         """Adds a first list's orders to the backlog. Unconverged ones go first, the others at `Rates.cold`."""
-        urgent = dict.fromkeys(unconverged, True) | {r: True for r, hurry in self._backlog.items() if hurry}
-        self._backlog = urgent | {r: False for r in (*self._backlog, *converged) if r not in urgent}
+        for ref in sorted(unconverged, key=lambda ref: not self._index.is_unreported(ref)):
+            self._urgent.add(ref, self._index.plane(ref))
+            self._backlog.pop(ref, None)
+        self._backlog.update((ref, None) for ref in converged if ref not in self._urgent)
         self._more.set()
+
+    def prefer(self, orders: Sequence[OrderRef]) -> None:
+        """Moves these orders to the front of the converged ones in the backlog."""
+        for ref in reversed(orders):
+            if ref in self._backlog:
+                self._backlog.move_to_end(ref, last=False)
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
@@ -173,36 +204,37 @@ class WorkQueue:
                 await bucket.take()
                 await self._slots.acquire()
                 self._in_flight[ref] = self._wanted.pop(ref)
+                self._due.discard(ref)
                 group.create_task(self._send(ref))
 
     async def _next(self) -> OrderRef:
         """Waits until a signal is due. It stays in `_wanted`, so that further events fold into it."""
         while True:
             self._wake.clear()
-            while self._queue:
-                due, _, ref = self._queue[0]
-                wanted = self._wanted.get(ref)
-                if wanted is None or wanted.due != due or ref in self._in_flight:
-                    heapq.heappop(self._queue)  # a stale entry; rescheduling pushes a new one
-                    continue
-                if due > time.monotonic():
-                    break
-                heapq.heappop(self._queue)
+            self._collect_due()
+            while ref := self._due.pop():
+                wanted = self._wanted[ref]
                 if self._waits(ref, wanted):
                     wanted.due = time.monotonic() + _HELD_SECONDS
                     heapq.heappush(self._queue, (wanted.due, next(self._count), ref))
-                    continue
-                if wanted.irrelevant_when_ready and not wanted.unhealthy and self._index.is_ready(ref):
+                elif wanted.irrelevant_when_ready and not wanted.unhealthy and self._index.is_ready(ref):
                     del self._wanted[ref]
                     metrics.SIGNALS.add(1, {"outcome": "forgotten"})
-                    continue
-                return ref
+                else:
+                    return ref
             pause = max(0.0, self._queue[0][0] - time.monotonic()) if self._queue else None
             try:
                 async with asyncio.timeout(pause):
                     await self._wake.wait()
             except TimeoutError:
                 continue
+
+    def _collect_due(self) -> None:
+        while self._queue and self._queue[0][0] <= time.monotonic():
+            due, _, ref = heapq.heappop(self._queue)
+            wanted = self._wanted.get(ref)
+            if wanted is not None and wanted.due == due and ref not in self._in_flight:  # otherwise it is stale
+                self._due.add(ref, self._index.plane(ref))
 
     def _waits(self, ref: OrderRef, wanted: _Wanted) -> bool:
         held = time.monotonic() - wanted.since < self._rates.hold
@@ -272,20 +304,55 @@ class WorkQueue:
 
     async def _feed(self) -> None:
         """Moves orders from the backlog to the queue while the queue is short."""
+        busy, asked_at = False, time.monotonic()
         while True:
-            if not self._backlog:
+            self._collect_due()
+            if not self.backlog:
                 self._more.clear()
                 await self._more.wait()
-            if sum(not wanted.attempts for wanted in self._wanted.values()) >= self._rates.concurrency:
+            elif len(self._due) >= self._rates.concurrency:
                 await asyncio.sleep(0.05)
-                continue
-            ref = next(iter(self._backlog), None)
-            if ref is None:
-                continue
-            if not self._backlog[ref]:
-                await asyncio.sleep(1 / self._rates.cold)
-            if self._backlog.pop(ref, None) is not None:
+            elif ref := self._urgent.pop():
                 self.enqueue([ref])
+            else:
+                if time.monotonic() - asked_at >= 1:
+                    busy, asked_at = await self._signaller.queued_tasks() > _BUSY_TASKS, time.monotonic()
+                await asyncio.sleep(max(1 / self._rates.cold, 1 if busy else 0))
+                if self._backlog:
+                    self.enqueue([self._backlog.popitem(last=False)[0]])
+
+
+class _Turns:
+    """A set of orders. Planes take turns, and the orders of one plane leave in the sequence of their arrival."""
+
+    def __init__(self) -> None:
+        self._planes: dict[OrderRef, Plane | None] = {}
+        self._lines: OrderedDict[Plane | None, OrderedDict[OrderRef, None]] = OrderedDict()
+
+    def __len__(self) -> int:
+        return len(self._planes)
+
+    def __contains__(self, ref: OrderRef) -> bool:
+        return ref in self._planes
+
+    def add(self, ref: OrderRef, plane: Plane | None) -> None:
+        self._lines.setdefault(self._planes.setdefault(ref, plane), OrderedDict())[ref] = None
+
+    def discard(self, ref: OrderRef) -> None:
+        if ref in self._planes:
+            plane = self._planes.pop(ref)
+            del self._lines[plane][ref]
+            if not self._lines[plane]:
+                del self._lines[plane]
+
+    def pop(self) -> OrderRef | None:
+        if not self._lines:
+            return None
+        plane, line = next(iter(self._lines.items()))
+        self._lines.move_to_end(plane)
+        ref = next(iter(line))
+        self.discard(ref)
+        return ref
 
 
 class _Bucket:

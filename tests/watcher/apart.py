@@ -102,7 +102,8 @@ class Place:
 
     async def create_plane(self) -> Object:
         meta = {"name": self.plane, "namespace": PLANE_NAMESPACE}
-        spec = {"openStackRelease": "2026.2", "infrastructure": {}}
+        entries = [{"namespace": self.namespace}, {"namespace": self.namespace, "targetClusterRef": {"name": "edge-1"}}]
+        spec = {"openStackRelease": "2026.2", "infrastructure": {}, "namespaceAssignments": entries}
         return await self.create(CONTROL_PLANE, {"metadata": meta, "spec": spec})
 
     async def child(self, name: str, of: OrderRef) -> Object:

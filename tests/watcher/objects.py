@@ -92,7 +92,13 @@ def owned(name: str, order: str = "images", **owner: Any) -> Object:
 def plane(name: str = "cp", credential: str = "True", **meta: Any) -> Object:
     return {
         "metadata": {"name": name, "namespace": "openstack", "uid": "uid-p", "generation": 1, **meta},
-        "spec": {},
+        "spec": {
+            "namespaceAssignments": [
+                {"namespace": "team-a"},
+                {"namespace": "team-a", "targetClusterRef": {"name": "edge-1"}},
+            ],
+            "korc": {"serviceRegistrations": {"allowedNamespaces": ["team-a"]}},
+        },
         "status": {"conditions": [{"type": "AdminCredentialReady", "status": credential}]},
     }
 
@@ -116,6 +122,8 @@ class Recorder:
         self.poisoned = NotTaken("Temporal answered INVALID_ARGUMENT", everybody=False)
         self.slow = 0.0
         self.open: list[OrderRef] = []
+        self.queued = 0
+        self.stopped: list[OrderRef] = []
         self.at_once = 0
         self.most_at_once = 0
 
@@ -141,6 +149,15 @@ class Recorder:
         for found in self.open:
             if found.kind == kind:
                 yield found
+
+    async def queued_tasks(self) -> int:
+        return self.queued
+
+    async def stopped_runs(self) -> list[OrderRef]:
+        if self.refusing:
+            raise self.refusing
+        stopped, self.stopped = self.stopped, []
+        return stopped
 
     @property
     def signalled(self) -> list[OrderRef]:

@@ -18,7 +18,7 @@ from aiohttp import web
 from activities.cluster import Cluster
 from activities.transport import Transport
 from watcher.sources import sources_of
-from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, SECRET
+from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, MARIADB, SECRET
 from workflows.registry import REGISTRY
 
 Object = dict[str, Any]
@@ -82,9 +82,11 @@ class Server:
 
     async def route(self, request: web.Request) -> web.StreamResponse:
         parts = request.path.strip("/").split("/")
-        known = {kind.plural for kind in (SECRET, LEASE, *(source.kind for source in sources_of(REGISTRY)))}
+        known = {kind.plural for kind in (SECRET, LEASE, MARIADB, *(source.kind for source in sources_of(REGISTRY)))}
         at = next(n for n, part in enumerate(parts) if part in known)
         server, name = self.of(parts[at]), "/".join(parts[at + 1 :])
+        if request.method == "PATCH":
+            await server.say("MODIFIED", await request.json())
         return server.named(name) if name else await server.answer(request)
 
     def named(self, name: str) -> web.Response:

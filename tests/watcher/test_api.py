@@ -82,8 +82,6 @@ async def test_each_source_wakes_exactly_its_orders_and_our_own_writes_nobody(
         plane = await place.create_plane()
         everyone = {home, away, place.ref("bystander")}
         await woken(signaller, *everyone)
-        await place.status(CONTROL_PLANE, plane, {"conditions": [condition("False", "AdminCredentialReady")]})
-        await woken(signaller, *everyone)
         other = [condition("False", "AdminCredentialReady", message="other words"), condition("True", "Ready")]
         await place.status(CONTROL_PLANE, plane, {"conditions": other})
         assert await quiet(signaller) == [], "a status of the plane's that no gate reads"
@@ -99,19 +97,20 @@ async def wakes_by_reference(place: Place, signaller: Mine, kind: Kind, spec: Ob
     """An order that names a project wakes that of its own cluster when it comes and when it goes, not in between."""
     spec = {
         "controlPlaneRef": {"name": place.plane, "namespace": PLANE_NAMESPACE},
-        "userRef": {"name": "u"}, "projectRef": {"name": "far"}, **spec,
+        "userRef": {"name": "u"}, **spec,
     }  # fmt: skip
     if kind == KEYSTONE_ROLE_ASSIGNMENT:
         spec["role"] = "member"
-    for cluster, of in ((place.target, place.ref("far", EDGE)), (place.management, place.ref("far"))):
+    for cluster, of in ((place.target, place.ref("far", EDGE)), (place.management, place.ref("bystander"))):
+        spec["projectRef"], source = {"name": of.name}, of.model_copy(update={"kind": kind.kind, "name": "naming"})
         made = await place.create(
             kind, {"metadata": {"name": "naming", "namespace": place.namespace}, "spec": spec}, cluster
         )
-        await woken(signaller, of)
+        await woken(signaller, of, source)
         await place.patch(kind, "naming", {"metadata": {"labels": {"a": "b"}}}, cluster)
-        assert await quiet(signaller) == []
+        await woken(signaller, source)
         await place.delete(kind, made, cluster)
-        await woken(signaller, of)
+        await woken(signaller, of, source)
 
 
 @pytest.mark.row("S18")

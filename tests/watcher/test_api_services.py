@@ -183,15 +183,17 @@ async def by_plane(services: Services, signaller: Mine, everyone: tuple[OrderRef
     """Gate and allow-list, at once and in every namespace."""
     plane = await services.place.create_plane()
     await woken(signaller, *everyone)
-    for status in ("False", "True"):
+    elsewhere = [each for each in everyone if each.namespace != PLANE_NAMESPACE]
+    namespaces = sorted({each.namespace for each in elsewhere})
+    allowed = {"spec": {"korc": {"serviceRegistrations": {"allowedNamespaces": namespaces}}}}
+    to, name = services.place.management, services.place.plane
+    await patiently(lambda: to.patch(CONTROL_PLANE, PLANE_NAMESPACE, name, allowed))
+    await woken(signaller, *elsewhere)
+    for status in ("True", "False"):
         condition = {"type": "AdminCredentialReady", "status": status, "reason": "R", "message": "m",
                      "lastTransitionTime": WHEN}  # fmt: skip
         await services.place.status(CONTROL_PLANE, plane, {"conditions": [condition]})
         await woken(signaller, *everyone)
-    allowed = {"spec": {"korc": {"serviceRegistrations": {"allowedNamespaces": [services.far]}}}}
-    to, name = services.place.management, services.place.plane
-    await patiently(lambda: to.patch(CONTROL_PLANE, PLANE_NAMESPACE, name, allowed))
-    await woken(signaller, *everyone)
     await services.place.delete(CONTROL_PLANE, plane)
     await woken(signaller, *everyone)
 

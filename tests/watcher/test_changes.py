@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.watcher.objects import Object, child, naming, order, part, plane, ready, says, secret, service
+from tests.watcher.objects import Object, child, order, part, plane, ready, says, secret, service
 from watcher import changes
 from workflows.reconcile.passwords import GENERATION
 
@@ -28,7 +28,6 @@ MADE: dict[str, Object] = {
                  resource={"name": "images", "appliedPasswordRef": "p-password-v1"}),
     "delivery": says(part("d", of=service(), annotations={"a": "b"}), "Ready", "True", syncedResourceVersion="1-a"),
     "secret": secret("s", of=service()),
-    "reference": naming("reporting"),
 }  # fmt: skip
 
 
@@ -104,10 +103,6 @@ def put(found: Object, path: str, value: Any) -> Object:
         ("secret", "metadata/uid", "other", True),
         ("secret", "metadata/resourceVersion", "8", True),
         ("secret", "metadata/deletionTimestamp", "2026-11-30T00:00:00Z", True),
-        ("reference", "spec/projectRef", {"name": "other"}, True),
-        ("reference", "metadata/uid", "other", True),
-        ("reference", "metadata/deletionTimestamp", "2026-11-30T00:00:00Z", False),
-        ("reference", "status/conditions", [{"type": "Ready"}], False),
     ],
 )
 def test_a_change_is_what_a_decision_reads(kind: str, path: str, value: object, changed: bool) -> None:

@@ -398,3 +398,26 @@ async def test_a_run_that_is_not_listed_for_a_moment_is_not_missed(rig: Rig, mon
         enough = looks + 6
         await until(lambda: looks > enough)
     assert rig.signaller.signalled == [ref("served")]
+
+
+async def test_a_stopped_run_is_started_again_if_its_order_exists(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(engine, "STOPPED_SECONDS", 0.02)
+    rig.server.objects = [ready(order())]
+    async with running(rig.engine):
+        await until(lambda: rig.signaller.signals)
+        rig.signaller.stopped = [ref("gone"), ref()]
+        await until(lambda: len(rig.signaller.signals) > 1)
+    assert rig.signaller.signalled == [ref(), ref()]
+
+
+async def test_a_hundred_namespaces_are_all_watched(rig: Rig) -> None:
+    assigned = ",".join(f"team-{n}" for n in range(100))
+    patient = Engine(rig.engine._management, rig.signaller, "c5c3-clusters", REGISTRY)
+    async with serving() as (target, _):
+        for source in sources_of(REGISTRY):
+            target.of(source.kind.plural).usual = silent
+        secrets = rig.server.of("secrets")
+        secrets.objects = [registration("edge-1", target.url, namespaces="keystone", assignedNamespaces=assigned)]
+        watches = {each.kind.plural: 101 for each in sources_of(REGISTRY) if each.on_targets} | {"databases": 1}
+        async with running(patient):
+            await until(lambda: {each: len(target.of(each).versions) for each in watches} == watches, 60)

@@ -18,7 +18,7 @@ from workflows.api.kinds import (
     KORC_PROJECT,
     Kind,
 )
-from workflows.reconcile.order import OrderRef
+from workflows.reconcile.order import OrderRef, finalizer
 from workflows.registry import REGISTRY
 
 DELETING = "2026-11-30T00:00:00Z"
@@ -119,14 +119,21 @@ def test_our_own_creation_of_a_child_is_no_event_and_what_follows_is(house: Hous
 
 @pytest.mark.parametrize("kind", [KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL])
 def test_what_names_a_project_signals_it_in_its_own_namespace_and_cluster(house: House, kind: Kind) -> None:
+    source = OrderRef(kind=kind.kind, cluster="", namespace="team-a", name="on-reporting")
     house.handler(kind).on_event("ADDED", naming("reporting"))
-    assert house.changed() == {ref()}
-    house.handler(kind, "edge-1").on_event("ADDED", naming("reporting", "team-b"))
-    assert house.changed() == {ref(namespace="team-b", cluster="edge-1")}
-    house.handler(kind).on_event("MODIFIED", naming("reporting", deletionTimestamp=DELETING))
+    assert house.changed() == {source, ref()}
+    house.handler(kind).on_event("ADDED", naming("reporting", "team-b"))
+    assert {each.kind for each in house.changed()} == {kind.kind}
+    house.handler(KEYSTONE_PROJECT).on_event("MODIFIED", ready(order()))
+    assert house.changed() == {source}, "a new status of the project"
+    house.handler(kind).on_event("MODIFIED", ready(naming("reporting")))
     assert house.changed() == set()
+    house.handler(kind).on_event(
+        "MODIFIED", naming("reporting", deletionTimestamp=DELETING, finalizers=[finalizer(kind.kind)])
+    )
+    assert house.changed() == {source}
     house.handler(kind).on_event("DELETED", naming("reporting"))
-    assert house.changed() == {ref()}
+    assert house.changed() == {source, ref()}
 
 
 def test_a_plane_signals_its_orders_on_every_cluster_and_no_others(house: House) -> None:
@@ -156,7 +163,7 @@ def test_a_plane_signals_the_orders_of_the_moment(house: House) -> None:
     house.handler(KEYSTONE_PROJECT).on_event("DELETED", order())
     house.handler(KEYSTONE_PROJECT).on_event("ADDED", order("later"))
     house.changed()
-    handler.on_event("MODIFIED", plane(generation=2))
+    handler.on_event("MODIFIED", plane(annotations={"c5c3.io/paused": "true"}))
     assert house.changed() == {ref("later"), ref(cluster="edge-1")}
 
 

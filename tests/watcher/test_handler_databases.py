@@ -136,7 +136,7 @@ def test_the_secret_beside_an_order_signals_it_on_its_own_cluster(house: House) 
         assert house.changed() == {database(cluster=cluster)}
         handler.on_event("DELETED", beside("reports", version="8"))
         assert house.changed() == {database(cluster=cluster)}
-    for owner in ({"controller": False}, {"kind": "KeystoneUser"}):
+    for owner in ({"controller": False}, {"kind": "ControlPlane"}):
         stranger = made(None, "team-a", ownerReferences=beside("reports", **owner)["metadata"]["ownerReferences"])
         house.handler(SECRET, EDGE).on_event("ADDED", stranger)
         house.handler(SECRET, EDGE).on_event("DELETED", stranger)
@@ -155,6 +155,7 @@ def test_labels_on_a_target_cluster_are_anybodys_writing(house: House) -> None:
 def test_a_plane_signals_its_orders_wherever_they_are_when_its_credentials_flip(house: House) -> None:
     def condition(status: str, type_: str = "DBCredentialsReady") -> Object:
         found = plane()
+        found["spec"]["infrastructure"] = {"database": {"clusterRef": {"name": "mariadb"}}}
         found["status"]["conditions"].append({"type": type_, "status": status})
         return found
 
@@ -165,7 +166,8 @@ def test_a_plane_signals_its_orders_wherever_they_are_when_its_credentials_flip(
     assert house.changed() == set()
     house.handler(CONTROL_PLANE).on_event("MODIFIED", condition("False"))
     assert house.changed() == mine
-    house.handler(CONTROL_PLANE).on_event("MODIFIED", condition("False"))
+    house.handler(CONTROL_PLANE).on_event("MODIFIED", condition("True"))
+    assert house.changed() == mine
     house.handler(CONTROL_PLANE).on_event("MODIFIED", {**condition("False"), "status": {"phase": "other"}})
     assert house.changed() == mine, "a condition that is gone has flipped"
 

@@ -217,9 +217,11 @@ def test_a_plane_signals_the_registrations_of_every_namespace(house: House) -> N
     handler.on_event("ADDED", plane(credential="False"))
     assert house.changed() == everyone
     handler.on_event("MODIFIED", plane(credential="True"))
-    assert house.changed() == everyone, "the gate opened"
-    handler.on_event("MODIFIED", plane(credential="True", generation=2))
-    assert house.changed() == everyone, "somebody was allowed or no longer"
+    assert house.changed() == everyone - {service(namespace="team-b")}, "the gate opened for those with consent"
+    edited = plane(generation=2)
+    edited["spec"]["korc"]["serviceRegistrations"]["allowedNamespaces"] = ["team-b"]
+    handler.on_event("MODIFIED", edited)
+    assert house.changed() == everyone - {ref("images")}, "one namespace is allowed, and the other no longer"
     handler.on_event("MODIFIED", plane(credential="True", generation=2, resourceVersion="9"))
     handler.on_event("MODIFIED", plane("cp", credential="True", namespace="team-a"))
     assert house.changed() == set(), "a plane of the same name elsewhere"

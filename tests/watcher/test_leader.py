@@ -19,6 +19,8 @@ class Leases:
     def __init__(self) -> None:
         self.lease: dict[str, Any] | None = None
         self.down: set[str] = set()
+        self.status = 0
+        self.reads = 0
         self._versions = itertools.count(1)
 
     def seen_by(self, who: str) -> Cluster:
@@ -38,6 +40,7 @@ class _Seen:
 
     async def get(self, *_: object) -> dict[str, Any] | None:
         await self._ask()
+        self._leases.reads += 1
         return copy.deepcopy(self._leases.lease)
 
     async def create(self, _: object, body: dict[str, Any]) -> dict[str, Any]:
@@ -56,7 +59,7 @@ class _Seen:
     async def _ask(self) -> None:
         await asyncio.sleep(0.001)
         if self._who in self._leases.down:
-            raise ClusterError("reading", 0, "ClientConnectorError", "")
+            raise ClusterError("reading", self._leases.status, "ClientConnectorError", "")
 
 
 class Replica:
@@ -162,3 +165,24 @@ async def test_work_that_fails_is_not_hidden() -> None:
     except KeyError:
         return
     raise AssertionError("the failure was swallowed")
+
+
+async def test_the_leader_reads_its_lease_only_after_a_foreign_write() -> None:
+    leases = Leases()
+    one = Replica(leases, "one")
+    for reads in (1, 2):
+        await until(lambda n=reads: leases.lease and int(leases.lease["metadata"]["resourceVersion"]) > 4 * n)
+        assert leases.reads == reads
+        assert leases.lease
+        leases.write(leases.lease)
+    await one.die()
+
+
+async def test_an_overloaded_server_causes_no_cold_start() -> None:
+    leases = Leases()
+    one = Replica(leases, "one")
+    await until(lambda: one.leading)
+    leases.down, leases.status = {"one"}, 429
+    await asyncio.sleep(0.8)
+    assert one.leading
+    await one.die()

@@ -7,10 +7,16 @@ import uuid
 
 import pytest
 from temporalio.api.enums.v1 import EventType
+from temporalio.api.taskqueue.v1 import TaskQueue
+from temporalio.api.workflowservice.v1 import PollWorkflowTaskQueueRequest
 from temporalio.client import Client, WorkflowExecutionStatus
+from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
+from tests.flows.conftest import serving
+from tests.flows.flow import until
+from tests.flows.world import World
 from watcher.signals import NotTaken, TemporalSignaller
 from workflows.reconcile import search
 from workflows.reconcile.order import OrderRef
@@ -132,3 +138,37 @@ async def test_temporal_is_never_asked_for_an_id_that_a_database_cannot_store(
         assert not caught.value.everybody
     with pytest.raises(RPCError):
         await temporal_env.client.get_workflow_handle(ref.workflow_id).describe()
+
+
+async def test_each_cancelled_or_terminated_run_is_returned_once(temporal_env: WorkflowEnvironment) -> None:
+    world = World("stopped-by-a-person")
+    config = temporal_env.client.config()
+    config["data_converter"] = pydantic_data_converter
+    async with serving(WorkflowEnvironment.from_client(Client(**config)), world) as flow:
+        signaller = TemporalSignaller(flow.env.client, flow.queue)
+
+        async def returned() -> bool:
+            return world.ref in await signaller.stopped_runs()
+
+        for runs, stop in enumerate((flow.handle.cancel, flow.handle.terminate), 1):
+            await signaller.send_signal(world.ref, PLANE)
+            await flow.idle(runs)
+            assert not await returned()
+            await stop()
+            await until(returned)
+            assert not await returned()
+
+
+async def test_tasks_that_no_worker_takes_are_counted(temporal_env: WorkflowEnvironment) -> None:
+    signaller = TemporalSignaller(temporal_env.client, "one-slow-worker")
+    for _ in range(5):
+        await signaller.send_signal(fresh(), PLANE)
+    # The server lists a poller for some minutes after its last request.
+    queue = TaskQueue(name="one-slow-worker")
+    poll = PollWorkflowTaskQueueRequest(namespace=temporal_env.client.namespace, task_queue=queue, identity="slow")
+    await temporal_env.client.workflow_service.poll_workflow_task_queue(poll)
+
+    async def counted() -> bool:
+        return await signaller.queued_tasks() >= 4
+
+    await until(counted, 30)

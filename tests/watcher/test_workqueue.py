@@ -250,3 +250,27 @@ async def test_an_event_of_an_order_of_the_backlog_signals_it_once(tower: Tower)
     tower.queue.enqueue([ref("o2")])
     await until(lambda: not tower.queue.backlog and not tower.queue.pending)
     assert sorted(found.name for found in tower.signaller.signalled) == ["o0", "o1", "o2"]
+
+
+@pytest.mark.parametrize("cold", [False, True])
+async def test_planes_take_turns(tower: Tower, cold: bool) -> None:
+    many = [ref(f"o{n}") for n in range(500)]
+    for each in many:
+        tower.index.put(each, ("openstack", "cp"))
+    tower.index.put(ref("other"), ("openstack", "cp-ext"))
+    if cold:
+        tower.queue.cold([*many, ref("other")], [])
+    else:
+        tower.queue.enqueue([*many, ref("other")])
+    await until(lambda: len(tower.signaller.signals) >= 3)
+    assert tower.signaller.signalled[:3] == [many[0], ref("other"), many[1]]
+
+
+@pytest.mark.parametrize("tower", [Rates(cold=40)], indirect=True)
+async def test_a_cold_start_yields_to_busy_workers(tower: Tower) -> None:
+    tower.signaller.queued = 100
+    tower.queue.cold([], [ref(f"o{n}") for n in range(60)])
+    await asyncio.sleep(2)
+    assert tower.queue.backlog
+    tower.signaller.queued = 0
+    await until(lambda: not tower.queue.backlog)
