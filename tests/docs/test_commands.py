@@ -1,7 +1,8 @@
 """Runs the pages' commands and applies their examples on the whole real stack.
 
 To exclude an `sh` block, give the reason above it (`<!-- not run: … -->`). To exclude a page, give it in the first line
-(`<!-- commands not run: … -->`). The kinds' pages run last, because they delete the examples.
+(`<!-- commands not run: … -->`). The kinds' pages run last, because they delete the examples. Their alphabetical order
+deletes the credential before its role, and the role before its user.
 """
 
 from __future__ import annotations
@@ -26,8 +27,16 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(900)]
 
 SECONDS = 180.0
 KINDS = ROOT / "docs" / "kinds"
-ORDERED = (("keystoneproject", "team-a/reporting"), ("keystoneservice", "team-b/reports"),
-           ("keystoneservice", "team-b/billing"), ("mariadbdatabase", "team-a/reports-db"))  # fmt: skip
+ORDERED = (
+    ("keystoneproject", "team-a/reporting"),
+    ("keystoneservice", "team-b/reports"),
+    ("keystoneservice", "team-b/billing"),
+    ("mariadbdatabase", "team-a/reports-db"),
+    ("keystoneuser", "team-a/analyst"),
+    ("keystoneproject", "team-a/analytics"),
+    ("keystoneroleassignment", "team-a/analyst-member"),
+    ("keystoneapplicationcredential", "team-a/nightly-export"),
+)
 
 
 def to_run(page: Path) -> list[Block]:

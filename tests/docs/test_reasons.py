@@ -1,7 +1,8 @@
 """docs/reasons.md lists exactly the reasons that the code can write, with their conditions.
 
 The reasons are extracted from the source. A reason belongs to the condition named in the smallest enclosing call,
-dictionary entry, function or module. If none names a condition, it belongs to all conditions of the kind.
+dictionary entry, function or module. If none names a condition, it belongs to all conditions of the kind. Shared
+code adds its reasons where the kind uses it.
 """
 
 from __future__ import annotations
@@ -11,19 +12,19 @@ import importlib
 import re
 from collections.abc import Iterator
 from functools import cache
+from itertools import product
 from types import ModuleType
 
 from tests.docs.pages import ROOT, rows
-from workflows.reconcile import conditions, gates, korc, steps
+from worker.cli.remedies import remedy
+from workflows.reconcile import backup, clouds, conditions, gates, korc, membership, steps
 from workflows.registry import REGISTRY
 
 KINDS = {kind.name.lower(): kind.name for kind in REGISTRY}
-NOT_A_CONDITION = {"ScheduledRotationDeferred"}
-"""The one event."""
-NEVER = {("KeystoneService", "ClusterNameTooLong"), ("MariaDBDatabase", "TransportErrorRetryFailed")}
+NEVER = {("KeystoneService", "ClusterNameTooLong"), ("KeystoneRoleAssignment", "TransportErrorRetryFailed")}
 """Shared reasons that a kind cannot report.
 
-The management cluster has no name, and only K-ORC children have connection failures to clear.
+The management cluster has no name, and a role assignment reports that failure as `RoleAssignmentError`.
 """
 
 Reasons = set[tuple[str, str, str]]
@@ -74,56 +75,45 @@ def _named(node: ast.AST, of_the_kind: dict[str, str]) -> set[str]:
 
 @cache
 def written() -> Reasons:
-    said: Reasons = set()
-    answers = _gates()
-    for kind, name in KINDS.items():
-        reasons = importlib.import_module(f"workflows.{kind}.reasons")
-        of_the_kind = {
-            key: value for key, value in constants(reasons).items() if value in REGISTRY[name].condition_types
-        }
-        known = {key: value for key, value in constants(reasons).items() if key not in of_the_kind}
-        for condition in REGISTRY[name].condition_types:
-            # `activities.orders` checks the first two gates for every order.
-            asked = (
-                "cluster_name",
-                "order_name",
-                *(each.__name__ for each in (REGISTRY[name].consent, *REGISTRY[name].gates)),
-            )
-            said.add((name, condition, steps.TRANSPORT_RETRY_FAILED))
-            said |= {(name, condition, reason) for gate in asked for reason in answers.get(gate, ())}
-        holds = (each.hold for each in REGISTRY.references if each.target.kind == name)
-        said |= {(name, REGISTRY[name].condition_types[0], reason) for reason in holds}
-        for tree in sources(kind):
-            shared = _shared(tree)
-            for node in ast.walk(tree):
-                if not isinstance(node, ast.Attribute) or not isinstance(node.value, ast.Name):
-                    continue
-                found: set[str] = set()
-                if node.value.id == "reasons" and node.attr in known:
-                    found = {known[node.attr]}
-                elif node.value.id == "korc" and node.attr == "classify_wait":
-                    found = {reason for _, reason in korc._CLASSES}
-                elif node.value.id in shared:  # a gate's answer goes on every condition
-                    said |= {
-                        (name, each, reason)
-                        for each in REGISTRY[name].condition_types
-                        for reason in answers.get(node.attr, ())
-                    }
-                if found:
-                    said |= {(name, condition, each) for condition in around(node, of_the_kind) for each in found}
-        said |= {
-            (name, conditions.READY, each)
-            for each in (conditions.ALL_READY, conditions.NOT_ALL_READY, conditions.PAUSED)
-        }
-    return {each for each in said if (each[0], each[2]) not in NEVER and each[2] not in NOT_A_CONDITION}
+    found = {(name, *each) for name in KINDS.values() for each in (*_declared(name), *_in_source(name))}
+    return {each for each in found if (each[0], each[2]) not in NEVER}
 
 
-def _shared(tree: ast.Module) -> set[str]:
-    """The module's names for the shared gates."""
-    imports = [each for each in tree.body if isinstance(each, ast.ImportFrom) and each.module == "workflows.reconcile"]
-    return {alias.asname or alias.name for each in imports for alias in each.names if alias.name == "gates"}
+def _declared(name: str) -> Iterator[tuple[str, str]]:
+    """The conditions and reasons of `Ready`, the shared gates and the holds."""
+    kind = REGISTRY[name]
+    yield from product([conditions.READY], set(constants(conditions).values()) - {conditions.READY})
+    for gate in (gates.cluster_name, kind.consent, *kind.gates):
+        yield from product(kind.condition_types, _gates().get(gate.__name__, ()))
+    holds = (each.hold for each in REGISTRY.references if each.target.kind == name and each.hold)
+    yield from product(kind.condition_types[:1], holds)
 
 
+def _in_source(name: str) -> Iterator[tuple[str, str]]:
+    """The conditions and reasons in the kind's own modules."""
+    kind = REGISTRY[name]
+    own = constants(kind.reasons)
+    types = {key: value for key, value in own.items() if value in kind.condition_types}
+    of_korc = {steps.TRANSPORT_RETRY_FAILED, *(reason for _, reason in korc._CLASSES)}
+    known = {f"reasons.{key}": {value} for key, value in own.items() if key not in types} | {
+        "blocked": of_korc,
+        "Reporting": of_korc,
+        "backup.NOT_PUBLISHED": {backup.NOT_PUBLISHED},
+        "membership.refusal": set(constants(membership).values()) - {each.hold for each in REGISTRY.references},
+    }
+    for node in (node for tree in sources(name.lower()) for node in ast.walk(tree)):
+        text = ast.unparse(node) if isinstance(node, ast.Name | ast.Attribute) else ""
+        if text in known:
+            yield from product(around(node, types), known[text])
+        elif text.startswith("gates."):
+            yield from product(kind.condition_types, _gates().get(text.removeprefix("gates."), ()))
+        elif isinstance(node, ast.Call) and ast.unparse(node.func) == "Layout":
+            (waiting,) = (known[ast.unparse(each.value)] for each in node.keywords if each.arg == "waiting")
+            shared = set(constants(backup).values()) - {backup.DELIVERY_READY, clouds.DOCUMENT}
+            yield from product([backup.DELIVERY_READY], shared | waiting)
+
+
+@cache
 def _gates() -> dict[str, set[str]]:
     """The reasons that each function of the shared gates may answer with."""
     names, found = constants(gates), dict[str, set[str]]()
@@ -137,20 +127,24 @@ def _gates() -> dict[str, set[str]]:
 
 
 def documented() -> dict[tuple[str, str, str], list[str]]:
-    """The rows of docs/reasons.md, by what they are about."""
-    owners: dict[str, set[str]] = {}
-    for name in KINDS.values():
-        owners |= {each: {name} for each in REGISTRY[name].condition_types}
-    owners["Ready"] = set(KINDS.values())
+    """The rows of docs/reasons.md. A heading that names no kind, or no condition, covers all."""
     found: dict[tuple[str, str, str], list[str]] = {}
-    for section in re.split(r"^### ", (ROOT / "docs" / "reasons.md").read_text(), flags=re.M)[1:]:
-        heading, _, text = section.partition("\n")
-        for row in list(rows(text))[2:]:
-            for condition in re.findall(r"`(\w+)`", heading):
-                for kind in owners[condition]:
-                    key = (kind, condition, row[0].strip("`"))
-                    assert key not in found, f"{key} is said twice"
-                    found[key] = row
+    for chapter in (ROOT / "docs" / "reasons.md").read_text().split("\n## ")[1:]:
+        title = re.findall(r"\w+", chapter.partition("\n")[0])
+        kinds = [kind for kind in REGISTRY if kind.name in title] or list(REGISTRY)
+        for section in chapter.split("\n### ")[1:]:
+            named = set(re.findall(r"`(\w+)`", section.partition("\n")[0]))
+            covered = [
+                (kind.name, each)
+                for kind in kinds
+                for each in (conditions.READY, *kind.condition_types)
+                if each in (named or kind.condition_types)
+            ]
+            assert named <= {each for _, each in covered}, f"{title} lacks one of {named}"
+            for (name, condition), row in product(covered, list(rows(section))[2:]):
+                key = (name, condition, row[0].strip("`"))
+                assert key not in found, f"{key} has two rows"
+                found[key] = row
     return found
 
 
@@ -160,9 +154,17 @@ def test_every_reason_that_the_code_can_write_is_documented_and_no_other() -> No
     assert sorted(told - said) == [], "in docs/reasons.md, and not in the code"
 
 
+def test_explain_finds_the_row_of_each_kind_and_condition() -> None:
+    for key, (_, meaning, _, advice, _) in documented().items():
+        found = remedy(*key)
+        assert found is not None, key
+        assert found.meaning == meaning, key
+        assert found.help.startswith(advice.partition("[")[0]), key  # links are rewritten
+
+
 def test_every_constant_of_a_kind_is_used() -> None:
     """An unused constant could otherwise stay in the page unnoticed."""
-    said = {(kind, reason) for kind, _, reason in written()} | {("KeystoneService", each) for each in NOT_A_CONDITION}
+    said = {(kind, reason) for kind, _, reason in written()}
     for kind, name in KINDS.items():
         module = importlib.import_module(f"workflows.{kind}.reasons")
         unused = {
@@ -175,11 +177,12 @@ def test_every_constant_of_a_kind_is_used() -> None:
 
 def test_every_row_says_what_it_means_and_every_trouble_who_can_mend_it() -> None:
     true = {"AllReady", "ProjectProvisioned", "CatalogRegistered", "CatalogNotDeclared", "AccountProvisioned",
-            "AccountNotDeclared", "DatabaseProvisioned", "Delivered"}  # fmt: skip
-    for (_, _, reason), (_, meaning, who, remedy, again) in documented().items():
+            "AccountNotDeclared", "DatabaseProvisioned", "Delivered", "UserProvisioned", "RoleAssigned",
+            "CredentialMinted"}  # fmt: skip
+    for (_, _, reason), (_, meaning, who, advice, again) in documented().items():
         assert meaning
         assert meaning.startswith("True: ") == (reason in true)
         if reason not in true | {"NotAllReady"}:
             assert who in ("owner", "plane", "operator")
-            assert remedy
+            assert advice
             assert again

@@ -17,7 +17,7 @@ from workflows.reconcile.order import OrderRef
 
 @dataclass(frozen=True)
 class Remedy:
-    """One row. `types` are the condition types that its table covers, empty for all."""
+    """One row. `kind` is its heading, which may name several kinds. `types` are its conditions, empty for all."""
 
     kind: str
     types: tuple[str, ...]
@@ -29,7 +29,8 @@ class Remedy:
 def remedy(kind: str, type_: str, reason: str) -> Remedy | None:
     """The row for this kind, condition and reason. Falls back to another kind's row."""
     rows = [row for row in _rows() if row.reason == reason]
-    return min(rows, key=lambda row: (row.kind != kind, type_ not in row.types, bool(row.types)), default=None)
+    own = [row for row in rows if kind in re.findall(r"\w+", row.kind)]
+    return min(own or rows, key=lambda row: (type_ not in row.types, bool(row.types)), default=None)
 
 
 def for_order(text: str, ref: OrderRef) -> str:
@@ -48,7 +49,7 @@ def _rows() -> tuple[Remedy, ...]:
 def parse(text: str) -> tuple[Remedy, ...]:
     """The rows of every table that has a column for a meaning.
 
-    A heading names the kind, one below it (or the table's first column) the conditions.
+    A heading names the kinds, one below it (or the table's first column) the conditions.
     """
     rows: list[Remedy] = []
     kind, types, columns = "", tuple[str, ...](), list[str]()
