@@ -107,7 +107,7 @@ class StepRunner:
         `examine` has just made it.
         """
         begun = time.monotonic()
-        slots.writing()
+        slots.writing(removal=deleting)
         ctx = await self._context(inputs)
         if inputs.order.paused:
             return ctx

@@ -29,20 +29,20 @@ SLOW_SECONDS = 2.0
 class Running:
     """A running activity.
 
-    writes      it has a write guard
+    weight      its share of the window; 0 if it only reads
     last_event  when it last received an event from a controller
-    peers       the most steps that counted at once during its run
+    peers       the highest load of the window during its run
     stalled_by  for each backend that it has used, a test for whether that backend stalls it now
     """
 
-    writes: bool = False
+    weight: int = 0
     last_event: float = 0.0
     peers: int = 1
     stalled_by: set[Callable[[Running], bool]] = field(default_factory=set)
 
     @property
-    def counts(self) -> bool:
-        return self.writes and not any(stalls(self) for stalls in self.stalled_by)
+    def load(self) -> int:
+        return 0 if any(stalls(self) for stalls in self.stalled_by) else self.weight
 
 
 class _Backend:
@@ -100,10 +100,10 @@ class Backends:
         return running
 
 
-def writing() -> None:
-    """Marks the current activity as a step that may give work to a controller."""
+def writing(*, removal: bool = False) -> None:
+    """Marks the current activity as a step that writes. A removal counts twice, because it undoes several steps."""
     if current := _activity.get(None):
-        current[1].writes = True
+        current[1].weight = 2 if removal else 1
 
 
 def _lookup(name: str) -> tuple[_Backend, Running]:

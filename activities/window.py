@@ -73,9 +73,9 @@ class Window(CustomSlotSupplier, Interceptor):
         try:
             yield running
         finally:
-            steps = [each for each in self._running if each.counts]
-            for each in steps:
-                each.peers = max(each.peers, len(steps))
+            load = sum(each.load for each in self._running)
+            for each in self._running:
+                each.peers = max(each.peers, load)
             self._running.remove(running)
             self._report(self.slots - len(self._running))
             if running.last_event > begun:
@@ -108,8 +108,8 @@ class Window(CustomSlotSupplier, Interceptor):
 
     def _has_room(self) -> bool:
         """The slot of an open poll counts, because the poll may return a step that writes."""
-        exempt = sum(not each.counts for each in self._running)
-        return self._reserved < min(self.slots, self.size + exempt)
+        load = self._reserved - len(self._running) + sum(each.load for each in self._running)
+        return self._reserved < self.slots and load < self.size
 
 
 class _Counted(ActivityInboundInterceptor):

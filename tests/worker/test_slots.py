@@ -143,6 +143,6 @@ async def test_the_window_follows_the_speed_of_the_controller(monkeypatch: pytes
             with ExitStack() as stack:
                 for _ in range(size):
                     step = stack.enter_context(window.running())
-                    step.writes, step.last_event = True, size * seconds_per_step
+                    step.weight, step.last_event = 1, size * seconds_per_step
         sizes.append(window.size)
     assert sizes == [16, 6, 4, 10]
