@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import time
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -13,6 +14,8 @@ from types import SimpleNamespace
 
 import pytest
 from temporalio import activity, workflow
+from temporalio.client import Client
+from temporalio.runtime import Runtime, TelemetryConfig
 from temporalio.testing import WorkflowEnvironment
 
 from activities import slots
@@ -23,6 +26,7 @@ from tests.activities.test_silence import mute
 from tests.bao_by_hand import LOGIN, serving
 from tests.watcher.server import client
 from worker import assembly
+from worker.core_metrics import CoreMetrics
 from worker.settings import WorkerSettings
 from workflows.api.kinds import KEYSTONE_PROJECT
 
@@ -146,3 +150,13 @@ async def test_the_window_follows_the_speed_of_the_controller(monkeypatch: pytes
                     step.weight, step.last_event = 1, size * seconds_per_step
         sizes.append(window.size)
     assert sizes == [16, 6, 4, 10]
+
+
+async def test_the_free_slots_are_reported_beside_those_of_workflows(temporal_env: WorkflowEnvironment) -> None:
+    metrics = CoreMetrics()
+    runtime = Runtime(telemetry=TelemetryConfig(metrics=metrics.config))
+    measured = await Client.connect(temporal_env.client.service_client.config.target_host, runtime=runtime)
+    async with crowd(WorkflowEnvironment.from_client(measured), lambda: asyncio.sleep(0), ORDERS):
+        page = (await asyncio.to_thread(metrics.text)).decode()
+    found = re.findall(r'^temporal_worker_task_slots_available{.*worker_type="(\w+)"', page, re.MULTILINE)
+    assert {"ActivityWorker", "WorkflowWorker"} <= set(found)
