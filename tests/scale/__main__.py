@@ -21,7 +21,7 @@ async def run(options: argparse.Namespace) -> bool:
     began, results = time.monotonic(), dict[int, list[Figure]]()
     async with installed(options.instance, options.delay, options.failures) as site:
         for size in sorted(set(options.sizes)):
-            async for figure in measure(site, size, options.rounds):
+            async for figure in measure(site, size, options.rounds, options.checks):
                 print(f"{size}: {figure.what}: {number(figure.value)} {figure.detail}", file=sys.stderr)
                 results.setdefault(size, []).append(figure)
     table, kept = report(results)
@@ -38,6 +38,7 @@ def main() -> int:
     )
     parser.add_argument("--sizes", type=int, nargs="+", default=[100, 1000, 10_000], help="numbers of orders")
     parser.add_argument("--rounds", type=int, default=3, help="repetitions of new orders and plane edit, for a median")
+    parser.add_argument("--checks", type=int, help="end a cold start after this many orders; the rest get no workflow")
     parser.add_argument("--delay", type=float, default=0.05, help="seconds until a simulated controller reacts")
     parser.add_argument("--failures", type=float, default=0.0, help="the share of its reconciliations that fail")
     parser.add_argument("--instance", default="scale", help="the instance of the stack; its data is deleted")

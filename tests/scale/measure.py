@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import re
+import signal
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from functools import partial
 from pathlib import Path
 from statistics import median
+
+import psutil
 
 from activities.cluster import Object
 from deploy.local import kube, processes, stack
 from deploy.local.part import Stack
 from tests.audit import writes
-from tests.bench.usage import Usage
 from tests.e2e.stage import until
 from tests.scale.report import Figure
 from tests.scale.site import FIRST, LONE, PATIENCE, PLANES, SECOND, Site, specs
@@ -28,12 +30,19 @@ _PROJECT = KEYSTONE_PROJECT.kind
 _MOVED = "https://moved.example.com"
 
 
-async def measure(site: Site, size: int, rounds: int) -> AsyncIterator[Figure]:
-    """Grows the site while the watcher is down, and measures. The worker keeps running through all sizes."""
+async def measure(site: Site, size: int, rounds: int, checks: int | None = None) -> AsyncIterator[Figure]:
+    """Grows the site while the watcher is down, and measures. The worker keeps running through all sizes.
+
+    checks  end the cold start once the changed orders are reconciled and this many orders are checked
+    """
     await stack.stop_part(site.stack, "watcher")
     yield Figure("seeding, s", await _seconds(site.grow(size), time.monotonic()))
     async with site.simulators.running():
-        for figures in (_cold_start(site, size), _new_orders(site, size, rounds), _plane_edit(site, size, rounds)):
+        for figures in (
+            _cold_start(site, size, checks),
+            _new_orders(site, size, rounds),
+            _plane_edit(site, size, rounds),
+        ):
             async for figure in figures:
                 yield figure
     yield Figure("worker, peak MiB", peak_mebibytes(site.stack, "worker"), limit=600)
@@ -41,28 +50,39 @@ async def measure(site: Site, size: int, rounds: int) -> AsyncIterator[Figure]:
 
 def peak_mebibytes(here: Stack, part: str) -> int:
     """The kernel's high-water mark of resident memory, which misses no peak between samples."""
+    return int(re.findall(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{_process(here, part).pid}/status").read_text())[0]) >> 10
+
+
+def _process(here: Stack, part: str) -> psutil.Process:
     note = processes.running(here, part)
     assert note is not None, f"the {part} has ended"
-    return int(re.findall(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{note.pid}/status").read_text())[0]) >> 10
+    return psutil.Process(note.pid)
 
 
-async def _cold_start(site: Site, size: int) -> AsyncIterator[Figure]:
+def _processor(here: Stack, before: Mapping[str, float]) -> dict[str, float]:
+    """The processor seconds of each running part since an earlier result."""
+    running = (part for part in _PARTS if processes.running(here, part))
+    return {part: sum(_process(here, part).cpu_times()[:2]) - before.get(part, 0) for part in running}
+
+
+async def _cold_start(site: Site, size: int, checks: int | None) -> AsyncIterator[Figure]:
     """The worst case: new copies have no workflow yet, and the watcher's checkpoint lacks them."""
     changed = (*site.copies[SECOND][-2:], f"zz{size}")  # the last orders in a list
-    repairs = await _change(site, *changed)
-    mark, began = site.mark(), time.monotonic()
-    async with Usage(site.stack, _PARTS) as usage:
-        waits = {"watcher ready": partial(site.start, "watcher"), **repairs}
-        times = await asyncio.gather(*(_seconds(wait(), began) for wait in waits.values()))
-        for what, seconds in zip(waits, times, strict=True):
-            yield Figure(f"cold start: {what}, s", seconds, limit=300)
-        await site.quiet()
-        metrics = await until(site.metrics, lambda now: not now["c5c3_watcher_backlog_rings"], PATIENCE, pause=5)
-        orders = metrics["c5c3_orders"]
-        served = partial(site.temporal.count_workflows, "ExecutionStatus='Running' AND OrderReady='True'")
-        await until(served, lambda runs: runs.count >= orders, PATIENCE, pause=5)
-    yield Figure("cold start: all orders checked, s", time.monotonic() - began)
-    requests = site.requests(mark)
+    waits = await _change(site, *changed)
+    waits["watcher ready"] = partial(site.start, "watcher", "tests.scale.watcher" if checks else "")
+    mark, began, before = site.mark(), time.monotonic(), _processor(site.stack, {})
+    times = await asyncio.gather(*(_seconds(wait(), began) for wait in waits.values()))
+    for what, seconds in zip(waits, times, strict=True):
+        yield Figure(f"cold start: {what}, s", seconds, limit=300)
+    await until(site.signalled, lambda now: now[0] >= min(now[1], checks or now[1]), PATIENCE, pause=10)
+    if checks:
+        _process(site.stack, "watcher").send_signal(signal.SIGUSR1)
+    await site.quiet()
+    checked, orders = await site.signalled()
+    served = partial(site.temporal.count_workflows, "ExecutionStatus='Running' AND OrderReady='True'")
+    await until(served, lambda runs: runs.count >= checked, PATIENCE, pause=5)
+    yield Figure("cold start: until quiet, s", time.monotonic() - began)
+    used, requests = _processor(site.stack, before), site.requests(mark)
     touched = (SECOND, PLANES[SECOND])
     others = writes(
         each
@@ -70,12 +90,13 @@ async def _cold_start(site: Site, size: int) -> AsyncIterator[Figure]:
         if each.namespace not in touched
         or not (any(stem in each.name + each.uri for stem in changed) or each.resource == "leases")
     )
-    yield Figure("cold start: Ready orders", orders)
+    yield Figure("cold start: orders", orders)
+    yield Figure("cold start: orders checked", checked)
     yield Figure("cold start: writes for unchanged orders", len(others), limit=0, detail="; ".join(others[:5]))
     yield Figure("cold start: watcher, peak MiB", peak_mebibytes(site.stack, "watcher"), limit=400)
-    yield Figure("cold start: requests an order", len(requests) / orders)
+    yield Figure("cold start: requests an order", len(requests) / checked)
     for part in _PARTS:
-        yield Figure(f"cold start: {part}, processor s", usage.cpu(part))
+        yield Figure(f"cold start: {part}, processor s", used[part])
 
 
 async def _change(site: Site, one: str, other: str, new: str) -> dict[str, Callable[[], Awaitable[None]]]:
@@ -110,14 +131,14 @@ async def _new_orders(site: Site, size: int, rounds: int) -> AsyncIterator[Figur
     costs = []
     for number in range(rounds):
         orders = [(kind, f"n{size}r{number}") for kind in specs("")]
-        mark, began = site.mark(), time.monotonic()
-        async with Usage(site.stack, _PARTS) as usage:
-            for kind, stem in orders:
-                await site.ready(await site.place(kind, stem))
-            took = time.monotonic() - began
-            await site.quiet()
-        used = {f"{part}, processor ms": 1000 * usage.cpu(part) for part in (*_PRODUCT, "management")}
-        product = 1000 * sum(map(usage.cpu, _PRODUCT))
+        mark, began, before = site.mark(), time.monotonic(), _processor(site.stack, {})
+        for kind, stem in orders:
+            await site.ready(await site.place(kind, stem))
+        took = time.monotonic() - began
+        await site.quiet()
+        seconds = _processor(site.stack, before)
+        used = {f"{part}, processor ms": 1000 * seconds[part] for part in (*_PRODUCT, "management")}
+        product = 1000 * sum(seconds[part] for part in _PRODUCT)
         total = {"requests": len(site.requests(mark)), "processor ms": product, **used, "to Ready, s": took}
         costs.append({what: value / len(orders) for what, value in total.items()})
     for what in costs[0]:

@@ -12,7 +12,7 @@ import json
 import os
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
 import aiohttp
@@ -21,6 +21,7 @@ from temporalio.client import Client
 
 from activities.cluster import Cluster, Object
 from activities.clusters import connect_management
+from activities.errors import ClusterError
 from deploy.local import kube, processes, stack
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao, planes, product, temporal
@@ -43,6 +44,7 @@ LONE = "default"
 """Another namespace of the first plane. It has one order."""
 PATIENCE = 3600.0
 
+_RESOURCES = {**KINDS, **REGISTRY.resources}
 _ORIGINAL = "original"
 _QUIET_SECONDS = 6.0
 """Longer than the watcher holds back an event of a child."""
@@ -87,18 +89,25 @@ class Site:
 
     async def wait(self, kind: Kind, namespace: str, name: str, holds: Callable[[Object | None], object]) -> None:
         """Watches one object until the predicate holds. It receives None while the object does not exist."""
+
+        async def watched() -> bool:
+            found = await self.admin.list(kind, namespace, name=name)
+            if holds(next(iter(found["items"]), None)):
+                return True
+            since = found["metadata"]["resourceVersion"]
+            async with aclosing(self.admin.watch(kind, namespace, since, name=name, seconds=30)) as events:
+                async for event in events:
+                    live = None if event["type"] == "DELETED" else event["object"]
+                    if event["type"] != "BOOKMARK" and holds(live):
+                        return True
+            return False
+
         async with asyncio.timeout(PATIENCE):
             while True:
-                found = await self.admin.list(kind, namespace, name=name)
-                if holds(next(iter(found["items"]), None)):
-                    return
-                since = found["metadata"]["resourceVersion"]
-                async with aclosing(self.admin.watch(kind, namespace, since, name=name, seconds=30)) as events:
-                    async for event in events:
-                        if event["type"] != "BOOKMARK" and holds(
-                            None if event["type"] == "DELETED" else event["object"]
-                        ):
-                            return
+                with suppress(ClusterError):  # the API server may lag behind the seeding
+                    if await watched():
+                        return
+                await asyncio.sleep(0.2)
 
     async def ready(self, ref: OrderRef, status: str = "True") -> None:
         await self.wait(REGISTRY[ref.kind].resource, ref.namespace, ref.name, kube.condition("Ready", status))
@@ -107,22 +116,23 @@ class Site:
         """Sets the namespaces of the first plane."""
         await self.admin.patch(CONTROL_PLANE, FIRST, "cp", {"spec": _assignments(*namespaces)})
 
-    async def start(self, name: str) -> None:
-        """Starts worker or watcher, with any `C5C3_*` settings of this process."""
+    async def start(self, name: str, module: str = "") -> None:
+        """Starts worker or watcher, or a module in its place, with any `C5C3_*` settings of this process."""
         program = product.Program(name)
         process = program.process(self.stack)
         settings = {key: value for key, value in os.environ.items() if key.startswith("C5C3_")}
-        processes.start(self.stack, name, dataclasses.replace(process, env={**settings, **process.env}))
+        argv = (process.argv[0], "-m", module or name)
+        processes.start(self.stack, name, dataclasses.replace(process, argv=argv, env={**settings, **process.env}))
         await until(lambda: program.ready(self.stack), bool, 600, pause=0.5)
 
-    async def metrics(self) -> dict[str, float]:
-        """The watcher's metrics, each summed over its labels."""
+    async def signalled(self) -> tuple[float, float]:
+        """The number of orders that have left the watcher's backlog, and the number of all orders."""
         sums = defaultdict[str, float](float)
         async with aiohttp.request("GET", f"http://127.0.0.1:{self.stack.ports['watcher']}/metrics") as answer:
             for family in text_string_to_metric_families(await answer.text()):
                 for sample in family.samples:
                     sums[sample.name] += sample.value
-        return dict(sums)
+        return sums["c5c3_orders"] - sums["c5c3_watcher_backlog_rings"], sums["c5c3_orders"]
 
     def mark(self) -> int:
         return Audit(self.stack).mark()
@@ -150,6 +160,8 @@ class Site:
             await original.store(self.stack, stems)
             await asyncio.to_thread(self._copy_roles, plane, stems)
             self.copies[plane] += stems
+            for live in original.copy(stems[-1]):
+                await self.wait(_RESOURCES[live["kind"]], live["metadata"]["namespace"], live["metadata"]["name"], bool)
 
     def _copy_roles(self, plane: str, stems: list[str]) -> None:
         original = self._originals[plane]
@@ -172,7 +184,7 @@ class Site:
             await self.quiet()
         objects = [
             {"kind": kind.kind, "apiVersion": kind.api_version, **live}
-            for kind in (*KINDS.values(), *REGISTRY.resources.values())
+            for kind in _RESOURCES.values()
             for live in (await self.admin.list(kind))["items"]
         ]
         for plane, stem in stems.items():
