@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -60,14 +61,19 @@ class Simulators:
                 task.cancel()
 
     async def _watch(self, kind: Kind, since: str) -> None:
-        locks: dict[str, asyncio.Lock] = {}
+        locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
         async with asyncio.TaskGroup() as group:
             while True:
-                async for event in self.cluster.watch(kind, None, since, seconds=3600, silence=3600):
-                    meta = event["object"]["metadata"]
-                    since = meta["resourceVersion"]
-                    if event["type"] in ("ADDED", "MODIFIED") and _due(kind, event["object"]):
-                        group.create_task(self._reconcile(kind, meta, locks.setdefault(meta["uid"], asyncio.Lock())))
+                try:
+                    async for event in self.cluster.watch(kind, None, since, seconds=3600, silence=3600):
+                        meta = event["object"]["metadata"]
+                        since = meta["resourceVersion"]
+                        if event["type"] in ("ADDED", "MODIFIED") and _due(kind, event["object"]):
+                            group.create_task(self._reconcile(kind, meta, locks[meta["uid"]]))
+                except ClusterError as error:  # the API server answers 429 until it has a cache for the kind
+                    if not error.passing:
+                        raise
+                    await asyncio.sleep(_RETRY_SECONDS)
 
     async def _reconcile(self, kind: Kind, meta: Object, lock: asyncio.Lock) -> None:
         await asyncio.sleep(self.delay)
