@@ -38,7 +38,7 @@ def report(results: Mapping[int, Sequence[Figure]]) -> tuple[str, bool]:
 
 
 def number(value: float) -> str:
-    return f"{value:.0f}" if abs(value) >= 100 else f"{round(value, 3):.3g}"
+    return f"{value:.0f}" if abs(value) >= 100 else f"{round(value, 3):z.3g}"
 
 
 def _fitted(sizes: Sequence[int], values: Sequence[float]) -> tuple[str, str]:
