@@ -12,7 +12,7 @@ import json
 import os
 import sys
 from collections.abc import Awaitable, Callable
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +28,7 @@ from tests.flows.databases import there as database_there
 from tests.flows.databases import waits as database_waits
 from tests.flows.flow import Flow, until
 from tests.flows.services import ServiceWorld, provisioned, waits
+from tests.flows.tenants import AssignmentWorld, CredentialWorld, TenantWorld, UserWorld
 from tests.flows.world import Stop, World, waiting
 from tests.upgrades.releases import UnguardedTeardown
 from workflows.api.controlplane import PAUSED
@@ -39,7 +40,7 @@ from workflows.reconcile import membership, steps
 from workflows.reconcile.run import MANY_SIGNALS
 from workflows.reconcile.run_state import RunState
 from workflows.reconcile.steps import Removal
-from workflows.reconcile.verdict import Verdict
+from workflows.reconcile.verdict import Verdict, false
 
 FOLDER = Path(__file__).parent / "histories"
 
@@ -292,6 +293,56 @@ async def is_unregistered(flow: Flow) -> None:
     await flow.ended()
 
 
+async def _serves_a_tenant(flow: Flow) -> None:
+    """Waits, becomes Ready with a date, rotates, fails in each step, is held, waits for a child, and goes."""
+    world = flow.world
+    assert isinstance(world, TenantWorld)
+    kind = world.declaration
+    world.order(finalized=False)
+    world.faults = {0: "Waiting"}
+    await flow.send_signal()
+    await flow.settled()
+    world.faults, world.date = {}, datetime.now(UTC) + timedelta(days=30) if kind.rotation else None
+    await flow.resync_now()
+    if kind.rotation:
+        await flow.handle.execute_update("rotate")
+    world.faults = {0: "Waiting"}
+    await flow.resync_now()
+    for position, step in enumerate(kind.steps):
+        world.faults = {position: ClusterError("applying a child", 403, "Forbidden", "no right")}
+        await flow.resync_now()
+        assert world.reasons[position] == step.condition.error
+    held = false(kind.condition_types[0], membership.REFERENCED_BY_CREDENTIALS, "Deletion waits: 'a'", 60)
+    world.remove = Removal(held=(held,))
+    world.delete()
+    await flow.send_signal()
+    await until(lambda: world.reasons[0] == held.reason)
+    world.remove = World.left("a child to be gone")
+    await flow.resync_now()
+    world.remove = Removal()
+    await flow.send_signal()
+    await flow.ended()
+
+
+async def orders_a_user(flow: Flow) -> None:
+    await _serves_a_tenant(flow)
+
+
+async def orders_a_role(flow: Flow) -> None:
+    await _serves_a_tenant(flow)
+
+
+async def orders_a_credential(flow: Flow) -> None:
+    await _serves_a_tenant(flow)
+
+
+TENANT_WAYS: dict[Callable[[Flow], Awaitable[None]], type[World]] = {
+    orders_a_user: UserWorld,
+    orders_a_role: AssignmentWorld,
+    orders_a_credential: CredentialWorld,
+}
+
+
 def _database(flow: Flow) -> DatabaseWorld:
     assert isinstance(flow.world, DatabaseWorld)
     return flow.world
@@ -370,13 +421,14 @@ WAYS: tuple[Callable[[Flow], Awaitable[None]], ...] = (
     comes_back_in_teardown,
     *SERVICE_WAYS,
     *DATABASE_WAYS,
+    *TENANT_WAYS,
 )
 
 
 async def record(env: WorkflowEnvironment, way: Callable[[Flow], Awaitable[None]]) -> None:
     name = way.__name__.replace("_", "-")
-    made = ServiceWorld(name) if way in SERVICE_WAYS else DatabaseWorld(name) if way in DATABASE_WAYS else World(name)
-    async with serving(env, made) as flow:
+    made = ServiceWorld if way in SERVICE_WAYS else DatabaseWorld if way in DATABASE_WAYS else World
+    async with serving(env, TENANT_WAYS.get(way, made)(name)) as flow:
         await way(flow)
         run_id: str | None = (await flow.handle.describe()).run_id
         histories: list[dict[str, Any]] = []
