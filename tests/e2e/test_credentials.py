@@ -127,7 +127,7 @@ async def test_a_service_rotates_by_schedule_and_changes_its_credential_type(reg
     await service.edit(account={"credentialType": "Password"})
     assert await following(three) == password
     assert await logs_in(three["clouds.yaml"])
-    await backdate(service, {"applicationCredential": {"previousCredentialDeleteAt": PAST}})
+    await service.edit(account={"rotation": {"gracePeriod": "0s"}})
     await until(service.status, lambda status: "applicationCredential" not in status["account"])
     assert await logs_in(three["clouds.yaml"]) is None
     assert await service.child("Secret", "mint-cloud") is None

@@ -202,3 +202,12 @@ async def test_strays_are_deleted_unless_they_are_foreign(
     assert await app.children() == {"mint-cloud", "secret-v2", "credential-v2", "source", "backup"}
     assert [await app["secret-v1"].get(), await unprefixed.get()] == kept
     assert "removing a stray credential generation" in caplog.messages
+
+
+async def test_the_first_credential_waits_for_assignments_that_are_untried(tenant: Tenant) -> None:
+    await given.member(tenant)
+    app, second = await tenant.order(CREDENTIAL), await tenant.order(ROLE, "second", role="reader")
+    with tenant.untouched():
+        await app.reads("WaitingForCredential", 10, "'second'")
+    await given.report(second, "RoleNotAllowed")
+    assert (await app.converge())["credentialGeneration"] == 1

@@ -35,15 +35,28 @@ marks = partial(delivering_marks, "applicationcredential")
 
 def refusal(inputs: StepInput, references: Mapping[str, Sequence[Body]]) -> Verdict | None:
     """User, project and a bound role. The role's id counts, not its condition, because a frozen order still binds."""
-    refused = membership.refusal(reasons.CREDENTIAL_READY, inputs, references)
-    if refused or any((each.get("status") or {}).get("roleID") for each in references["role"]):
+    if refused := membership.refusal(reasons.CREDENTIAL_READY, inputs, references):
         return refused
+    if any((each.get("status") or {}).get("roleID") for each in references["role"]):
+        return None if inputs.order.status.get("credentialID") else _more_roles(references["role"])
     spec = KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
     message = (
         f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has bound a role of KeystoneUser"
         f" {spec.user_ref.name!r} on KeystoneProject {spec.project_ref.name!r}; the credential is made once one has."
     )
     return false(reasons.CREDENTIAL_READY, reasons.NO_ROLE, message, REFRESH_SECONDS)
+
+
+def _more_roles(assignments: Sequence[Body]) -> Verdict | None:
+    """The first credential waits for assignments that have not had their turn, because it would lack their roles."""
+    for each in assignments:
+        status = each.get("status") or {}
+        reported = {condition.get("reason") for condition in status.get("conditions") or ()}
+        untried = not reported or reported & {membership.WAITING_FOR_USER, membership.WAITING_FOR_PROJECT}
+        if untried and not status.get("roleID") and not each["metadata"].get("deletionTimestamp"):
+            message = f"KeystoneRoleAssignment {each['metadata']['name']!r} is about to bind another role."
+            return false(reasons.CREDENTIAL_READY, reasons.WAITING, message)
+    return None
 
 
 def series(inputs: StepInput, children: Manifests, member: membership.Membership) -> Series:

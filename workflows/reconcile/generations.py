@@ -168,7 +168,11 @@ class Generations:
             older = max((n for n in self.credentials if n < self.delivered and not self._ended(n)), default=0)
             made = None if self.live else self.credentials[self.delivered].metadata.creation_timestamp
             return self._with(generation=older).switched(self.delivered, made or self.seen.now)
-        return self if self.previous in self.credentials else self._superseding(0, self.seen.now)
+        if self.previous not in self.credentials:
+            return self._superseding(0, self.seen.now)
+        # A lowered grace period applies to the running one too, so that a leaked credential can be ended.
+        latest = self.seen.now + self.series.schedule.grace_period
+        return self._with(previous_delete_at=min(self.status.previous_delete_at or latest, latest))
 
     def switched(self, number: int, at: datetime) -> Self:
         """With this generation as the live one. The old one's grace period begins, unless it was never delivered."""
