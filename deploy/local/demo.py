@@ -128,8 +128,8 @@ def _next_steps(console: Console, here: Stack) -> None:
     console.print("In another terminal:\n")
     for line in (
         f'eval "$(.venv/bin/python -m deploy.local env{instance and f" --instance {instance}"})"',
-        "python -m worker.cli list",
-        "python -m worker.cli explain KeystoneService team-b/reports",
+        "c5c3-orders list",
+        "c5c3-orders explain KeystoneService team-b/reports",
         "kubectl -n team-a describe keystoneproject reporting",
         "temporal workflow signal --workflow-id KeystoneProject:team-a/reporting --name resync",
         "temporal workflow update execute --workflow-id KeystoneService:team-b/reports --name rotate",

@@ -201,6 +201,12 @@ def test_rotations_are_shown_under_any_of_their_names(status: Object) -> None:
     assert explain.credential_of({"projectID": "1"}) is None
 
 
+def test_a_service_shows_its_application_credential_and_not_its_password() -> None:
+    live = {"credentialID": "c", "credentialGeneration": 5}
+    found = explain.credential_of({"account": {"passwordGeneration": 1, "applicationCredential": live}})
+    assert found == explain.credential_of(live)
+
+
 async def passes(name: str) -> list[runs.Reconciliation]:
     text = (record.FOLDER / f"{name}.json").read_text()
     history = WorkflowHistory.from_json(json.loads(text)["events"][0]["workflowExecutionStartedEventAttributes"]["workflowId"], text)  # fmt: skip  # noqa: E501

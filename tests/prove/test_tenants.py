@@ -81,7 +81,7 @@ async def test_keystone_holds_exactly_what_a_hundred_tenants_ordered(real_stack:
         return [each for items in lists for each in items if each["metadata"]["name"].startswith(stem)]
 
     async def ready() -> float:
-        return sum(condition(each, "Ready").get("status") == "True" for each in await live()) / len(orders)
+        return [condition(each, "Ready").get("status") for each in await live()].count("True") / len(orders)
 
     async def in_keystone() -> list[str]:
         rows = [*await keystone.users(), *await keystone.projects()]

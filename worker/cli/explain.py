@@ -110,6 +110,8 @@ async def explained(reach: Reach, ref: OrderRef) -> Explained:
 def credential_of(status: Object) -> Credential | None:
     """Kinds name these fields differently, and a KeystoneService has them under `account`."""
     fields = {**status, **(status.get("account") or {})}
+    if "credentialID" in (fields.get("applicationCredential") or {}):
+        fields = fields["applicationCredential"]
     found = {key: next(filter(None, map(fields.get, names)), None) for key, names in _CREDENTIAL_FIELDS.items()}
     return Credential.model_validate(found) if any(found.values()) else None
 

@@ -68,7 +68,7 @@ groups:
 
       - alert: C5C3OrderStuck
         expr: >-
-          max by (kind, reason) (c5c3_oldest_unready_order_age_seconds{reason!~"(Project|Service|ServiceAccount|Database)Collision|Namespace.*|ClusterNameTooLong|ControlPlaneNotFound|DatabaseName.*|DatabaseNotPublished|DeliveryRefused|DynamicCredentialsUnavailable"})
+          max by (kind, reason) (c5c3_oldest_unready_order_age_seconds{reason!~"(Project|Service|ServiceAccount|Database)Collision|Namespace.*|ClusterNameTooLong|(ControlPlane|User|Project)NotFound|ControlPlaneMismatch|RoleNotAllowed|DuplicateRoleAssignment|NoRoleOnProject|WaitingForUser|DatabaseName.*|(Database|Keystone)NotPublished|DeliveryRefused|DynamicCredentialsUnavailable"})
           > 1800
         for: 5m
         labels: {severity: warning}
