@@ -1,7 +1,7 @@
 """Measures the product among growing numbers of Ready orders. Exits with 1 if a limit is missed.
 
-Worker and watcher take their C5C3_* settings from the environment. Processor time without a named part is that of
-worker, watcher and Temporal together; `management` is the API server.
+Worker and watcher have their default settings. Processor time without a named part is that of worker, watcher and
+Temporal together; `management` is the API server.
 """
 
 from __future__ import annotations

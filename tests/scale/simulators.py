@@ -11,7 +11,7 @@ import asyncio
 import random
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
 import hvac
@@ -83,7 +83,8 @@ class Simulators:
                     live = await self.cluster.get(kind, meta["namespace"], meta["name"])
                     if live is None or not _due(kind, live):
                         return
-                    await self._action(kind)(kind, live)
+                    with suppress(AssertionError):  # the manual controllers assert that the object still exists
+                        await self._action(kind)(kind, live)
                 except ClusterError as error:
                     if not error.passing and error.status != 404:
                         raise

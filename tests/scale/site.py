@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import json
-import os
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager, suppress
@@ -28,7 +27,6 @@ from deploy.local.parts import mariadb, openbao, planes, product, temporal
 from deploy.openbao.bootstrap import Bootstrap
 from deploy.openbao.layout import Tenant, tenant_store
 from tests.audit import OPERATOR, Audit, Request
-from tests.e2e.stage import until
 from tests.ordered import ready_on
 from tests.scale.clones import Original, ref_of
 from tests.scale.simulators import Simulators
@@ -117,13 +115,12 @@ class Site:
         await self.admin.patch(CONTROL_PLANE, FIRST, "cp", {"spec": _assignments(*namespaces)})
 
     async def start(self, name: str, module: str = "") -> None:
-        """Starts worker or watcher, or a module in its place, with any `C5C3_*` settings of this process."""
+        """Starts worker or watcher, or a module in its place."""
         program = product.Program(name)
         process = program.process(self.stack)
-        settings = {key: value for key, value in os.environ.items() if key.startswith("C5C3_")}
         argv = (process.argv[0], "-m", module or name)
-        processes.start(self.stack, name, dataclasses.replace(process, argv=argv, env={**settings, **process.env}))
-        await until(lambda: program.ready(self.stack), bool, 600, pause=0.5)
+        processes.start(self.stack, name, dataclasses.replace(process, argv=argv))
+        await stack._await_answer(self.stack, program, PATIENCE)
 
     async def signalled(self) -> tuple[float, float]:
         """The number of orders that have left the watcher's backlog, and the number of all orders."""
