@@ -338,7 +338,11 @@ async def looks(
     environment = ActivityEnvironment()
     now = datetime.now(UTC)
     environment.info = dataclasses.replace(
-        environment.info, attempt=attempt, started_time=now, scheduled_time=now - timedelta(seconds=age)
+        environment.info,
+        attempt=attempt,
+        started_time=now,
+        current_attempt_scheduled_time=now,
+        scheduled_time=now - timedelta(seconds=age),
     )
     said: ApplicationError | None = None
     try:
