@@ -138,11 +138,14 @@ async def test_the_deletion_of_a_paused_order_waits_and_says_so(product: Product
         await product.gone(ref, 45)
 
 
-async def test_every_wait_converges_by_its_own_look(product: Product) -> None:
-    """The watcher is stopped, so each wait must end by polling."""
+@pytest.mark.parametrize("gated", [False, pytest.param(True, marks=[pytest.mark.prove, pytest.mark.timeout(900)])])
+async def test_every_wait_converges_by_its_own_look(product: Product, gated: bool) -> None:
+    """The watcher is stopped, so each wait must end by polling. That takes three minutes for each gate."""
     world = product.world
+    if not gated:
+        await world.plane()
     ref = await world.order()
-    await product.reads(ref, "ControlPlaneNotFound")
+    await product.reads(ref, "ControlPlaneNotFound" if gated else reasons.PROBING)
     await product.stop("watcher")
     try:
         took = {}
@@ -152,10 +155,11 @@ async def test_every_wait_converges_by_its_own_look(product: Product) -> None:
             await product.reads(ref, reason, seconds)
             took[reason] = round(time.monotonic() - begun, 1)
 
-        await world.plane(credential=False)
-        await comes("WaitingForAdminCredential", 40)
-        await world.credential(True)
-        await comes(reasons.PROBING, 40)
+        if gated:
+            await world.plane(credential=False)
+            await comes("WaitingForAdminCredential", 210)
+            await world.credential(True)
+            await comes(reasons.PROBING, 210)
         await world.korc.absent(world.probe_of(ref))
         await world.korc.let_go(world.probe_of(ref))
         await world.korc.there(world.project_of(ref), 40)

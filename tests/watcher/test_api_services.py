@@ -113,9 +113,11 @@ async def test_each_source_wakes_exactly_its_registrations(
             await woken(signaller, ref)
 
         made = [await services.make(body) for body in services.children(order)]
+        assert await quiet(signaller) == [], "what it made itself"
+        made.append(await services.make(undeclared_credential(mine, made)))
+        await woken(signaller, mine)
         kinds = {child["kind"] for child in made}
         assert kinds == {each.resource.kind for each in KIND.children}
-        assert await quiet(signaller) == [], "what it made itself"
         first = {child["kind"]: child for child in reversed(made)}
         secrets = [child for child in made if child["kind"] == "Secret"]
         assert [child["metadata"]["namespace"] for child in secrets] == [PLANE_NAMESPACE, services.near]
@@ -131,6 +133,13 @@ async def test_each_source_wakes_exactly_its_registrations(
         await by_name(services, signaller, mine, away)
         await by_plane(services, signaller, everyone)
         assert engine.stale(90) == []
+
+
+def undeclared_credential(mine: OrderRef, made: list[Object]) -> Object:
+    user = next(child for child in made if child["kind"] == KORC_USER.kind)
+    meta = {"name": f"{prefix(mine)}stale", "namespace": PLANE_NAMESPACE, "labels": user["metadata"]["labels"]}
+    spec = {"cloudCredentialsRef": user["spec"]["cloudCredentialsRef"], "resource": {"userRef": "u", "secretRef": "s"}}
+    return {"kind": "ApplicationCredential", "metadata": meta, "spec": spec}
 
 
 async def of_nobody(services: Services, signaller: Mine, mine: OrderRef, made: list[Object]) -> None:
