@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import shlex
 import sys
 import time
 from collections.abc import Sequence
@@ -48,6 +49,7 @@ async def demonstrate(instance: str, *, once: bool) -> None:
     await proofs.tenant(console, here)
     console.print("\nTwo databases on the shared MariaDB: one ordered here, one on the target cluster.\n")
     await _order(console, here, DATABASES)
+    console.print()
     await proofs.databases(console, here)
     every = (*PROJECTS, SERVICE, *TENANT, *DATABASES)
     if once:
@@ -55,12 +57,14 @@ async def demonstrate(instance: str, *, once: bool) -> None:
         await stack.down(instance)
         console.print("\nEverything is down again.")
         return
-    _next_steps(console, here)
+    await _next_steps(console, here)
     try:
         await _follow(console, here, every, for_ever=True)
     except asyncio.CancelledError:
-        console.print(f"\nThe stack stays up: `make down` ends it ({instance}).")
+        console.print(f"\nThe stack stays up until `{_make(here, 'down')}`.")
         raise
+    except PartError as error:
+        console.print(f"\nThe view ends, because the stack is stopped or unreachable: {error}", markup=False)
 
 
 async def _order(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
@@ -80,7 +84,9 @@ async def _follow(console: Console, here: Stack, samples: Sequence[Sample], *, f
                 return
             if not for_ever and time.monotonic() > deadline:
                 said = [sample.said(each)[0] for sample, each in zip(samples, found, strict=True)]
-                raise Surprise(f"after {PATIENCE:.0f} s the orders read {said}; `make logs PART=worker` says more")
+                raise Surprise(
+                    f"after {PATIENCE:.0f} s the orders read {said}; see `{_make(here, 'logs PART=worker')}`"
+                )
             await asyncio.sleep(2 if for_ever else 0.25)
 
 
@@ -91,7 +97,7 @@ async def _take_back(console: Console, here: Stack, samples: Sequence[Sample]) -
     deadline = time.monotonic() + PATIENCE
     while any([await sample.read(here) for sample in samples]):
         if time.monotonic() > deadline:
-            raise Surprise("an order is still there after its deletion; `make logs PART=worker` says more")
+            raise Surprise(f"an order is still there after its deletion; see `{_make(here, 'logs PART=worker')}`")
         await asyncio.sleep(0.25)
     left = [*await _children_left(here), *await _identities_left(here)]
     left += [*await proofs.schemas_left(here), *await proofs.secrets_left(here)]
@@ -122,8 +128,9 @@ async def _identities_left(here: Stack) -> list[str]:
         return left + [f"service {SERVICE.name}" for _ in await keystone.services(name=SERVICE.name)]
 
 
-def _next_steps(console: Console, here: Stack) -> None:
+async def _next_steps(console: Console, here: Stack) -> None:
     found, instance = stack.environment(here), "" if here.instance == stack.DEFAULT else here.instance
+    clouds = str(here.folder / "my-clouds.yaml")
     console.print(f"\nTemporal UI: {found.get('TEMPORAL_UI', found['TEMPORAL_ADDRESS'])}")
     console.print("In another terminal:\n")
     for line in (
@@ -131,14 +138,19 @@ def _next_steps(console: Console, here: Stack) -> None:
         "c5c3-orders list",
         "c5c3-orders explain KeystoneService team-b/reports",
         "kubectl -n team-a describe keystoneproject reporting",
-        "temporal workflow signal --workflow-id KeystoneProject:team-a/reporting --name resync",
-        "temporal workflow update execute --workflow-id KeystoneService:team-b/reports --name rotate",
+        "c5c3-orders rotate KeystoneService team-b/reports",
+        r"kubectl -n team-ext get secret shop-app-credentials -o jsonpath='{.data.clouds\.yaml}'"
+        f" | base64 -d > {shlex.quote(clouds)}",
+        shlex.join([*await proofs.openstack_client(here, clouds), "token", "issue"]),
         "kubectl -n team-a get secret reports-db-credentials -o yaml",
         "kubectl -n team-a delete keystoneproject reporting",
     ):
         console.print(f"  {line}", markup=False, soft_wrap=True)
-    down = f"make down{instance and f' INSTANCE={instance}'}"
-    console.print(f"\nCtrl-C leaves this view; the stack stays up until `{down}`.\n")
+    console.print(f"\nCtrl-C leaves this view; the stack stays up until `{_make(here, 'down')}`.\n")
+
+
+def _make(here: Stack, target: str) -> str:
+    return f"make {target}" + ("" if here.instance == stack.DEFAULT else f" INSTANCE={here.instance}")
 
 
 def main() -> int:

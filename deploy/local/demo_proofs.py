@@ -71,15 +71,20 @@ async def tenant(console: Console, here: Stack) -> None:
         await _rotate(console, here, sample)
 
 
-async def _openstack(here: Stack, clouds: str, command: str) -> str:
-    """The environment is emptied, because its OS_ variables may name a real cloud."""
+async def openstack_client(here: Stack, clouds_file: str) -> list[str]:
+    """The command for `openstack`. The environment is emptied, because its OS_ variables may name a real cloud."""
     client = await venvs.provide(here.home, "openstack") / "bin" / "openstack"
+    env = (f"OS_CLIENT_CONFIG_FILE={clouds_file}", "OS_CLOUD=admin", f"OS_CACERT={authority_pair(here).certificate}")
+    return ["env", "-i", *env, str(client)]
+
+
+async def _openstack(here: Stack, clouds: str, command: str) -> str:
     with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
         file.write(clouds)
         file.flush()
-        env = (f"OS_CLIENT_CONFIG_FILE={file.name}", "OS_CLOUD=admin", f"OS_CACERT={authority_pair(here).certificate}")
+        client = await openstack_client(here, file.name)
         remedy = "see `make logs PART=keystone`"
-        return (await run("env", "-i", *env, client, *command.split(), "-f", "value", remedy=remedy)).strip()
+        return (await run(*client, *command.split(), "-f", "value", remedy=remedy)).strip()
 
 
 async def _rotate(console: Console, here: Stack, sample: Sample) -> None:

@@ -72,6 +72,8 @@ def test_durations() -> None:
     ("words", "code", "text"),
     [
         ("explian", 2, "explain"),
+        ("get ksproj", 2, "Did you mean 'list'?"),
+        ("-n a describe ksproj/b", 2, "Did you mean 'explain'?"),
         ("explain", 2, "ORDER"),
         ("explain ksproj", 2, "does not name one order"),
         ("explain ksproj a/b c", 2, "does not name one order"),

@@ -24,6 +24,7 @@ from worker.cli import FILES, arguments, errors
 from workflows.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE, Kind
 
 PROGRAM = "c5c3-orders"
+_KUBECTL_VERBS = {"get": "list", "describe": "explain", "resume": "unpause"}
 
 
 def _kinds(ctx: Context) -> Sequence[Kind]:
@@ -57,6 +58,11 @@ class _Program(click.Group):
     def invoke(self, ctx: Context) -> Any:
         with self._reported(ctx):
             return super().invoke(ctx)
+
+    def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
+        if args[0] in _KUBECTL_VERBS and not ctx.resilient_parsing:
+            ctx.fail(f"No such command {args[0]!r}. Did you mean {_KUBECTL_VERBS[args[0]]!r}?")
+        return super().resolve_command(ctx, args)
 
     def list_commands(self, ctx: Context) -> list[str]:
         return list(self.commands)

@@ -242,7 +242,8 @@ def _shown_run(out: Console, run: Run) -> None:
     for step in run.pending:
         again = f", again in {max(0, round((step.next_try - _now(step)).total_seconds()))} s" if step.next_try else ""
         doing = "waits" if step.name == "settle" else f"is at {step.name}"
-        text = f"{doing} for {age(step.at)} (try {step.attempts}{again}): {step.outcome or step.summary}"
+        reason = (step.outcome or step.summary).partition(" (next look in ")[0]  # `again` has the remaining time
+        text = f"{doing} for {age(step.at)} (try {step.attempts}{again}): {reason}"
         out.print(show.said(text), soft_wrap=False)
     if run.untaken is not None:
         out.print(f"no worker has taken up what is next, for {age(run.untaken)} now: see `c5c3-orders doctor`")
@@ -262,7 +263,7 @@ def _shown_run(out: Console, run: Run) -> None:
 
 def _result(step: Step) -> str:
     if step.name == "settle":
-        return f"{step.summary}{': ' if step.outcome else ''}{step.outcome}"
+        return f"{step.summary} ({step.outcome})" if step.outcome else step.summary
     return step.outcome
 
 
