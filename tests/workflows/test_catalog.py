@@ -193,8 +193,11 @@ def test_available_for_an_older_generation_does_not_count(which: str) -> None:
     live = Live()
     whole(live)
     body = manifests.service(live.reg, TWO) if which == "service" else manifests.endpoint(live.reg, TWO.endpoints[0])
-    live.put(body, condition("Available", "True", "Success", generation=2), id_="x")
+    available = condition("Available", "True", "Success", generation=2)
+    live.put(body, available, id_="x")
     assert body["metadata"]["name"] in says(decided(live), "WaitingForCatalog")
+    live.put(body, available, condition("Progressing", "False", "Success", "is up to date", generation=2), id_="x")
+    assert says(decided(live), "WaitingForCatalog").endswith("K-ORC has not reported on its latest change yet")
 
 
 def test_a_wait_on_an_external_plane_is_classified_by_the_one_object_waited_on() -> None:
@@ -233,6 +236,14 @@ def test_a_service_that_somebody_deletes_goes_with_its_endpoints_and_all_come_ba
 
 
 @pytest.mark.row("A24")
+def test_services_that_differ_in_case_do_not_collide() -> None:
+    live, upper, lower = Live(), catalog(serviceName="Reports", adopt=True), catalog(serviceName="reports")
+    assert manifests.service_claim(live.reg, upper) != manifests.service_claim(live.reg, lower)
+    theirs = manifests.service(live.reg, lower)
+    live.put({**theirs, "metadata": {**theirs["metadata"], "name": "theirs"}}, *DONE, id_="s", labels={})
+    assert decided(live, upper).verdict.reason == "WaitingForCatalog"
+
+
 def test_adopt_does_not_take_what_another_managed_service_keeps() -> None:
     """An order migrated from the reference operator has no claim."""
     live, entry = Live(), TWO.model_copy(update={"adopt": True})

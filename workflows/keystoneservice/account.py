@@ -35,7 +35,7 @@ _REASONS = {
     Phase.WAITING: reasons.WAITING_FOR_ACCOUNT,
 }
 _DELAYED = (
-    " A new password is due. It is made after that, because it could not be delivered now; the old one stays valid."
+    " (A new password is due. It is made after that, because it could not be delivered now; the old one stays valid.)"
 )
 _RECREATE = "Take spec.account out of the order, wait until it reads AccountNotDeclared, and put it back."
 _GATED = (Phase.REFUSED, Phase.COLLISION, Phase.PROBING)
