@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Sequence
 from functools import partial
 
 from temporalio.exceptions import ApplicationError
@@ -14,10 +15,10 @@ from activities.delivery import Values, fingerprints, text_of, with_values
 from workflows.api.kinds import SECRET, Kind
 from workflows.api.korc import KorcObject
 from workflows.api.rotation import CredentialStatus
-from workflows.reconcile import clouds, credentials
-from workflows.reconcile.child import Seen
+from workflows.reconcile import clouds, credentials, korc
+from workflows.reconcile.child import Seen, fingerprint
 from workflows.reconcile.generations import CREDENTIAL, KIND, LOGIN, Generations, Series, failed
-from workflows.reconcile.manifests import REQUESTED, requested
+from workflows.reconcile.manifests import REQUESTED, Manifests, requested
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.revocation import as_admin
 from workflows.reconcile.verdict import Decision
@@ -42,10 +43,11 @@ async def provision(
 ) -> Decision:
     """Makes, switches and removes generations. `values` are those of K-ORC's login."""
     children = series.children
-    async with await declared.projection_of(ctx, fill=partial(_fill, values)) as projection:
+    async with await declared.projection_of(ctx, fill=lambda body: _fill(values, body)) as projection:
         await projection.list(ctx.plane.namespace, credentials.KINDS, contents=True)
         await projection.get(series.delivered)
         seen = projection.seen
+        values = _past_stale_token(values, series.scope, children, seen)
         # The lists do not find a foreign object that has a child's name.
         wanted = Generations(series, status, seen).recovered().wanted
         named = (children.child("Secret", LOGIN), series.secret(wanted), series.credential(wanted, seen))
@@ -65,7 +67,7 @@ async def retire(
         return await projection.drive(partial(credentials.decide_retirement, series, status, reporting))
 
 
-async def renew(ctx: StepContext, values: Values | None, *, changing: bool) -> None:
+async def renew(ctx: StepContext, values: Values | None, scope: Sequence[str], *, changing: bool) -> None:
     """Brings an existing login up to date, if its values are known.
 
     changing  the user's password is being replaced, so the plane's admin deletes the credentials
@@ -79,9 +81,10 @@ async def renew(ctx: StepContext, values: Values | None, *, changing: bool) -> N
             do += as_admin(child, children.child(KIND, f"{CREDENTIAL}{number}"), ctx.plane)
         return Removing(do=do)
 
-    async with ctx.projection(fill=partial(_fill, values or {})) as projection:
+    async with ctx.projection(fill=lambda body: _fill(values or {}, body)) as projection:
         await projection.get(children.child("Secret", LOGIN))
         await projection.list(ctx.plane.namespace, (KIND,) if changing else ())
+        values = values and _past_stale_token(values, scope, children, projection.seen)
         await projection.drive(decide)
 
 
@@ -105,6 +108,20 @@ async def request(ctx: StepContext, kind: Kind, suffix: str, generation: int) ->
         mark = {"uid": live.metadata.uid, "annotations": {REQUESTED: str(generation)}}
         await ctx.management.patch(kind, namespace, name, {"metadata": mark})
         _log.info("generation %d requested", generation, extra=ctx.log)
+
+
+def _past_stale_token(values: Values, scope: Sequence[str], children: Manifests, seen: Seen) -> Values:
+    """Makes K-ORC log in again after the user or the project was recreated under its name.
+
+    K-ORC caches a token by the login's content, and Keystone answers 404 to a token with a former id. The changed
+    document stays until the password changes, because K-ORC would take a 404 for a successful revocation.
+    """
+    user_id, project_id, *_ = scope
+    document = clouds.distinguished(values[clouds.DOCUMENT], f"{user_id}-{project_id}")
+    live = children.own("Secret", LOGIN, seen)
+    changed = live is not None and live.data.get(clouds.DOCUMENT) == fingerprint(document.encode())
+    answers = (korc.http_status(korc.words(each)) for each in children.generations(KIND, CREDENTIAL, seen).values())
+    return {**values, clouds.DOCUMENT: document} if changed or 404 in answers else values
 
 
 def _fill(values: Values, body: Object) -> Object:

@@ -58,7 +58,8 @@ async def renew_login(ctx: StepContext) -> Removing:
         if found["user"] and found["project"]:
             member = await membership.read(ctx, found)
             login, changing = await _login(ctx, member), await _password_changes(ctx, member, found["user"][0])
-            await credentials.renew(ctx, None if isinstance(login, Verdict) else login, changing=changing)
+            scope = decide.series(ctx.inputs, ctx.children, member).scope
+            await credentials.renew(ctx, None if isinstance(login, Verdict) else login, scope, changing=changing)
     except ClusterError as error:
         _log.info("the login was not renewed: %s", error, extra=ctx.log)
     return Removing()

@@ -10,7 +10,7 @@ import pytest
 
 from deploy.local import kube
 from deploy.local.parts import keystone
-from tests.e2e.services import ORDERS, Service, account
+from tests.e2e.services import ORDERS, RESOURCES, SECRETS, Service, account
 from tests.e2e.stage import Object, condition, until
 from tests.e2e.tenants import Tenant, Tenants
 
@@ -86,6 +86,33 @@ async def test_a_credential_is_revoked_although_keystone_refuses_its_user(tenant
     await tenant.stage.keystone.request("PATCH", f"/users/{user}", {"user": {"password": "set by an admin"}})
     await tenant.credential.delete()
     await tenant.credential.gone()
+    assert await tenant.credentials() == []
+
+
+async def test_a_credential_is_made_and_revoked_on_a_recreated_project(tenants: Tenants) -> None:
+    """K-ORC still has a token for the former project of that name."""
+    tenant = tenants()
+    project, order = tenant.project, tenant.credential
+    await tenant.ready()
+    await tenant.stage.delete("management", RESOURCES["Project"], project.plane.namespace, f"{project.prefix}project")
+    await project.says("ProjectReady", "Delete the KeystoneApplicationCredentials and KeystoneRoleAssignments")
+    for each in (order, tenant.role):
+        await each.delete()
+        await each.gone()
+    await tenant.ready()
+    assert await order.logs_in()
+    await order.delete()
+    await order.gone()
+    assert await tenant.credentials() == []
+
+
+async def test_a_deleted_login_secret_does_not_hold_the_deletion(tenants: Tenants) -> None:
+    tenant = tenants()
+    order = tenant.credential
+    await tenant.ready()
+    await tenant.stage.delete("management", SECRETS, order.plane.namespace, f"{order.prefix}mint-cloud")
+    await order.delete()
+    await order.gone()
     assert await tenant.credentials() == []
 
 

@@ -128,6 +128,11 @@ def state_before_spec(child: KorcObject, wanted: Body, marks: Marks, seen: Seen)
     if child.deleting:
         held = f" (held by {', '.join(meta.finalizers)})" if meta.finalizers else ""
         message = f"{the(wanted)} is being deleted{held}; it is made anew once it is gone."
+        if _held_for_others(child, wanted["kind"], seen):
+            message += (
+                " Delete the KeystoneApplicationCredentials and KeystoneRoleAssignments that refer to this order, and"
+                " create them again afterwards."
+            )
         do = tuple(write(Act.DELETE, each) for each in _held_by(child, wanted["kind"], marks, seen))
         return ChildState(phase=Phase.WAITING, message=message, do=(*do, *credited(child, wanted)), child=child)
     return None
@@ -173,6 +178,13 @@ def _held_by(child: KorcObject, kind: str, marks: Marks, seen: Seen) -> list[Bod
         and not other.deleting
         and deletable(each.partition("/")[0], other, seen.ids)
     ]
+
+
+def _held_for_others(child: KorcObject, kind: str, seen: Seen) -> bool:
+    """True if K-ORC holds a user or a project for the children of other orders, which never give way by themselves."""
+    guards = {korc.finalizer(each) for each in ("RoleAssignment", "ApplicationCredential")}
+    own = any(_refers(other.spec, kind, child.metadata.name) for other in seen.children.values())
+    return kind in ("User", "Project") and not own and not guards.isdisjoint(child.metadata.finalizers)
 
 
 def going(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:

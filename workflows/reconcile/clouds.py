@@ -41,6 +41,11 @@ def credential_login(plane: ControlPlane, auth_url: str, id_: str, secret: str) 
     return _login(plane, auth, "    auth_type: v3applicationcredential")
 
 
+def distinguished(document: str, mark: str) -> str:
+    """The same login, with a setting that K-ORC uses only in the key of its token cache."""
+    return f"{document}    profile: {_quoted(mark)}\n"
+
+
 def _login(plane: ControlPlane, auth: Mapping[str, str], *settings: str) -> dict[str, str]:
     interface = plane.service_interface
     lines = (

@@ -36,7 +36,7 @@ class Series:
     title      the order in a credential's description
     holder     user and project in messages
     user_ref   the K-ORC User
-    scope      the ids and roles that a credential is bound to; a credential for others is replaced
+    scope      the user's id, the project's id, and any roles; a credential for others is replaced
     delivered  the Secret beside the order
     declared   the lowest generation to hold
     """

@@ -79,6 +79,7 @@ def decide_removal(
             do += [write(Act.DETACH, body)] if stranded or foreign else []
             do += credited(child, {**body, "spec": _credentials(kind, child, plane)})
             do += _freed(kind, child, body) if _kept(child) or plane is None else []
+            do += revocation.release_login(child, body, seen.now)
             left.append(_to_be_gone(body, child))
             continue
         if child.metadata.name in needed:

@@ -9,19 +9,21 @@ being replaced, or has never made the credential. That is not the default, becau
 
 from __future__ import annotations
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
 from workflows.reconcile import korc
 from workflows.reconcile.binding import ASSIGNMENT
-from workflows.reconcile.child import Body, ChildState, Phase, Seen, credited, decide_declared, write
+from workflows.reconcile.child import Body, ChildState, Phase, Seen, annotate, credited, decide_declared, write
 from workflows.reconcile.generations import KIND, LOGIN
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.verdict import Act, Write
 
 RESPONSE_TRUST = timedelta(seconds=30)
 """How long a response to a probe counts as proof that Keystone is up."""
+
+RELEASE_REQUESTED = "c5c3.io/release-requested-at"
 
 PROBED = {
     ASSIGNMENT: ("Role", "roleID", "the role stays granted until Keystone responds"),
@@ -61,6 +63,17 @@ def decide_revocation(
 def as_admin(child: KorcObject, body: Body, plane: ControlPlane) -> tuple[Write, ...]:
     """Gives the child the login of the plane's admin."""
     return credited(child, {**body, "spec": {"cloudCredentialsRef": plane.managed_cred_ref}})
+
+
+def release_login(child: KorcObject, body: Body, now: datetime) -> tuple[Write, ...]:
+    """Wakes K-ORC once a minute while it holds a deleted login Secret.
+
+    K-ORC checks the Secret when an object that uses it is deleted, but not when that object gets the admin's login.
+    """
+    meta, minute = child.metadata, f"{now:%Y-%m-%dT%H:%MZ}"
+    overdue = meta.name.endswith(LOGIN) and now - (meta.deletion_timestamp or now) > korc.JUST
+    due = overdue and meta.annotations.get(RELEASE_REQUESTED) != minute
+    return (annotate(body, RELEASE_REQUESTED, minute),) if due else ()
 
 
 def login_refused(child: KorcObject) -> bool:
