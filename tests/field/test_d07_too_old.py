@@ -7,6 +7,7 @@ from temporalio.api.enums.v1 import EventType
 from temporalio.client import Client, WorkflowExecutionStatus
 from temporalio.testing import WorkflowEnvironment
 
+from tests.flows import flow
 from tests.watcher.objects import order, ref, until
 from tests.watcher.running import running
 from tests.watcher.server import Watching, ended, gone, refusal, saying, serving
@@ -29,6 +30,7 @@ async def test_d7_what_happened_in_the_gap_of_a_410_is_heard(temporal_env: Workf
 
         async def in_the_gap(watching: Watching) -> None:
             """X is created and Y deleted, but the stream reports only an expired version."""
+            await flow.until(lambda: exists(client, y))  # its run starts only after all kinds are listed
             server.version, server.objects = "200", [order("x", "d7")]
             await saying(("ERROR", gone()), then=ended)(watching)
 
