@@ -89,8 +89,6 @@ class Projection:
     uid        the order's uid
     ids        the Keystone ids in the order's status, by the kind of their child
     resources  the kinds of children that `KINDS` lacks
-
-    The attribute `created` has the keys of the children that this step created by an apply.
     """
 
     def __init__(
@@ -118,7 +116,6 @@ class Projection:
         self._resources = {**KINDS, **{each.kind: each for each in resources}}
         self.references: dict[str, list[Object]] = {}
         self._absent: set[str] = set()
-        self.created: set[str] = set()
         self._children: dict[str, KorcObject] = {}
         self._claims: dict[str, str] = {}
         self._unserved: set[str] = set()
@@ -371,7 +368,6 @@ class Projection:
             raise
         self._written(write.kind, made)
         if live is None:
-            self.created.add(key(write.kind, write.namespace, write.name))
             self._log_write("child created", write.kind, body["metadata"]["namespace"], write.name)
         elif made["metadata"]["resourceVersion"] != live.metadata.resource_version:
             self._log_write("child changed", write.kind, body["metadata"]["namespace"], write.name)

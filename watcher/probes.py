@@ -16,7 +16,6 @@ from typing import NamedTuple
 
 from activities.cluster import Cluster
 from activities.errors import OpenBaoError
-from activities.openbao_connection import OpenBaoConnection, tls
 from watcher import changes
 from watcher.index import Index, Plane
 from workflows.api.controlplane import ControlPlane
@@ -97,6 +96,8 @@ class Probes:
 
 def _unsealed(server: str, pair: Mapping[str, bytes]) -> bool:
     """Asks without a login. An unknown authority counts as available, because a step has to reissue the certificate."""
+    from activities.openbao_connection import OpenBaoConnection, tls  # hvac is slow to import
+
     until = time.monotonic() + _REQUEST_SECONDS
     connection = OpenBaoConnection(Bao(server=server), tls(pair), "no login", _REQUEST_SECONDS, until)
     try:
