@@ -23,14 +23,14 @@ CRD = "customresourcedefinitions.apiextensions.k8s.io"
 
 
 def naming(order: Order, kind: str, name: str, **spec: object) -> Object:
-    """An object beside the order that names it as its project."""
+    """An object beside the order that names it as its project. Each has its own user, so none holds another."""
     plane = {"name": order.plane.name, "namespace": order.plane.namespace}
     return {
         "apiVersion": "c5c3.io/v1alpha1",
         "kind": kind,
         "metadata": {"name": name, "namespace": order.namespace},
         "spec": {
-            "controlPlaneRef": plane, "userRef": {"name": "somebody"}, "projectRef": {"name": order.name}, **spec,
+            "controlPlaneRef": plane, "userRef": {"name": name}, "projectRef": {"name": order.name}, **spec,
         },
     }  # fmt: skip
 
