@@ -69,6 +69,7 @@ async def test_a_keystone_outage_heals_by_itself_in_both_blocks_and_never_onto_a
         with impostor(real_stack.stack.ports["keystone"], tmp_path):
             await distrusts.place()
             await latched(distrusts, "Service", "service")
+            assert "x509" in (await distrusts.reads("catalog", "CatalogFailed"))["message"]
     strangers: list[tuple[str, Object]] = []
     make = real_stack.keystone.create
     for each in (collides, leaves):
@@ -78,8 +79,6 @@ async def test_a_keystone_outage_heals_by_itself_in_both_blocks_and_never_onto_a
     theirs = {row["id"] for _, row in strangers}
     try:
         await leaves.delete()
-        said = await distrusts.reads("catalog", "CatalogFailed")
-        assert "x509" in said["message"]
         await leaves.gone(90)
         assert await leaves.objects() == {}
         for row in (*await leaves.service_rows(), *await leaves.project_rows(), *await leaves.user_rows()):

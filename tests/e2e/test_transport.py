@@ -101,8 +101,7 @@ async def test_a_refused_certificate_heals_by_itself(real_stack: Stage, place: P
         with impostor(port, tmp_path):
             await order.place()
             await latched(order)
-    said = await order.reads("ProjectFailed")
-    assert "x509" in said["message"]
+            assert "x509" in (await order.reads("ProjectFailed"))["message"]
     await order.is_ready(150)
     healed = await order.managed()
     assert healed is not None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 
 import pytest
 
@@ -24,10 +25,10 @@ async def test_a_minute_alone_costs_no_request_and_no_event(product: Product) ->
         await product.reads(ref, reasons.PROVISIONED)
     events = await product.quiet(ref, still=5)
     version = (await world.live(ref))["metadata"]["resourceVersion"]
-    audit = Audit(world.stack)
+    audit, began = Audit(world.stack), time.time()
     await asyncio.sleep(60)
     asked = await audit.asked(world.plane_ns, world.order_ns)
-    assert asked == []
+    assert [each for each in asked if each.at >= began] == []  # an earlier watch is logged when it ends
     assert await product.events(ref) == events
     assert await product.pending(ref) == []
     assert (await world.live(ref))["metadata"]["resourceVersion"] == version

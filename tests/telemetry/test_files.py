@@ -48,7 +48,8 @@ def test_the_reasons_that_raise_no_alarm_are_reasons() -> None:
         "ClusterNameTooLong", "ControlPlaneNotFound", "DatabaseCollision", "DatabaseNameInvalid",
         "DatabaseNameReserved", "DatabaseNotPublished", "DeliveryRefused", "DynamicCredentialsUnavailable",
         "NamespaceNotAllowed", "NamespaceNotAssigned", "ProjectCollision", "ServiceAccountCollision",
-        "ServiceCollision",
+        "ServiceCollision", "UserNotFound", "ProjectNotFound", "ControlPlaneMismatch", "RoleNotAllowed",
+        "DuplicateRoleAssignment", "NoRoleOnProject", "WaitingForUser", "KeystoneNotPublished",
     }  # fmt: skip
 
 

@@ -33,10 +33,10 @@ def test_both_workflow_types_of_a_kind_hear_the_same() -> None:
         definition = workflow._Definition.must_from_class(kind)
         assert definition.failure_exception_types == [workflow.NondeterminismError]
         heard.append((set(definition.signals), set(definition.updates), set(definition.queries)))
-    # Only an account that is served can be given a new password.
+    # A teardown does not rotate.
     alike = [(signals, updates - {"rotate"}, queries) for signals, updates, queries in heard]
     assert all(one == ({"changed", "resync"}, {"resync_now"}, {"describe"}) for one in alike)
-    assert sum("rotate" in updates for _, updates, _ in heard) == 1
+    assert sum("rotate" in updates for _, updates, _ in heard) == sum(bool(kind.rotation) for kind in REGISTRY)
 
 
 def _nowhere() -> Clusters:
