@@ -78,7 +78,7 @@ class Registered:
         if lease is None or holder is None or (holder.kind, holder.key) != (ref.kind, ref.key):
             return ref.under(ref.cluster)
         if holder.cluster != ref.cluster:
-            if not await self._inherits_claim(holder, ref, order.uid):
+            if not holder.cluster or not await self._inherits_claim(holder, ref, order.uid):
                 return ref.under(ref.cluster)
             if not order.paused:
                 meta = {key: lease["metadata"][key] for key in ("uid", "resourceVersion")}

@@ -154,3 +154,10 @@ async def test_while_the_other_cluster_does_not_answer_nothing_is_taken() -> Non
     with pytest.raises(AnotherName, match="delete the Secret that registers edge-1"):
         await names_of(known).with_children(ref("restored"), SEEN, None)
     assert known.management.patches == []
+
+
+async def test_a_claim_of_the_management_cluster_is_never_taken_over() -> None:
+    known = Known({"edge-1": Held({"reporting": "u1"})})
+    known.claimed(ref(""))
+    assert await names_of(known).with_children(ref("edge-1"), SEEN, None) == ref("edge-1")
+    assert known.management.patches == []
