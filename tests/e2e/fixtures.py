@@ -112,7 +112,7 @@ async def place(real_stack: Stage) -> AsyncIterator[Callable[..., Order]]:
     await asyncio.gather(*(order.delete() for order in made))
     await asyncio.gather(*(order.gone(120) for order in made))
     left = [child["metadata"]["name"] for order in made for child in await order.children()]
-    assert left == []
+    assert left == [], left
 
 
 @pytest_asyncio.fixture
@@ -139,8 +139,8 @@ async def register(real_stack: Stage) -> AsyncIterator[Callable[..., Service]]:
     await _mend(real_stack)
     await asyncio.gather(*(service.delete() for service in made))
     await asyncio.gather(*(service.gone(120) for service in made))
-    left = [name for service in made for name in await service.objects()]
-    assert left == []
+    left = [name for service in made for name in await service.left()]
+    assert left == [], left
 
 
 @pytest_asyncio.fixture

@@ -174,6 +174,10 @@ class Service(Placed):
             found |= {f"{kind}/{item['metadata']['name'].removeprefix(self.prefix)}": item for item in items}
         return found
 
+    async def left(self) -> dict[str, Object]:
+        """The objects of a deleted order. On a new stack, the garbage collector needs 30 s for the delivered Secret."""
+        return await until(self.objects, lambda found: set(found) != {f"Secret/{self.name}-credentials"}, 30)
+
     async def children(self) -> set[str]:
         """The children's names, without claims and without objects onto which External Secrets copied our labels."""
         return self.of_ours(await self.objects())
@@ -244,7 +248,7 @@ class Service(Placed):
 
     async def left_nothing(self, *, project_stays: bool = False) -> None:
         """No child, no claim, nothing in OpenBao or Keystone, and no run is left of a deleted order."""
-        assert await self.objects() == {}
+        assert await self.left() == {}
         assert await self.consumer() is None
         assert (await self.stored(), await self.stored("metadata")) == (None, None)
         assert self.catalog is None or await self.service_rows() == []
