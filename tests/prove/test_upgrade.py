@@ -63,7 +63,7 @@ async def install(stage: Stage, tree: Path, *, definitions: bool = True) -> None
     for cluster in ("target", "management"):
         with mock.patch.object(operator, "DEPLOY", tree / "deploy"):
             files = [file for file in operator.manifests(cluster) if definitions or file.parent.name != "crds"]
-        await kube.apply(here, cluster, load(*files))
+        await kube.apply(here, cluster, load(*filter(Path.exists, files)))
     bao, pair = openbao.connection(here), openbao.client_pair(here)
     command = [
         sys.executable, "-m", "deploy.openbao", "setup-policies", f"--url={bao.url}", "--token-file=-",
