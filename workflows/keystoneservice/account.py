@@ -22,7 +22,6 @@ from workflows.reconcile import gated, korc, passwords, resource
 from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child, key, the
 from workflows.reconcile.generations import LOGIN
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.ownership import Marks
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.states import applies, blocked, blocking, writes
 from workflows.reconcile.verdict import Act, Decision, Verdict, false
@@ -142,7 +141,7 @@ class _States(NamedTuple):
 def _states(reg: Registration, account: Account, wanted: Password, domain: ChildState, seen: Seen) -> _States:
     project = _created_after(domain, _decide_project(reg, account, seen), manifests.project(reg, account), seen)
     user = _claims_after(project, _decide_user(reg, account, wanted, seen))
-    ours = _own_user(reg, account, seen)
+    ours = reg.children.own("User", "user", seen)
     applied = passwords.decide_applied(reg.children, wanted.generation, ours, seen.now)
     secret = ChildState(phase=Phase.READY)
     if not _gate([project]) and (applies(user) or (ours is not None and not applied.ready)):
@@ -162,7 +161,7 @@ def _wanted_password(
     reg: Registration, account: Account, live: AccountStatus, seen: Seen, *, sweeping: bool
 ) -> Password:
     """A rotation waits while the account is blocked, because the new password could not be delivered."""
-    user = _own_user(reg, account, seen)
+    user = reg.children.own("User", "user", seen)
     wanted = password(user, seen, reg, scheduled=bool(user and rotation.due(reg, account, live, user, seen.now)))
     if user is None or wanted.generation == passwords.generation_of(user):
         return wanted
@@ -203,20 +202,12 @@ def _provisioned(reg: Registration, account: Account) -> Decision:
     )
 
 
-def _own_user(reg: Registration, account: Account, seen: Seen) -> KorcObject | None:
-    return _own(seen.of(manifests.user(reg, account, 1, None)), manifests.marks(reg.order, reg.uid))
-
-
 def bound(reg: Registration, account: Account, seen: Seen) -> Registration:
     """Pins the registration to the Domain that its user and project refer to. K-ORC never changes a reference.
 
     Otherwise renaming the plane's admin domain could switch them between the plane's import and the order's own.
     """
     return reg.model_copy(update={"bound": bound_to(reg, account, seen)})
-
-
-def _own(live: KorcObject | None, marks: Marks) -> KorcObject | None:
-    return live if live is not None and marks.own(live.metadata) else None
 
 
 def _created_after(other: ChildState, state: ChildState, body: Body, seen: Seen) -> ChildState:
@@ -315,9 +306,8 @@ def _with_domain(chain: list[ChildState], domain: ChildState, now: datetime) -> 
 
 def _status(reg: Registration, account: Account, wanted: Password, live: AccountStatus, seen: Seen) -> dict[str, Any]:
     """Builds `status.account`. The rotation time is the Secret's creation time, so every attempt reports the same."""
-    marks = manifests.marks(reg.order, reg.uid)
-    user = _own_user(reg, account, seen)
-    project = _own(seen.of(manifests.project(reg, account)), marks)
+    user = reg.children.own("User", "user", seen)
+    project = reg.children.own("Project", "project", seen)
     rotated = live.last_password_rotation
     if wanted.generation > 1 and live.password_generation != wanted.generation:
         made = seen.of(delivery.password_secret(reg, wanted.generation))
