@@ -65,7 +65,7 @@ async def store_fault(ctx: StepContext, namespace: str) -> str:
 
 
 def auth_url(ctx: StepContext) -> str | Verdict:
-    """Keystone's URL for the order's cluster, or the refusal if there is none."""
+    """Keystone's URL for the order's cluster, or a refusal if Keystone is not published."""
     ref = ctx.inputs.ref
     message = backup.not_published(ctx.plane.key, ref.location)
     return ctx.plane.auth_url_from(ref.cluster) or false(

@@ -29,7 +29,7 @@ class Pauses:
         self._until: dict[Kind | None, float] = {}
 
     def record(self, kind: Kind, error: ClusterError, retry_after: str) -> bool:
-        """Starts the pause that came with the error, in seconds or as a date. False if there is none."""
+        """Starts the pause that came with the error, in seconds or as a date. False without a pause."""
         seconds = _seconds(retry_after)
         if not (seconds > 0 and error.passing):
             return False

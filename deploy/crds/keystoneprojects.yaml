@@ -95,7 +95,7 @@ spec:
               properties:
                 conditions:
                   description: >-
-                    The conditions, one entry per type. ProjectReady says how far the project is;
+                    The conditions, one entry per type. ProjectReady reports on the project;
                     Ready sums up.
                   type: array
                   x-kubernetes-list-type: map

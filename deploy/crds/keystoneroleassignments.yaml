@@ -130,8 +130,8 @@ spec:
               properties:
                 conditions:
                   description: >-
-                    The conditions, one entry per type. AssignmentReady says how far the
-                    assignment is; Ready sums up.
+                    The conditions, one entry per type. AssignmentReady reports on the
+                    assignment; Ready sums up.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]

@@ -342,7 +342,7 @@ spec:
                       maxLength: 1024
                     passwordGeneration:
                       description: >-
-                        Which password is wanted, counted from 1. AccountReady says whether it is the one that works and
+                        Which password is wanted, counted from 1. AccountReady reports whether it is the one that works and
                         the one that is delivered.
                       type: integer
                       format: int64

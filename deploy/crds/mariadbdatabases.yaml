@@ -104,8 +104,8 @@ spec:
               properties:
                 conditions:
                   description: >-
-                    The conditions, one entry per type. DatabaseReady says how far schema and
-                    credential are, DeliveryReady how far the Secret beside the order is; Ready sums up.
+                    The conditions, one entry per type. DatabaseReady reports on schema and
+                    credential, DeliveryReady on the delivered Secret; Ready sums up.
                   type: array
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
