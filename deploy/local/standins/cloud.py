@@ -39,7 +39,8 @@ class Cloud:
         if name not in clouds:
             raise Unusable(f"no cloud named: {name}, in the provided config")
         self._entry: dict[str, Any] = clouds[name]
-        self._tls = ssl.create_default_context(cadata=authority)
+        connector = aiohttp.TCPConnector(ssl=ssl.create_default_context(cadata=authority))
+        self._session = aiohttp.ClientSession(connector=connector, timeout=aiohttp.ClientTimeout(total=30))
         self._token = self._endpoint = ""
 
     async def connect(self) -> None:
@@ -89,12 +90,8 @@ class Cloud:
 
     async def _send(self, method: str, url: str, body: object, token: str) -> tuple[int, str, Mapping[str, str]]:
         headers = {"X-Auth-Token": token} if token else {}
-        timeout = aiohttp.ClientTimeout(total=30)
         try:
-            async with (
-                aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=self._tls), timeout=timeout) as session,
-                session.request(method, url, json=body, headers=headers) as answer,
-            ):
+            async with self._session.request(method, url, json=body, headers=headers) as answer:
                 return answer.status, await answer.text(), answer.headers  # header names are case-insensitive
         except aiohttp.ClientConnectorCertificateError:
             cause = "tls: failed to verify certificate: x509: certificate signed by unknown authority"

@@ -47,6 +47,8 @@ cluster = Cluster()
 known: dict[Key, Object] = {}
 used: dict[tuple[str, str, str], Object] = {}
 """Possible dependencies of assignments, by kind, namespace and name."""
+synced: set[str] = set()
+"""The namespaces whose assignments are all in `known`."""
 clouds: dict[tuple[str, ...], Cloud] = {}
 
 
@@ -278,14 +280,19 @@ queue = Rings(reconcile)
 async def release(key: Key) -> float | None:
     """Removes the finalizer from a deleted dependency (kind/namespace, name) once no assignment uses it.
 
-    Assignments are listed from the server, because after a restart a dependency's event can arrive before theirs.
+    Like K-ORC, it decides from its cache. One list checks that the cache is complete, because after a restart a
+    dependency's event can arrive before those of its assignments.
     """
     (kind, _, namespace), name = key[0].partition("/"), key[1]
-    there = await cluster.get(KINDS[kind], namespace, name)
-    if there is not None and "deletionTimestamp" in there["metadata"]:
-        users = await cluster.items(RESOURCE, namespace)
-        if not any((kind, name) in set(_uses(seen)) for seen in users):
-            await cluster.apply(KINDS[kind], there, MANAGER, {})
+    there = used.get((kind, namespace, name))
+    if there is None or "deletionTimestamp" not in there["metadata"]:
+        return GONE
+    if namespace not in synced:
+        if any((namespace, each["metadata"]["name"]) not in known for each in await cluster.items(RESOURCE, namespace)):
+            return 0.2
+        synced.add(namespace)
+    if not any(other == namespace and (kind, name) in _uses(seen) for (other, _), seen in known.items()):
+        await cluster.apply(KINDS[kind], there, MANAGER, {})
     return GONE
 
 
