@@ -122,7 +122,9 @@ async def _follow(stream: asyncio.StreamReader, what: str, compiled: Compiled | 
 
 async def _end_tree(process: asyncio.subprocess.Process) -> None:
     with contextlib.suppress(psutil.Error):
-        for child in psutil.Process(process.pid).children(recursive=True):
+        parent = psutil.Process(process.pid)
+        parent.suspend()  # or it could start another child
+        for child in parent.children(recursive=True):
             with contextlib.suppress(psutil.Error):
                 child.kill()
     with contextlib.suppress(ProcessLookupError):

@@ -15,6 +15,7 @@ import os
 import subprocess
 import time
 import uuid
+from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -28,7 +29,8 @@ INHERITED = ("PATH", "HOME", "USER", "LANG", "LC_ALL", "TZ", "TMPDIR", "SSL_CERT
 # On two cores, processor time is scarcer than memory, so the Go programs collect garbage less often. Each uses half of
 # the cores, because Go's idle threads spin in search of work while the other programs wait for a core.
 GO_RUNTIME = {"GOGC": "300", "GOMAXPROCS": str(max(1, (os.cpu_count() or 1) // 2))}
-
+# An idle API server wakes up about 250 times a second for its timers. Linux combines the wake-ups within this time.
+TIMER_SLACK_NANOSECONDS = 25_000_000
 
 # A longer log is rotated at the next start. One old log is kept.
 LOG_LIMIT = 20 * 1024**2
@@ -111,7 +113,7 @@ def start(stack: Stack, part: str, process: Process) -> Note:
     env = GO_RUNTIME | {k: os.environ[k] for k in INHERITED if k in os.environ}
     mark = uuid.uuid4().hex
     env |= {**process.env, FOLDER_MARK: str(stack.folder), PART_MARK: part, START_MARK: mark}
-    with log.open("ab") as out:
+    with log.open("ab") as out, _timer_slack(process):
         out.write(f"--- {time.strftime('%Y-%m-%d %H:%M:%S')} starting {part}\n".encode())
         out.flush()
         try:
@@ -136,6 +138,22 @@ def start(stack: Stack, part: str, process: Process) -> Note:
     half.write_text(json.dumps(asdict(note)))
     half.replace(path)
     return note
+
+
+@contextlib.contextmanager
+def _timer_slack(process: Process) -> Iterator[None]:
+    """Sets the slack that the process inherits. Python keeps the default, because a timer switches its threads."""
+
+    def set_to(nanoseconds: int) -> None:
+        with contextlib.suppress(OSError):
+            Path("/proc/self/timerslack_ns").write_text(str(nanoseconds))
+
+    if not Path(process.argv[0]).name.startswith("python"):
+        set_to(TIMER_SLACK_NANOSECONDS)
+    try:
+        yield
+    finally:
+        set_to(0)  # the default
 
 
 async def end(stack: Stack, part: str | None = None, *, patience: float = 15, kill: bool = False) -> bool:

@@ -164,17 +164,17 @@ async def down(instance: str = DEFAULT, forget: bool = False, progress: Progress
     while left:
         needed = {need for part in left.values() for need in part.needs}
         level = [name for name in left if name not in needed]
-        await asyncio.gather(*(_end(stack, name, progress) for name in level))
+        await asyncio.gather(*(_end(stack, name, progress, kill=forget) for name in level))
         left = {name: part for name, part in left.items() if name not in level}
     await processes.end(stack)  # leftovers of an older version or of a killed run
     if forget:
         await asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True)
 
 
-async def _end(stack: Stack, name: str, progress: Progress) -> None:
+async def _end(stack: Stack, name: str, progress: Progress, *, kill: bool) -> None:
     if processes.read_note(stack, name):
         progress(name, "stopping", "")
-        await processes.end(stack, name)
+        await processes.end(stack, name, kill=kill)
         progress(name, "stopped", "")
 
 

@@ -33,6 +33,8 @@ ONLY = {
     "openstack.k-orc.cloud": "ApplicationCredential Domain Endpoint Group Project Role RoleAssignment Service User",
     "generators.external-secrets.io": "GeneratorState VaultDynamicSecret",
 }
+# These schemas describe every provider. Without the texts the API server starts faster and needs less memory.
+UNDESCRIBED = ("SecretStore", "ClusterSecretStore", "Issuer", "ClusterIssuer", "Challenge")
 
 
 def load(*files: Path) -> list[dict[str, Any]]:
@@ -43,6 +45,10 @@ def load(*files: Path) -> list[dict[str, Any]]:
 
 def _served(spec: dict[str, Any]) -> bool:
     return spec["group"] not in ONLY or spec["names"]["kind"] in ONLY[spec["group"]].split()
+
+
+def _undescribed(node: dict[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in node.items() if key != "description" or not isinstance(value, str)}
 
 
 class Crds(Part):
@@ -61,6 +67,8 @@ class Crds(Part):
         found = await asyncio.to_thread(load, *files)
         crds = [one for one in found if one.get("kind") == "CustomResourceDefinition" and _served(one["spec"])]
         for crd in crds:
+            if crd["spec"]["names"]["kind"] in UNDESCRIBED:
+                crd["spec"] = json.loads(json.dumps(crd["spec"]), object_hook=_undescribed)
             crd["metadata"].setdefault("labels", {})[LABEL] = self._digest()
         write_secret(file, json.dumps(crds).encode())
 
@@ -76,7 +84,7 @@ class Crds(Part):
 
     def _digest(self) -> str:
         pinned = programs.MODULES / "operators" / "go.mod"
-        digest = hashlib.sha256(repr((SOURCES, LABEL, ONLY)).encode())
+        digest = hashlib.sha256(repr((SOURCES, LABEL, ONLY, UNDESCRIBED)).encode())
         for file in (pinned, *(f for folder in OURS for f in sorted(folder.glob("*.yaml")))):
             digest.update(file.read_bytes())
         return digest.hexdigest()[:12]
