@@ -141,7 +141,8 @@ def doing(purpose: str) -> Iterator[None]:
 
 def another_attempt(error: ClusterError) -> bool:
     """True if the error is transient and this is not the activity's last attempt."""
-    return error.passing and activity.info().attempt < RETRY.maximum_attempts
+    info = activity.info()
+    return error.passing and info.attempt < (info.retry_policy or RETRY).maximum_attempts
 
 
 @contextmanager

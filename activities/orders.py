@@ -130,9 +130,8 @@ class Orders:
         # The preceding reconciliation has just read everything, so the first attempt only schedules the next.
         if due or (info.attempt > 1 and (wait.blind or await self._moved_on(wait))):
             return
-        waits = wait.tearing_down or not all(verdict.status for verdict in wait.verdicts)
         # The age of a first attempt is its time in the task queue.
-        every = pace.interval(wait.every, age) if waits and info.attempt > 1 else wait.every
+        every = pace.interval(wait.every, age) if info.attempt > 1 else wait.every
         delay = every if wait.refresh is None else max(1.0, min(every, wait.refresh - age))
         raise ApplicationError(
             f"{wait.words} (next look in {delay:.0f} s)",

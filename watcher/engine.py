@@ -183,11 +183,20 @@ class Engine:
                 held[1].extend(converged)
             self._first_lists.put_nowait((source.kind.kind, cluster.name, namespace))
 
+        def recovered() -> None:
+            """Ends the back-off of the orders that failed while the cluster was down."""
+            if source.is_order:
+                orders = (ref for ref in self.index.of_kind(source.kind.kind) if namespace in (None, ref.namespace))
+                here = {ref for ref in orders if cluster.name in ("", ref.cluster)}
+                here.update(self.index.with_keystone_on(cluster.name))
+                self.queue.cold((), [ref for ref in here if ref.kind == source.kind.kind])
+
         enqueue = partial(self.queue.enqueue, of_child=source.is_child)
         handler = EventHandler(source, cluster.name, self.index, enqueue, cold)
         return Stream(
-            cluster, source.kind, handler, namespace=namespace, metadata_only=source.metadata_only, pace=self._pace
-        )
+            cluster, source.kind, handler, namespace=namespace, metadata_only=source.metadata_only, pace=self._pace,
+            recovered=recovered,
+        )  # fmt: skip
 
     async def _cold_start(self, streams: Sequence[Stream]) -> None:
         await self._enqueue_when_listed(streams)

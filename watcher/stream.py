@@ -12,6 +12,7 @@ import asyncio
 import logging
 import random
 import time
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from activities.cluster import SILENT, Cluster, Object
@@ -19,6 +20,7 @@ from activities.errors import ClusterError, NotServed, Overloaded
 from watcher import metrics
 from watcher.handler import Listener
 from workflows.api.kinds import Kind
+from workflows.reconcile.pace import RECENT_SECONDS
 from workflows.reconcile.times import doubled
 
 _log = logging.getLogger(__name__)
@@ -31,6 +33,7 @@ class Pace:
     silence     a watch without data for this long is closed; bookmarks come every 60, readiness allows 90
     lived_long  a watch that lasted this long resumes at once and resets the backoff
     watch       the watch timeout requested from the server, plus a jitter of up to 50%
+    outage      after this long without data, the orders that need the cluster have begun to back off
     """
 
     silence: float = 70.0
@@ -39,10 +42,11 @@ class Pace:
     first_pause: float = 0.5
     longest_pause: float = 30.0
     unserved_pause: float = 60.0
+    outage: float = RECENT_SECONDS
 
 
 class Stream:
-    """Passes every list and event to its listener.
+    """Passes every list and event to its listener. It calls `recovered` after an outage.
 
     fresh_at  the time of the last list, event or bookmark
     answered  set once the cluster has listed the kind or reported it as not served
@@ -58,6 +62,7 @@ class Stream:
         labels: dict[str, str] | None = None,
         metadata_only: bool = False,
         pace: Pace | None = None,
+        recovered: Callable[[], None] = lambda: None,
     ) -> None:
         self.cluster = cluster
         self.kind = kind
@@ -72,6 +77,7 @@ class Stream:
         self._counted_as = {"cluster": metrics.cluster_label(cluster.name), "kind": kind.kind}
         self._metadata_only = metadata_only
         self._pace = pace or Pace()
+        self._recovered = recovered
         self._version = ""
         self._failures = 0
 
@@ -159,6 +165,8 @@ class Stream:
             self._mark_fresh()
 
     def _mark_fresh(self) -> None:
+        if self.age > self._pace.outage:
+            self._recovered()
         self.fresh_at = time.monotonic()
         if self.trouble:
             _log.info("%s: recovered", self)

@@ -12,12 +12,13 @@ import pytest_asyncio
 from prometheus_client.parser import text_string_to_metric_families
 from temporalio.testing import WorkflowEnvironment
 
-from activities.errors import OpenBaoError
+from activities.errors import ClusterError, OpenBaoError
 from tests.flows.conftest import clock_server, serving
 from tests.flows.databases import DatabaseWorld
 from tests.flows.flow import until
 from tests.flows.world import World, waiting
 from workflows.api.controlplane import PAUSED
+from workflows.reconcile.verdict import Act, Write
 
 pytestmark = [pytest.mark.prove, pytest.mark.timeout(900)]
 
@@ -55,13 +56,22 @@ def world_in(state: str) -> World:
         world.order(annotations={PAUSED: "true"})
     if state == "waits-on-target":
         world.find = waiting("K-ORC")
+    if state == "collides":
+        probe = Write(act=Act.CREATE, kind="Project", name="probe")
+        world.find = waiting("taken", reason="ProjectCollision").model_copy(update={"do": (probe,)})
+    if state == "refused":
+        world.find = ClusterError("applying Project", 422, "Invalid", "the name is too long")
+    if state in ("fails", "deletion-fails"):
+        world.find = world.remove = ClusterError("writing Project", 500, "InternalError", "a webhook is down")
+    if state == "deletion-fails":
+        world.delete()
     return world
 
 
 @pytest.mark.parametrize(
     ("state", "most"),
     [("ready", 0), ("ready-on-target", 150), ("no-plane", 500), ("paused", 500), ("waits-on-target", 500),
-     ("openbao-sealed", 500)],
+     ("openbao-sealed", 500), ("collides", 500), ("refused", 500), ("fails", 500), ("deletion-fails", 500)],
 )  # fmt: skip
 async def test_actions_in_the_day_after_the_first_status(metered: Metered, state: str, most: int) -> None:
     (env, port), world = metered, world_in(state)
@@ -75,4 +85,4 @@ async def test_actions_in_the_day_after_the_first_status(metered: Metered, state
         spent = await actions(port) - before
         await flow.stop()
     print(f"\n{state}: {spent} actions")
-    assert most / 2 <= spent <= most
+    assert most / 5 <= spent <= most

@@ -112,14 +112,14 @@ async def test_a_steps_wait_slows_down_to_three_minutes(serve: Serve, cluster: s
         assert world.count("admit") == 1
 
 
-async def test_a_ready_order_keeps_the_interval_that_its_step_requests(serve: Serve) -> None:
+async def test_the_polls_of_a_ready_order_slow_down_too(serve: Serve) -> None:
     world = World("successor")
-    world.find = Decision(verdict=world.provisioned().verdict.model_copy(update={"requeue_after": 60}))
+    world.find = Decision(verdict=world.provisioned().verdict.model_copy(update={"requeue_after": 10}))
     async with serve(world) as flow:
         await flow.send_signal()
-        await flow.settled()
+        assert await interval(flow) == pytest.approx(10, abs=1)
         await flow.pass_time(minutes=5)
-        assert await interval(flow) == pytest.approx(60, abs=1)
+        assert await interval(flow) == pytest.approx(180, abs=1)
 
 
 @pytest.mark.parametrize(("cluster", "ready"), [("", False), ("edge-1", False), ("edge-1", True)])
@@ -146,13 +146,35 @@ async def test_a_distant_date_is_checked_daily(serve: Serve) -> None:
         assert world.count("admit") == 3
 
 
-async def test_an_old_collision_is_checked_hourly_until_a_resync(serve: Serve) -> None:
+@pytest.mark.parametrize("end", ["resync", "edit", "progress"])
+async def test_an_old_collision_is_checked_every_two_hours(serve: Serve, end: str) -> None:
     world = World("collides")
     world.find = waiting("taken", reason="ProjectCollision")
+    state = RunState(verdicts=(world.find.verdict,), stuck_since=datetime.now(UTC) - timedelta(days=1))
     async with serve(world) as flow:
-        await flow.send_signal(run_state=RunState(collided_since=datetime.now(UTC) - timedelta(days=1)))
-        assert await interval(flow) == pytest.approx(3600, abs=1)
-        assert (await flow.resync_now()).next_look_seconds == 10
+        await flow.send_signal(run_state=state)
+        assert await interval(flow) == pytest.approx(7200, abs=1)
+        if end == "edit":
+            world.touch(generation=2)
+        if end == "progress":
+            world.find = waiting("K-ORC")
+        await (flow.resync() if end == "resync" else flow.send_signal())
+        await until(lambda: world.count("settle") == 2)
+        assert (await flow.describe()).next_look_seconds == 10
+
+
+async def test_an_old_error_is_tried_once_every_half_hour_until_the_order_is_edited(serve: Serve) -> None:
+    world = World("old-error")
+    world.find = ClusterError("applying Project", 500, "InternalError", "a webhook is down")
+    async with serve(world) as flow:
+        await flow.send_signal(run_state=RunState(troubles=9, stuck_since=datetime.now(UTC) - timedelta(days=1)))
+        assert await interval(flow) == pytest.approx(1800, abs=1)
+        assert world.count("provision_project") == 1
+        world.find = FORBIDDEN
+        world.touch(generation=2)
+        await flow.send_signal()
+        await until(lambda: world.count("settle") == 2)
+        assert (await flow.describe()).next_look_seconds == 60
 
 
 @pytest.mark.row("P15")

@@ -100,6 +100,20 @@ async def test_orders_written_while_temporal_is_down_are_signalled_afterwards(ri
         await until(lambda: health.why_not_ready() == [])
 
 
+async def test_a_cluster_that_returns_from_a_long_outage_has_its_orders_signalled(rig: Rig) -> None:
+    far = ref("far", cluster="edge-1")
+    async with serving() as (target, _):
+        rig.server.of("secrets").objects = [registration("edge-1", target.url)]
+        rig.server.objects, target.objects = [ready(order("near"))], [ready(order("far"))]
+        async with running(rig.engine):
+            await until(lambda: {far, ref("near")} <= set(rig.signaller.signalled))
+            before = len(rig.signaller.signals)
+            for stream in rig.engine.streams:
+                stream.fresh_at -= PACE.outage if stream.cluster.name else 0
+            await until(lambda: len(rig.signaller.signals) > before and not rig.engine.queue.backlog)
+    assert set(rig.signaller.signalled[before:]) == {far}
+
+
 async def test_each_source_wakes_its_orders_on_both_clusters(rig: Rig) -> None:
     async with serving() as (target, _), running(rig.engine):
         rig.server.of("secrets").objects = [registration("edge-1", target.url)]

@@ -1,8 +1,10 @@
 """How often a waiting order is checked. Temporal Cloud bills every attempt of an activity, including each poll.
 
 The watcher signals an order when the cause of its wait changes, so a poll every three minutes is enough. Only a step's
-wait begins faster, because some of its decisions depend on the time since its last write. A Ready order keeps the
-interval that its steps request, because the watcher drops the events of its healthy children.
+wait begins faster, because some of its decisions depend on the time since its last write.
+
+Some checks need a whole reconciliation: the retry after an error, or a repeated write such as a new probe for a taken
+name. Their interval grows with the age of the problem, so that a forgotten order stays below 500 actions a day.
 """
 
 from __future__ import annotations
@@ -12,10 +14,12 @@ from workflows.reconcile.verdict import FROZEN_SECONDS
 
 POLL_SECONDS = 180.0
 FIRST_PAUSE = 10.0
-LONGEST_PAUSE = 60.0
+STEADY_PAUSE = 60.0
 
-PROBED_PAUSE = 1800.0
-"""The pause after repeated failures of a dependency that the watcher probes."""
+RECENT_SECONDS = 300.0
+"""The age up to which a problem is retried at the full rate."""
+LONGEST_PAUSE = 1800.0
+"""The pause after an old error, and after repeated failures of a dependency that the watcher probes."""
 
 LONGEST_TIMER = 24 * 3600.0
 """A distant date is checked daily, because a clock may have been wrong when its timer was set."""
@@ -26,7 +30,7 @@ GRACE_PAUSE = 5.0
 
 _EAGER_SECONDS = 160.0
 """Longer than the longest pause after which a step repeats a write."""
-_LONGEST_COLLISION = 3600.0
+_LONGEST_REPEAT = 2 * 3600.0
 
 
 def first_interval(requested: float, *, watched: bool) -> float:
@@ -39,15 +43,17 @@ def interval(first: float, waited: float) -> float:
     return max(first, waited / 3 if waited < _EAGER_SECONDS else POLL_SECONDS)
 
 
-def pause(failures: int, *, probed: bool) -> float:
-    """The pause after this many failed reconciliations in a row."""
-    seconds = doubled(FIRST_PAUSE, failures - 1, LONGEST_PAUSE)
-    return PROBED_PAUSE if probed and seconds == LONGEST_PAUSE else seconds
+def pause(failures: int, lasted: float, *, probed: bool) -> float:
+    """The pause after this many failed reconciliations in a row, of which the first was `lasted` seconds ago."""
+    seconds = doubled(FIRST_PAUSE, failures - 1, STEADY_PAUSE)
+    if seconds < STEADY_PAUSE:
+        return seconds
+    return LONGEST_PAUSE if probed else max(seconds, min(repeat_interval(lasted), LONGEST_PAUSE))
 
 
-def collision_interval(lasted: float) -> float:
-    """Each check of a taken name repeats a probe, which takes several reconciliations."""
-    return min(lasted / 4, _LONGEST_COLLISION)
+def repeat_interval(lasted: float) -> float:
+    """The least interval between reconciliations that have had the same result for `lasted` seconds."""
+    return min(max(0, lasted - RECENT_SECONDS) // 2, _LONGEST_REPEAT)
 
 
 def is_collision(reason: str) -> bool:

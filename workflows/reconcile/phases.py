@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from temporalio import workflow
+from temporalio.common import RetryPolicy
 
 from workflows.reconcile.run import Over, Run, Trouble
 
@@ -26,7 +27,7 @@ class Serving(Run):
     """Admits the order, runs the steps of its kind, and writes its status."""
 
     phase = "serving"
-    _retry = steps.RETRY
+    _retry: RetryPolicy | None = None
 
     async def reconcile(self) -> None:
         outcome = await self.outcome(await self._admit())
@@ -61,7 +62,7 @@ class Serving(Run):
         # After a reconciliation without a change, this is the first line of the UI's timeline.
         state = " (Ready)" if self.describe().ready else ""
         found = await self.step(steps.ADMIT, self.ref, f"admit {self.ref.key}{state}")
-        self.order, self.ref = found.order, self.ref.under(found.made_on or self.ref.cluster)
+        self.observe(found)
         if found.state is steps.State.GONE:
             if self.orphaned is None or found.unknown:
                 raise Over
@@ -77,7 +78,7 @@ class Serving(Run):
         self.finds_served(begun=found.begun or not found.order.finalized)
         self.gated = bool(found.refused)
         self.usable = found.order.was_ready and not (found.broken or found.refused or found.order.paused)
-        self._retry = _RETRY_USABLE if self.usable else _RETRY_BROKEN if found.broken else steps.RETRY
+        self._retry = _RETRY_USABLE if self.usable else _RETRY_BROKEN if found.broken else None
         if found.trouble:
             raise Trouble(found.trouble)
         return found
@@ -94,7 +95,7 @@ class Teardown(Run):
 
     async def reconcile(self) -> None:
         examined = await self.step(steps.EXAMINE, self.ref, f"examine {self.ref.key}")
-        self.order, self.ref = examined.order, self.ref.under(examined.made_on or self.ref.cluster)
+        self.observe(examined)
         if examined.state is steps.State.PRESENT:
             await self.hand_over(self.kind.name)
         if examined.state is steps.State.GONE and self.orphaned is not None and not examined.unknown:
@@ -136,4 +137,5 @@ class Teardown(Run):
             raise Over
 
     async def _remove(self, inputs: steps.StepInput, summary: str) -> steps.Removal:
-        return await self.step(steps.Activity(self.kind.removal, steps.Removal), inputs, summary)
+        retry = None if inputs.plane else steps.RETRY  # without the plane, no later removal makes up for a failure
+        return await self.step(steps.Activity(self.kind.removal, steps.Removal), inputs, summary, retry)

@@ -85,11 +85,13 @@ class Run:
         self._first_run = run_state is None or workflow.info().attempt > 1
         self._moves = 0
         self._patches: set[str] = set()
-        self._collided_since = before.collided_since
+        self._stuck_since = before.stuck_since
         self._grace_until = before.grace_until
         self._failed_after = timedelta()
         self._in_grace = False
         self._refreshed = False
+        self._polled = False
+        self._reasons = _reasons(before.verdicts)
         self.usable = False  # the status reads Ready, and nothing is known to be wrong with the order
         self.gated = False
 
@@ -101,7 +103,7 @@ class Run:
 
     @workflow.signal(description="Reconcile now and reset the back-off. Sent by people; no payload.")
     def resync(self) -> None:
-        self._troubles, self._collided_since = 0, None
+        self._troubles, self._stuck_since = 0, None
         self._request_reconcile()
 
     @workflow.update(description="Reconcile now and return the result.")
@@ -192,6 +194,7 @@ class Run:
         if self._in_grace:
             return pace.GRACE_PAUSE
         if not any(verdict.trouble for verdict in self._verdicts):
+            self._stuck_since = None if self._troubles else self._stuck_since
             self._troubles, self._troubled_since, self._grace_until = 0, None, None
         return None
 
@@ -206,20 +209,21 @@ class Run:
         return self._closing
 
     async def step(
-        self, activity: steps.Activity[Answer], argument: object, summary: str, retry: RetryPolicy = steps.RETRY
+        self, activity: steps.Activity[Answer], argument: object, summary: str, retry: RetryPolicy | None = None
     ) -> Answer:
         """Runs one activity. Raises `Moved` or `Trouble`; this is the one place that catches `ActivityError`."""
         begun = workflow.now()
         finishes = activity in (steps.REPORT, steps.RELEASE) or any(
             step.name == activity.name and step.after for step in self.kind.steps
         )
+        fails_steadily = self._troubles > 0 and pace.repeat_interval(_age(self._stuck_since)) > 0
         try:
             result: Answer = await workflow.execute_activity(
                 activity.name,
                 argument,
                 result_type=activity.result,
                 start_to_close_timeout=steps.START_TO_CLOSE,
-                retry_policy=retry,
+                retry_policy=retry or (steps.ONCE if fails_steadily else steps.RETRY),
                 summary=shortened(summary),
                 priority=self._fair(finishes=finishes),
             )
@@ -237,6 +241,13 @@ class Run:
             if isinstance(cause, CancelledError):  # a person cancelled the run; the activity keeps running
                 self._late_until = workflow.now() + steps.START_TO_CLOSE
             raise Trouble(f"{summary}: {cause or error}") from None
+
+    def observe(self, found: steps.Admitted) -> None:
+        """Records the order as it was read. An edit or a deletion ends a long back-off."""
+        before, self.order = self.order, found.order
+        self.ref = self.ref.under(found.made_on or self.ref.cluster)
+        if before.uid and (before.uid, before.generation) != (self.order.uid, self.order.generation):
+            self._stuck_since = None
 
     async def report(self, outcome: Outcome, note: str = "") -> None:
         """Writes the outcome to the order's status, unless the status is unchanged.
@@ -295,7 +306,7 @@ class Run:
             troubled_since=self._troubled_since,
             late_until=self._late_until,
             grace_until=self._grace_until,
-            collided_since=self._collided_since,
+            stuck_since=self._stuck_since,
             orphaned=self.orphaned,
         )
         workflow.continue_as_new(args=[run_state], workflow=workflow_type)
@@ -362,7 +373,9 @@ class Run:
             self._paused_in = self._reconciles_begun
             self._troubles += 1
         self._troubled_since = self._troubled_since or workflow.now()
-        return pace.pause(self._troubles, probed=probed)
+        if self._troubles == 1 or self._stuck_since is None:
+            self._stuck_since = workflow.now()
+        return pace.pause(self._troubles, _age(self._stuck_since), probed=probed)
 
     async def _report_trouble(self, trouble: Trouble) -> None:
         """Reports a failure that belongs to no sub-condition on `Ready`, if the order can be written."""
@@ -400,21 +413,21 @@ class Run:
             return
         delays += [REFRESH_SECONDS] if self.ref.cluster and not self._final() else []
         watched = self.gated or bool(self.order.paused) or self._refreshed
-        requested = max(min(delays, default=0), self._collision_interval())
-        interval = requested if self.describe().ready else pace.first_interval(requested, watched=watched)
-        self._requeue_after = interval if delays else None
+        requested = max(min(delays, default=0), self._repeat_interval())
+        self._requeue_after = pace.first_interval(requested, watched=watched) if delays else None
 
-    def _collision_interval(self) -> float:
-        """The least interval of an order that keeps probing for a taken name, otherwise zero."""
-        polled = (v.reason for v in self._verdicts if (v.requeue_after or FROZEN_SECONDS) < FROZEN_SECONDS)
-        if not any(map(pace.is_collision, polled)):
-            self._collided_since = None
-            return 0
-        self._collided_since = self._collided_since or workflow.now()
-        return round(pace.collision_interval((workflow.now() - self._collided_since).total_seconds()))
+    def _repeat_interval(self) -> float:
+        """The least interval of an order whose polls cause reconciliations without progress, otherwise zero."""
+        before, self._reasons = self._reasons, _reasons(self._verdicts)
+        eager = self._left or any((v.requeue_after or FROZEN_SECONDS) < FROZEN_SECONDS for v in self._verdicts)
+        if before != self._reasons or not eager:
+            self._stuck_since = None
+        elif self._polled:
+            self._stuck_since = self._stuck_since or workflow.now()
+        return pace.repeat_interval(_age(self._stuck_since))
 
     async def _wait(self, pause: float | None) -> None:
-        self._refreshed = False
+        self._refreshed = self._polled = False
         if self._signalled:
             return
         if self._requeue_after is None:
@@ -425,6 +438,7 @@ class Run:
         refresh_at = workflow.now() + timedelta(seconds=UNREADY_REFRESH_SECONDS - 1)
         await self._poll(self._requeue_after, UNREADY_REFRESH_SECONDS if waits else None, blind)
         self._refreshed = waits and workflow.now() >= refresh_at
+        self._polled = not (blind or self._signalled or self._refreshed)
 
     def _set_timer(self) -> None:
         """Keeps one durable timer for the nearest date. An unchanged date adds no events to the history."""
@@ -537,6 +551,14 @@ class Run:
         if self._due_at is not None:
             lines.append(f"- next date {self._due_at:%Y-%m-%dT%H:%M:%SZ}")
         return lines
+
+
+def _age(since: datetime | None) -> float:
+    return (workflow.now() - since).total_seconds() if since else 0
+
+
+def _reasons(verdicts: Sequence[Verdict]) -> set[str]:
+    return {verdict.reason for verdict in verdicts}
 
 
 def _headline(verdicts: Sequence[Verdict], note: str) -> str:

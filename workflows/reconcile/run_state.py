@@ -16,7 +16,7 @@ class RunState(Model):
 
     late_until      the time until which a timed-out or abandoned step might still write
     grace_until     the time until which a Ready order does not report its failing step
-    collided_since  when the order found its name taken
+    stuck_since     since when reconciliations have failed, or have been repeated without progress
     orphaned        the input for a teardown if the order vanishes; set from adding the finalizer until it is confirmed
     """
 
@@ -25,7 +25,7 @@ class RunState(Model):
     troubled_since: datetime | None = None
     late_until: datetime | None = None
     grace_until: datetime | None = None
-    collided_since: datetime | None = None
+    stuck_since: datetime | None = Field(None, alias="collided_since")
     orphaned: StepInput | None = Field(None, alias="bereft")
 
 

@@ -30,10 +30,12 @@ RETRY = RetryPolicy(
     maximum_attempts=6,
 )
 """Retries for about 20 seconds. The workflow then reports the failure and tries again after a pause."""
+ONCE = RetryPolicy(maximum_attempts=1)
+"""For an order that has been failing for minutes. Retries within seconds would only add cost."""
 
 POLL_START_TO_CLOSE = timedelta(seconds=30)
 POLL_RETRY = RetryPolicy(
-    initial_interval=timedelta(seconds=10), backoff_coefficient=1.0, maximum_interval=timedelta(hours=1)
+    initial_interval=timedelta(seconds=10), backoff_coefficient=1.0, maximum_interval=timedelta(hours=2)
 )
 """A poll repeats until something changes. Each attempt sets `next_retry_delay`, up to the maximum."""
 
