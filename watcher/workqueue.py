@@ -7,6 +7,9 @@ Events of children are folded for longer, because a step that has just written a
 reason they are held while the order has no status for its current generation. A signal is dropped if the order is Ready
 when it is due and all its events are irrelevant to a Ready order.
 
+The last signal to a deleted order is delayed briefly if its removal has caused events. Its run has usually ended by
+then, and does not read the order once more.
+
 Planes take turns among the signals that are due, so an edit of a large plane does not delay the others.
 """
 
@@ -44,6 +47,7 @@ class Rates:
     fold        minimum interval between two signals to an order
     fold_child  the same for events of children; each signal costs a run four history events and a workflow task
     hold        how long events of children wait at most for their order's status
+    end         how long the last signal to a deleted order waits for the end of its run
     per_second  signals per second in total, with a burst of one second's worth
     cold        signals per second to converged orders at a cold start
     """
@@ -51,6 +55,7 @@ class Rates:
     fold: float = 0.2
     fold_child: float = 5.0
     hold: float = 20.0
+    end: float = 2.0
     per_second: float = 50.0
     concurrency: int = 10
     cold: float = 10.0
@@ -65,6 +70,8 @@ class _Wanted:
     of_child               all its events came from children
     irrelevant_when_ready  a Ready order can ignore all its events that have no `of` key
     unhealthy              the `of` keys whose latest event matters to a Ready order
+    in_step                a child changed while the order had no current status
+    gone_at                when the order was first missing from the index
     refused_at             when Temporal last rejected it
     alone                  Temporal rejects this order but accepts others
     """
@@ -75,6 +82,8 @@ class _Wanted:
     of_child: bool = True
     irrelevant_when_ready: bool = True
     unhealthy: set[Hashable] = field(default_factory=set)
+    in_step: bool = False
+    gone_at: float = 0.0
     attempts: int = 0
     refused_at: float = 0.0
     alone: bool = False
@@ -169,7 +178,7 @@ class WorkQueue:
             due = max(now, self._signalled_at.get(ref, 0.0) + fold)
             wanted = self._wanted.get(ref)
             if wanted is None:
-                wanted = _Wanted(now, due, fold)
+                wanted = _Wanted(now, due, fold, in_step=of_child and self._index.is_unreported(ref))
                 wanted.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, of=of)
                 self._want(ref, wanted)
                 continue
@@ -237,6 +246,9 @@ class WorkQueue:
                 self._due.add(ref, self._index.plane(ref))
 
     def _waits(self, ref: OrderRef, wanted: _Wanted) -> bool:
+        if wanted.in_step and ref not in self._index:
+            wanted.gone_at = wanted.gone_at or time.monotonic()
+            return time.monotonic() - wanted.gone_at < self._rates.end
         held = time.monotonic() - wanted.since < self._rates.hold
         return wanted.of_child and held and self._index.is_unreported(ref)
 

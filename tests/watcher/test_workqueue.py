@@ -118,6 +118,18 @@ async def test_events_of_children_wait_until_something_was_said_of_their_order(t
     assert time.monotonic() - began > 2
 
 
+@pytest.mark.parametrize("tower", [Rates(end=600)], indirect=True)
+async def test_the_last_signal_to_a_removed_order_waits_unless_it_is_created_again(tower: Tower) -> None:
+    tower.index.put(ref(), ("openstack", "cp"), unreported=True)
+    tower.queue.enqueue([ref()], of_child=True)
+    tower.index.drop(ref())
+    tower.queue.enqueue([ref(), ref("vanished")])
+    await until(lambda: ref("vanished") in tower.signaller.signalled)
+    assert tower.queue.unsent == {ref()}
+    tower.index.put(ref(), ("openstack", "cp"), unreported=True)
+    await until(lambda: ref() in tower.signaller.signalled)
+
+
 @pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=0.1)], indirect=True)
 async def test_an_event_while_a_minor_signal_is_refused_is_not_forgotten_with_it(tower: Tower) -> None:
     tower.signaller.refusing, tower.signaller.slow = DOWN, 0.2
