@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import time
 from base64 import b64decode, b64encode
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
@@ -18,6 +19,7 @@ from activities.cluster import Cluster, Object
 from activities.errors import ClusterError, OpenBaoError
 from activities.openbao import OpenBao
 from activities.orders import Orders
+from tests.polling import pause
 from tests.runner import Runner
 from tests.world import World, retried, run
 from workflows.api.kinds import (
@@ -278,6 +280,7 @@ class Ordering:
         """Acts as cert-manager, mariadb-operator and External Secrets on all existing objects."""
 
         async def play() -> None:
+            began = time.monotonic()
             while True:
                 with suppress(ClusterError):
                     await self.certificate()
@@ -285,7 +288,7 @@ class Ordering:
                         await self._schemas()
                     if external:
                         await self._credentials(username)
-                await asyncio.sleep(0.05)
+                await pause(began, 0.15)
 
         playing = asyncio.create_task(play())
         try:

@@ -142,13 +142,14 @@ class Registered:
 
     async def children(self) -> list[tuple[str, Object]]:
         """Everything a registration can have made, in both namespaces: kind and object."""
-        found = []
-        for namespace in (self.world.plane_ns, self.world.order_ns):
-            for kind in OF_A_REGISTRATION:
-                for item in (await self.admin.list(kind, namespace))["items"]:
-                    if item["metadata"]["name"] != "cp-domain-default":
-                        found.append((kind.kind, item))
-        return found
+        lists = await asyncio.gather(*map(self.admin.list, OF_A_REGISTRATION))
+        return [
+            (kind.kind, item)
+            for namespace in (self.world.plane_ns, self.world.order_ns)
+            for kind, listed in zip(OF_A_REGISTRATION, lists, strict=True)
+            for item in listed["items"]
+            if item["metadata"]["namespace"] == namespace and item["metadata"]["name"] != "cp-domain-default"
+        ]
 
     async def names(self, *kinds: str) -> list[str]:
         """The children's names without the order's prefix."""

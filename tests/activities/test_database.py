@@ -627,9 +627,11 @@ async def test_the_time_of_a_refresh_is_that_of_the_user_that_is_delivered(order
     ref = await ordering.ready()
     name, when = manifests.credentials_name(ref), "2031-01-01T00:00:00Z"
 
+    async def delivered() -> bool:
+        return (await ordering.delivered(ref))["username"] == user
+
     async def later() -> None:
-        await asyncio.sleep(0.7)
-        assert (await ordering.delivered(ref))["username"] == user, "the Secret does not wait for it"
+        await until(delivered)  # the Secret does not wait for the time
         await ordering.say(name, when)
 
     user = await ordering.write(name)

@@ -453,17 +453,16 @@ def test_the_key_is_a_file_without_a_name_and_only_while_it_is_read(
         real(self, certfile, *rest)
 
     monkeypatch.setattr(ssl.SSLContext, "load_cert_chain", watched)
-    before = len(os.listdir("/proc/self/fd"))
     context = tls(server.pair)
     assert context.minimum_version >= ssl.TLSVersion.TLSv1_2
     ((link, names, owner),) = seen
     assert link.startswith("/memfd:")
     assert names == 0
     assert owner == os.getuid()
-    assert len(os.listdir("/proc/self/fd")) == before
+    assert link not in [os.path.realpath(each) for each in Path("/proc/self/fd").iterdir()], "it is closed"
     with pytest.raises(OpenBaoError):
         tls({**server.pair, "tls.key": b"rubbish"})
-    assert len(os.listdir("/proc/self/fd")) == before
+    assert link not in [os.path.realpath(each) for each in Path("/proc/self/fd").iterdir()], "it is closed"
 
 
 @pytest.mark.row("B02")

@@ -25,13 +25,15 @@ def definitions() -> list[Object]:
     files = sorted(
         [*DEPLOY.glob("crds/*.yaml"), *DEPLOY.glob("crds/upstream/*.yaml"), *DEPLOY.glob("local/crds/*.yaml")]
     )
-    found = [one for file in files for one in yaml.safe_load_all(file.read_text())]
+    found = [one for file in files for one in yaml.load_all(file.read_text(), yaml.CSafeLoader)]
     return [one for one in found if one["kind"] == "CustomResourceDefinition"]
 
 
 def policies() -> list[Object]:
     """The admission policies and their bindings, beside the definitions whose kinds they guard."""
-    found = [one for file in sorted(DEPLOY.glob("crds/*.yaml")) for one in yaml.safe_load_all(file.read_text())]
+    found = [
+        one for file in sorted(DEPLOY.glob("crds/*.yaml")) for one in yaml.load_all(file.read_text(), yaml.CSafeLoader)
+    ]
     return [one for one in found if one["kind"].startswith("ValidatingAdmissionPolicy")]
 
 

@@ -42,7 +42,7 @@ def root(definition: Object) -> Object:
 
 
 def documents(file: Path) -> list[Object]:
-    return [d for d in yaml.safe_load_all(file.read_text()) if d]
+    return [d for d in yaml.load_all(file.read_text(), yaml.CSafeLoader) if d]
 
 
 @pytest.mark.parametrize("name", DEFINITIONS)

@@ -84,7 +84,7 @@ EACH = [
 
 
 def documents(name: str) -> list[Object]:
-    return [d for d in yaml.safe_load_all((DEPLOY / name).read_text()) if d]
+    return [d for d in yaml.load_all((DEPLOY / name).read_text(), yaml.CSafeLoader) if d]
 
 
 def path_of(document: Object) -> str:

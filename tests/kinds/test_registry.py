@@ -18,14 +18,14 @@ each_kind = pytest.mark.parametrize("kind", list(REGISTRY), ids=lambda kind: kin
 
 
 def verbs(cluster: str, resource: Kind, sub: str = "") -> set[str]:
-    roles = filter(None, yaml.safe_load_all((ROOT / f"deploy/rbac/{cluster}.yaml").read_text()))
+    roles = filter(None, yaml.load_all((ROOT / f"deploy/rbac/{cluster}.yaml").read_text(), yaml.CSafeLoader))
     rules = (rule for role in roles for rule in role.get("rules", ()) if resource.group in rule["apiGroups"])
     return {verb for rule in rules if resource.plural + sub in rule["resources"] for verb in rule["verbs"]}
 
 
 @each_kind
 def test_the_definition_has_the_fields_of_the_model(kind: OrderKind) -> None:
-    definition = yaml.safe_load((ROOT / f"deploy/crds/{kind.resource.plural}.yaml").read_text())["spec"]
+    definition = yaml.load((ROOT / f"deploy/crds/{kind.resource.plural}.yaml").read_text(), yaml.CSafeLoader)["spec"]
     assert definition["names"]["kind"] == kind.name
     fields = definition["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
     assert set(fields) == {each.alias for each in kind.spec.model_fields.values()}

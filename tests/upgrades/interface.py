@@ -74,7 +74,9 @@ def metrics() -> Iterator[str]:
 
 
 def definitions() -> Iterator[str]:
-    found = (each for file in ROOT.glob("deploy/crds/*.yaml") for each in yaml.safe_load_all(file.read_text()))
+    found = (
+        each for file in ROOT.glob("deploy/crds/*.yaml") for each in yaml.load_all(file.read_text(), yaml.CSafeLoader)
+    )
     for crd in (each for each in found if each["kind"] == "CustomResourceDefinition"):
         for version in crd["spec"]["versions"]:
             name = f"{crd['metadata']['name']}/{version['name']}"
