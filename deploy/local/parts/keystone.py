@@ -26,6 +26,7 @@ REGION = "RegionOne"
 _REMEDY = "see the reason above it in the log, or remove the instance's folder to start afresh"
 
 # keystone reads the arguments of whatever program it runs in: it must not see uvicorn's.
+# One thread, as is usual for Keystone. With more, a request can be refused while another one loads the policy.
 # Garbage is collected seldom, and never among the objects of its start.
 _WSGI = """import gc
 import sys
@@ -35,7 +36,7 @@ sys.argv = sys.argv[:1]
 from a2wsgi import WSGIMiddleware
 from keystone.server.wsgi import initialize_public_application
 
-application = WSGIMiddleware(initialize_public_application(), workers=8)
+application = WSGIMiddleware(initialize_public_application(), workers=1)
 gc.freeze()
 """
 
