@@ -1,5 +1,5 @@
 # Few verbs; each is one line that calls Python. `make demo` and `make test` set up everything they need.
-PYTHON ?= python3
+PYTHON ?= $(shell python3 -m deploy.local.interpreter || echo python3)
 INSTANCE ?= demo
 RUN = .venv/bin/python
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
@@ -47,6 +47,6 @@ clean:                            ## forgets the instance and the virtual enviro
 
 .venv/ready: requirements.lock
 	$(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "Python 3.11 or newer is needed: set PYTHON=python3.11")'
-	$(PYTHON) -m venv .venv
+	$(PYTHON) -m venv --clear .venv
 	$(RUN) -m deploy.local.environment requirements.lock
 	touch $@

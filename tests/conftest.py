@@ -38,6 +38,19 @@ __all__ = ["place", "real_stack", "register", "tenants", "whole_again"]  # fixtu
 API_PARTS = ("crds", "operator", "controllers-management", "controllers-target", "temporal")
 
 
+@pytest.fixture(autouse=True)
+def _no_public_authorities(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """These tests start many programs and download nothing. Loading the authorities is a sixth of each start."""
+    if request.path.parent.name in ("cli", "watcher", "upgrades"):
+        monkeypatch.setenv("SSL_CERT_FILE", os.devnull)
+
+
+def _take_own_share() -> None:
+    """Linux shares the processor among sessions. Each part of a stack has one, and would starve the test process."""
+    if "PYTEST_XDIST_WORKER" in os.environ and os.getsid(0) != os.getpid():
+        os.setsid()
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Moves the tests that inspect the whole run to the end."""
@@ -45,6 +58,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     # Modules and tests live until the end, so the garbage collector need not visit them again.
     gc.collect()
     gc.freeze()
+    _take_own_share()
 
 
 def temporal_program() -> str:

@@ -49,7 +49,7 @@ def unique(stem: str) -> str:
 
 
 async def until(
-    look: Callable[[], Awaitable[Seen]], holds: Callable[[Seen], bool], seconds: float = PATIENCE, pause: float = 0.15
+    look: Callable[[], Awaitable[Seen]], holds: Callable[[Seen], bool], seconds: float = PATIENCE, pause: float = 0.2
 ) -> Seen:
     """Polls until the predicate holds. On timeout, raises AssertionError with the last value."""
     began = time.monotonic()
