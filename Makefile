@@ -47,6 +47,6 @@ clean:                            ## forgets the instance and the virtual enviro
 
 .venv/ready: requirements.lock
 	$(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "Python 3.11 or newer is needed: set PYTHON=python3.11")'
-	$(PYTHON) -m venv --clear .venv
+	test -x .venv/bin/pip || $(PYTHON) -m venv .venv
 	$(RUN) -m deploy.local.environment requirements.lock
 	touch $@
