@@ -27,11 +27,12 @@ from tests.e2e.fixtures import instances
 
 CACHE = Path(".pytest_cache")
 WITHOUT_A_CLUSTER, ON_THE_STACK = "without a cluster", "on the stack"
-# More processes are slower on two cores, because each starts a stack of its own. A whole stack takes about 2.5 GB.
+STACKS = 4 if psutil.virtual_memory().total > 20 * 1024**3 else 3
+"""Each whole stack takes about 2.5 GB."""
 GROUPS = {
     WITHOUT_A_CLUSTER: ("-m", "not prove and not real and not api and not last", "-n", "2", "--dist", "loadfile"),
     "on API servers": ("-m", "api and not prove and not real and not last", "-n", "2", "--dist", "loadfile"),
-    ON_THE_STACK: ("-m", "real and not prove and not last", "-n", "3", "--dist", "loadfile"),
+    ON_THE_STACK: ("-m", "real and not prove and not last", "-n", str(STACKS), "--dist", "loadfile"),
 }
 LAST = {"looking back": ("-m", "last")}
 WHOLE = "TESTS_WHOLE"

@@ -58,7 +58,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     # Modules and tests live until the end, so the garbage collector need not visit them again.
     gc.collect()
     gc.freeze()
-    _take_own_share()
+    if any(item.get_closest_marker(name) for item in items for name in ("api", "real")):
+        _take_own_share()  # the other tests rarely wait, and fill the idle time
 
 
 def temporal_program() -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import tarfile
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
@@ -14,6 +13,7 @@ import yaml
 
 from activities.clusters import REGISTRATION_LABEL
 from deploy.local import kube
+from tests.archives import unpack
 from tests.audit import Audit
 from tests.chart.helm import PRODUCT, Helm, merged
 from tests.chart.installed import ASSIGNED, RELEASES, SYSTEM, Installed, installed
@@ -104,8 +104,7 @@ def before(product: Installed, *, columns: int) -> Path:
     """The chart with fewer printer columns of KeystoneProjects."""
     product.tool.run("package", PRODUCT, "--destination", product.folder)
     (package,) = product.folder.glob("*.tgz")
-    with tarfile.open(package) as archive:
-        archive.extractall(product.folder / "before", filter="data")
+    unpack(package, product.folder / "before")
     chart = product.folder / "before" / RELEASE
     file = chart / "files" / "crds" / "keystoneprojects.yaml"
     definition = yaml.safe_load(file.read_text())

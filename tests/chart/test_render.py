@@ -12,6 +12,7 @@ import pytest
 import yaml
 
 from deploy.local.parts import operator
+from tests.archives import unpack
 from tests.chart.helm import ACCESS, NEEDED, PRODUCT, Helm, Object, merged, named, notes, variables
 from watcher.settings import WatcherSettings
 from worker.settings import PREFIX, ConnectionSettings, WorkerSettings, load
@@ -414,8 +415,7 @@ def test_a_chart_that_lacks_a_file_says_so(helm: Helm, missing: str, tmp_path: P
     """A folder copied without its link targets would otherwise render an incomplete release."""
     helm.run("package", PRODUCT, "--destination", tmp_path)
     (package,) = tmp_path.glob("*.tgz")
-    with tarfile.open(package) as archive:
-        archive.extractall(tmp_path, [m for m in archive if f"c5c3-orders/{missing}" not in m.name], filter="data")
+    unpack(package, tmp_path, without=f"c5c3-orders/{missing}")
     assert f"the chart has no {missing}: package it anew" in helm.refusal(
         "template", tmp_path / "c5c3-orders", values=EVERYTHING
     )
