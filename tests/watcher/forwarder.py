@@ -37,9 +37,12 @@ class Forwarder:
     async def take(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.connections += 1
         self._kept.append(writer)
-        await self._may_pass.wait()
+        may_pass = self._may_pass
+        await may_pass.wait()
         out, back = await asyncio.open_connection(*self._to)
         self._kept.append(back)
+        if may_pass is not self._may_pass:
+            return  # silenced while it was connecting
         for source, sink in ((reader, back), (out, writer)):
             task = asyncio.ensure_future(self._pump(source, sink))
             self._tasks.add(task)
