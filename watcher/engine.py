@@ -275,7 +275,7 @@ class Engine:
             await asyncio.sleep(MISSED_SECONDS)
             missing = frozenset[OrderRef]()
             for kind in self._kinds:
-                orders = self.index.of_kind(kind)
+                orders = {ref for ref in self.index.of_kind(kind) if not self.queue.in_backlog(ref)}
                 try:
                     missing |= orders - {ref async for ref in self._signaller.open_runs(kind)} if orders else orders
                 except NotTaken as error:

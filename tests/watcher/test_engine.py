@@ -414,6 +414,24 @@ async def test_a_run_that_is_not_listed_for_a_moment_is_not_missed(rig: Rig, mon
     assert rig.signaller.signalled == [ref("served")]
 
 
+async def test_orders_that_a_cold_start_has_not_reached_are_not_reported_as_missed(
+    rig: Rig, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    rig.server.objects = [ready(order(f"order-{number:02}")) for number in range(50)]
+    monkeypatch.setattr(engine, "MISSED_SECONDS", 0.1)
+
+    async def started(_kind: str) -> AsyncIterator[OrderRef]:
+        for each in (*rig.signaller.signalled, *rig.engine.queue.unsent):
+            yield each
+
+    monkeypatch.setattr(rig.signaller, "open_runs", started)
+    async with running(rig.engine):
+        await until(lambda: rig.signaller.signals)
+        caplog.clear()
+        await until(lambda: len(set(rig.signaller.signalled)) == 50)
+    assert "have no run" not in caplog.text
+
+
 async def test_a_stopped_run_is_started_again_if_its_order_exists(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(engine, "STOPPED_SECONDS", 0.02)
     rig.server.objects = [ready(order())]
