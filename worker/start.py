@@ -43,7 +43,6 @@ def importing() -> Iterator[None]:
         yield
     finally:
         gc.freeze()
-        gc.set_threshold(20_000)  # at the default of 700, parsing one response can start several collections
         gc.enable()
 
 
