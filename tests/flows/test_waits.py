@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -14,6 +15,7 @@ from tests.flows.world import World, waiting
 from tests.workflows import things
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.keystoneproject.decide import decide
+from workflows.reconcile import steps
 from workflows.reconcile.child import Seen
 from workflows.reconcile.run_state import RunState
 from workflows.reconcile.verdict import Decision
@@ -163,17 +165,22 @@ async def test_an_old_collision_is_checked_every_two_hours(serve: Serve, end: st
         assert (await flow.describe()).next_look_seconds == 10
 
 
-async def test_an_old_error_is_tried_once_every_half_hour_until_the_order_is_edited(serve: Serve) -> None:
+async def test_an_old_error_is_tried_once_every_half_hour_until_the_order_is_edited(
+    serve: Serve, monkeypatch: pytest.MonkeyPatch
+) -> None:
     world = World("old-error")
     world.find = ClusterError("applying Project", 500, "InternalError", "a webhook is down")
+    monkeypatch.setattr(steps, "RETRY", replace(steps.RETRY, maximum_attempts=2))
     async with serve(world) as flow:
         await flow.send_signal(run_state=RunState(troubles=9, stuck_since=datetime.now(UTC) - timedelta(days=1)))
         assert await interval(flow) == pytest.approx(1800, abs=1)
-        assert world.count("provision_project") == 1
-        world.find = FORBIDDEN
+        assert world.count("provision_project") == 2, "after a signal the step is retried"
+        await flow.pass_time(minutes=31)
+        await until(lambda: world.count("settle") == 3)
+        assert world.count("provision_project") == 3
         world.touch(generation=2)
         await flow.send_signal()
-        await until(lambda: world.count("settle") == 2)
+        await until(lambda: world.count("settle") == 4)
         assert (await flow.describe()).next_look_seconds == 60
 
 

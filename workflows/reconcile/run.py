@@ -91,6 +91,7 @@ class Run:
         self._in_grace = False
         self._refreshed = False
         self._polled = False
+        self._tries_once = False
         self._reasons = _reasons(before.verdicts)
         self.usable = False  # the status reads Ready, and nothing is known to be wrong with the order
         self.gated = False
@@ -153,7 +154,9 @@ class Run:
     async def reconcile_loop(self) -> None:
         """Alternates between reconciling and waiting until `reconcile` raises `Over`."""
         while True:
-            self._signalled = False
+            # A signal may mean that the outage is over, and one transient error must not cause another long pause.
+            lasting = self._troubles > 0 and _age(self._stuck_since) > pace.RECENT_SECONDS
+            self._tries_once, self._signalled = lasting and not self._signalled, False
             self._reconciles_begun += 1
             self._note, self._left, self._due_at = "", (), None
             self._in_grace, self._failed_after = False, timedelta()
@@ -216,14 +219,13 @@ class Run:
         finishes = activity in (steps.REPORT, steps.RELEASE) or any(
             step.name == activity.name and step.after for step in self.kind.steps
         )
-        fails_steadily = self._troubles > 0 and pace.repeat_interval(_age(self._stuck_since)) > 0
         try:
             result: Answer = await workflow.execute_activity(
                 activity.name,
                 argument,
                 result_type=activity.result,
                 start_to_close_timeout=steps.START_TO_CLOSE,
-                retry_policy=retry or (steps.ONCE if fails_steadily else steps.RETRY),
+                retry_policy=retry or (steps.ONCE if self._tries_once else steps.RETRY),
                 summary=shortened(summary),
                 priority=self._fair(finishes=finishes),
             )

@@ -25,7 +25,7 @@ class RunState(Model):
     troubled_since: datetime | None = None
     late_until: datetime | None = None
     grace_until: datetime | None = None
-    stuck_since: datetime | None = Field(None, alias="collided_since")
+    stuck_since: datetime | None = Field(None, alias="collidedSince")
     orphaned: StepInput | None = Field(None, alias="bereft")
 
 
