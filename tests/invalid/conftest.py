@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 import pytest_asyncio
-import yaml
 
 from deploy.local import kube
 from deploy.local.part import Stack
@@ -25,15 +24,13 @@ def definitions() -> list[Object]:
     files = sorted(
         [*DEPLOY.glob("crds/*.yaml"), *DEPLOY.glob("crds/upstream/*.yaml"), *DEPLOY.glob("local/crds/*.yaml")]
     )
-    found = [one for file in files for one in yaml.load_all(file.read_text(), yaml.CSafeLoader)]
+    found = load(*files)
     return [one for one in found if one["kind"] == "CustomResourceDefinition"]
 
 
 def policies() -> list[Object]:
     """The admission policies and their bindings, beside the definitions whose kinds they guard."""
-    found = [
-        one for file in sorted(DEPLOY.glob("crds/*.yaml")) for one in yaml.load_all(file.read_text(), yaml.CSafeLoader)
-    ]
+    found = load(*sorted(DEPLOY.glob("crds/*.yaml")))
     return [one for one in found if one["kind"].startswith("ValidatingAdmissionPolicy")]
 
 

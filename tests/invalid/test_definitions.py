@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
+from deploy.local.parts.crds import load
 from tests.invalid.api import Object
 from tests.invalid.conftest import DEPLOY, definitions
 from tests.invalid.corpus import Case, all_cases
@@ -39,10 +39,6 @@ def schemas(schema: Object, path: str = "") -> Iterator[tuple[str, Object]]:
 def root(definition: Object) -> Object:
     schema: Object = definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
     return schema
-
-
-def documents(file: Path) -> list[Object]:
-    return [d for d in yaml.load_all(file.read_text(), yaml.CSafeLoader) if d]
 
 
 @pytest.mark.parametrize("name", DEFINITIONS)
@@ -102,7 +98,7 @@ def test_the_corpus_refuses_by_every_value_rule_of_an_order(name: str) -> None:
 
 
 def _rules(file: Path) -> Iterator[tuple[str, dict[str, list[str]]]]:
-    for document in documents(file):
+    for document in load(file):
         for rule in document.get("rules", ()):
             yield f"{document['kind']}/{document['metadata']['name']}", rule
 
@@ -123,7 +119,7 @@ def test_secrets_are_for_the_one_role_that_serves_orders(file: Path) -> None:
     """Passwords and credentials are delivered wherever an order lives."""
     touching = {
         (document["kind"], document["metadata"]["name"], tuple(rule["resources"]))
-        for document in documents(file)
+        for document in load(file)
         for rule in document.get("rules", ())
         if "secrets" in rule["resources"]
     }
@@ -145,9 +141,9 @@ def test_every_right_says_which_step_needs_it(file: Path) -> None:
 @pytest.mark.parametrize("file", RIGHTS, ids=lambda f: f.name)
 def test_every_binding_is_to_a_role_and_an_account_of_the_file(file: Path) -> None:
     made: set[tuple[Any, ...]] = {
-        (d["kind"], d["metadata"]["name"], d["metadata"].get("namespace")) for d in documents(file)
+        (d["kind"], d["metadata"]["name"], d["metadata"].get("namespace")) for d in load(file)
     }
-    bindings = [d for d in documents(file) if d["kind"].endswith("Binding")]
+    bindings = [d for d in load(file) if d["kind"].endswith("Binding")]
     assert bindings
     for binding in bindings:
         role = binding["roleRef"]

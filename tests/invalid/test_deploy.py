@@ -6,6 +6,7 @@ import pytest
 import yaml
 
 from deploy.local.parts import planes
+from deploy.local.parts.crds import load
 from tests.docs.pages import blocks, pages
 from tests.invalid.api import Api, Object, plural_path
 from tests.invalid.conftest import DEPLOY
@@ -84,7 +85,7 @@ EACH = [
 
 
 def documents(name: str) -> list[Object]:
-    return [d for d in yaml.load_all((DEPLOY / name).read_text(), yaml.CSafeLoader) if d]
+    return load(DEPLOY / name)
 
 
 def path_of(document: Object) -> str:

@@ -6,8 +6,8 @@ import copy
 from typing import Any
 
 import pytest
-import yaml
 
+from deploy.local.parts.crds import load
 from tests.invalid.api import Api, Object, plural_path
 from tests.invalid.conftest import DEPLOY
 
@@ -27,7 +27,7 @@ SPECS: dict[str, Object] = {
 def test_an_object_older_than_the_rules_works_on_and_stays_deletable(api: Api, namespace: str, kind: str) -> None:
     """In a copy of the kind under another group, so that the real one never serves without its rules."""
     plural = f"{kind.lower()}s"
-    definition: Object = yaml.load((DEPLOY / f"crds/{plural}.yaml").read_text(), yaml.CSafeLoader)
+    (definition,) = load(DEPLOY / f"crds/{plural}.yaml")
     group = f"{namespace}.test"
     definition["metadata"]["name"] = f"{plural}.{group}"
     definition["spec"]["group"] = group

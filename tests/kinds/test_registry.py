@@ -6,9 +6,9 @@ import re
 from pathlib import Path
 
 import pytest
-import yaml
 
 from activities.registry import FUNCTIONS
+from deploy.local.parts.crds import load
 from workflows.api.kinds import Kind
 from workflows.reconcile.kind import Beside, Call, OrderKind
 from workflows.registry import REGISTRY
@@ -18,14 +18,15 @@ each_kind = pytest.mark.parametrize("kind", list(REGISTRY), ids=lambda kind: kin
 
 
 def verbs(cluster: str, resource: Kind, sub: str = "") -> set[str]:
-    roles = filter(None, yaml.load_all((ROOT / f"deploy/rbac/{cluster}.yaml").read_text(), yaml.CSafeLoader))
+    roles = load(ROOT / f"deploy/rbac/{cluster}.yaml")
     rules = (rule for role in roles for rule in role.get("rules", ()) if resource.group in rule["apiGroups"])
     return {verb for rule in rules if resource.plural + sub in rule["resources"] for verb in rule["verbs"]}
 
 
 @each_kind
 def test_the_definition_has_the_fields_of_the_model(kind: OrderKind) -> None:
-    definition = yaml.load((ROOT / f"deploy/crds/{kind.resource.plural}.yaml").read_text(), yaml.CSafeLoader)["spec"]
+    (crd,) = load(ROOT / f"deploy/crds/{kind.resource.plural}.yaml")
+    definition = crd["spec"]
     assert definition["names"]["kind"] == kind.name
     fields = definition["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
     assert set(fields) == {each.alias for each in kind.spec.model_fields.values()}

@@ -15,10 +15,10 @@ from typing import Any
 from unittest.mock import Mock
 
 import click
-import yaml
 from pydantic import TypeAdapter
 from temporalio import activity, workflow
 
+from deploy.local.parts.crds import load
 from deploy.openbao.__main__ import parser
 from tests.telemetry.files import ROOT, alerts, documented
 from watcher.settings import WatcherSettings
@@ -74,9 +74,7 @@ def metrics() -> Iterator[str]:
 
 
 def definitions() -> Iterator[str]:
-    found = (
-        each for file in ROOT.glob("deploy/crds/*.yaml") for each in yaml.load_all(file.read_text(), yaml.CSafeLoader)
-    )
+    found = load(*ROOT.glob("deploy/crds/*.yaml"))
     for crd in (each for each in found if each["kind"] == "CustomResourceDefinition"):
         for version in crd["spec"]["versions"]:
             name = f"{crd['metadata']['name']}/{version['name']}"
