@@ -453,6 +453,7 @@ def test_the_key_is_a_file_without_a_name_and_only_while_it_is_read(
         real(self, certfile, *rest)
 
     monkeypatch.setattr(ssl.SSLContext, "load_cert_chain", watched)
+    before = set(os.listdir("/proc/self/fd"))
     context = tls(server.pair)
     assert context.minimum_version >= ssl.TLSVersion.TLSv1_2
     ((link, names, owner),) = seen
@@ -460,9 +461,11 @@ def test_the_key_is_a_file_without_a_name_and_only_while_it_is_read(
     assert names == 0
     assert owner == os.getuid()
     assert link not in [os.path.realpath(each) for each in Path("/proc/self/fd").iterdir()], "it is closed"
+    assert set(os.listdir("/proc/self/fd")) <= before
     with pytest.raises(OpenBaoError):
         tls({**server.pair, "tls.key": b"rubbish"})
     assert link not in [os.path.realpath(each) for each in Path("/proc/self/fd").iterdir()], "it is closed"
+    assert set(os.listdir("/proc/self/fd")) <= before
 
 
 @pytest.mark.row("B02")

@@ -85,4 +85,5 @@ async def test_actions_in_the_day_after_the_first_status(metered: Metered, state
         spent = await actions(port) - before
         await flow.stop()
     print(f"\n{state}: {spent} actions")
-    assert most / 5 <= spent <= most
+    least = 200 if state in ("openbao-sealed", "collides") else most / 2
+    assert least <= spent <= most
