@@ -20,7 +20,6 @@ from watcher.tally import Total
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.reconcile.kind import Keeps
 from workflows.reconcile.order import OrderRef, plane_of
-from workflows.reconcile.pace import is_collision
 from workflows.reconcile.resource import KEYSTONE_ID
 
 _log = logging.getLogger(__name__)
@@ -273,7 +272,7 @@ class EventHandler:
 
     def _drop(self, ref: OrderRef) -> None:
         """Also enqueues the plane's orders whose name is taken, because this order has released its claims."""
-        plane, colliding = self._index.plane(ref), self._index.waiting(is_collision)
+        plane, colliding = self._index.plane(ref), self._index.waiting(_is_collision)
         self._index.drop(ref)
         if others := [each for each in colliding - {ref} if self._index.plane(each) == plane]:
             self._enqueue(others)
@@ -328,6 +327,11 @@ class EventHandler:
     def _count(self, outcome: str, orders: Iterable[OrderRef] = ()) -> set[OrderRef]:
         metrics.EVENTS.add(1, {"kind": self._source.kind.kind, "outcome": outcome})
         return set(orders)
+
+
+def _is_collision(reason: str) -> bool:
+    """True for every kind's reason for a taken name."""
+    return reason.endswith("Collision") and reason != "ProbingForCollision"
 
 
 def _finally_gone(found: Object) -> Object:

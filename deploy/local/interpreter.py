@@ -1,6 +1,6 @@
 """Prints the Python for the virtual environment: the first suitable and optimized `python3` on the PATH, or this one.
 
-pyenv builds Python without profile-guided optimization by default. Tests and Keystone take a quarter longer with it.
+pyenv builds Python without profile-guided optimization by default. Such a build is slower.
 """
 
 import os

@@ -44,7 +44,7 @@ def interval(first: float, waited: float) -> float:
 
 
 def pause(failures: int, lasted: float, *, probed: bool) -> float:
-    """The pause after this many failed reconciliations in a row, of which the first was `lasted` seconds ago."""
+    """The pause after this many failed reconciliations in a row. The first failure was `lasted` seconds ago."""
     seconds = doubled(FIRST_PAUSE, failures - 1, STEADY_PAUSE)
     if seconds < STEADY_PAUSE:
         return seconds
@@ -54,8 +54,3 @@ def pause(failures: int, lasted: float, *, probed: bool) -> float:
 def repeat_interval(lasted: float) -> float:
     """The least interval between reconciliations that have had the same result for `lasted` seconds."""
     return min(max(0, lasted - RECENT_SECONDS) // 2, _LONGEST_REPEAT)
-
-
-def is_collision(reason: str) -> bool:
-    """True for every kind's reason for a taken name."""
-    return reason.endswith("Collision") and reason != "ProbingForCollision"
