@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import itertools
 import json
 import logging
 import random
@@ -48,6 +49,9 @@ _log = logging.getLogger(__name__)
 
 MISSED_SECONDS = 300.0
 """Interval of the search for orders without a run. An order is signalled when two searches in a row find it."""
+
+_LISTED_EVERY = 12
+"""Every twelfth search lists all runs, because a run without an order hides a missing run in a count."""
 
 STOPPED_SECONDS = 10.0
 """Interval of the query for cancelled and terminated runs."""
@@ -269,15 +273,20 @@ class Engine:
         Every order in the index should have an open run. A run ends by itself only if its order is gone, is terminating
         without our finalizer, or is on an unregistered cluster, and the index has no such orders. Temporal may not yet
         list a run that has just started or continued as new, so the run must be missing twice.
+
+        Counting runs is 200 times cheaper than listing them, so a kind with as many runs as orders is rarely listed.
         """
         before = frozenset[OrderRef]()
-        while True:
+        for search in itertools.count(1):
             await asyncio.sleep(MISSED_SECONDS)
             missing = frozenset[OrderRef]()
             for kind in self._kinds:
                 orders = {ref for ref in self.index.of_kind(kind) if not self.queue.in_backlog(ref)}
+                may_count = search % _LISTED_EVERY and orders.isdisjoint(before)
+                if not orders or (may_count and await self._signaller.count_open_runs(kind) == len(orders)):
+                    continue
                 try:
-                    missing |= orders - {ref async for ref in self._signaller.open_runs(kind)} if orders else orders
+                    missing |= orders - {ref async for ref in self._signaller.open_runs(kind)}
                 except NotTaken as error:
                     _log.warning("the open runs of %s cannot be listed: %s", kind, error)
             runless = sorted((ref for ref in missing & before if ref in self.index), key=lambda ref: ref.workflow_id)

@@ -64,6 +64,9 @@ class Signaller(Protocol):
     def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
         """The orders of a kind that have a run open. Raises NotTaken."""
 
+    async def count_open_runs(self, kind: str) -> int | None:
+        """The number of a kind's open runs, or None if it is unknown."""
+
     async def stopped_runs(self) -> list[OrderRef]:
         """The orders with a run that was cancelled or terminated since the last call. Raises NotTaken."""
 
@@ -125,15 +128,22 @@ class TemporalSignaller:
         )
 
     async def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
-        async for ref, _ in self._runs(f'{search.KIND.name} = "{kind}" AND ExecutionStatus = "Running"'):
+        async for ref, _ in self._runs(_open(kind)):
             yield ref
+
+    async def count_open_runs(self, kind: str) -> int | None:
+        try:
+            return (await self._client.count_workflows(_open(kind), rpc_timeout=RPC_TIMEOUT)).count
+        except RPCError:
+            return None
 
     async def stopped_runs(self) -> list[OrderRef]:
         since, now = self._server_time - VISIBILITY_LAG, time.monotonic()
-        query = f'ExecutionStatus IN ("Canceled", "Terminated") AND CloseTime > "{since:%Y-%m-%dT%H:%M:%SZ}"'
+        query = f'CloseTime > "{since:%Y-%m-%dT%H:%M:%SZ}" AND {search.KIND.name} IS NOT NULL'
         found, latest = {}, self._server_time + timedelta(seconds=now - self._asked_at)
-        async for ref, run in self._runs(f"{query} AND {search.KIND.name} IS NOT NULL"):
-            found[run.run_id], latest = ref, max(latest, run.close_time or latest)
+        for status in ("Canceled", "Terminated"):  # with IN, the query takes longer the more runs are open
+            async for ref, run in self._runs(f'ExecutionStatus = "{status}" AND {query}'):
+                found[run.run_id], latest = ref, max(latest, run.close_time or latest)
         new = [ref for run_id, ref in found.items() if run_id not in self._stopped]
         self._stopped, self._server_time, self._asked_at = set(found), latest, time.monotonic()
         return new
@@ -163,6 +173,10 @@ class TemporalSignaller:
                     continue  # not our workflow, despite its search attributes
         except RPCError as error:
             raise NotTaken(_text(error), everybody=error.status not in OF_ONE_ORDER) from None
+
+
+def _open(kind: str) -> str:
+    return f'{search.KIND.name} = "{kind}" AND ExecutionStatus = "Running"'
 
 
 def _text(error: RPCError) -> str:

@@ -7,6 +7,7 @@ import base64
 import json
 import logging
 from collections.abc import AsyncIterator
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from aiohttp import web
@@ -407,11 +408,27 @@ async def test_a_run_that_is_not_listed_for_a_moment_is_not_missed(rig: Rig, mon
                 yield each
 
     rig.signaller.open_runs = every_other  # type: ignore[method-assign]
+    monkeypatch.setattr(rig.signaller, "count_open_runs", AsyncMock(return_value=0))
     async with running(rig.engine):
         await until(lambda: rig.signaller.signalled)
         enough = looks + 6
         await until(lambda: looks > enough)
     assert rig.signaller.signalled == [ref("served")]
+
+
+async def test_runs_are_counted_and_a_loss_that_the_count_hides_is_found_later(
+    rig: Rig, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rig.server.objects = [ready(order("lost"))]
+    rig.signaller.open = [ref("elsewhere", cluster="unregistered")]
+    monkeypatch.setattr(engine, "MISSED_SECONDS", 0.02)
+    counted, listed = Mock(wraps=rig.signaller.count_open_runs), Mock(wraps=rig.signaller.open_runs)
+    async with running(rig.engine):
+        await until(lambda: rig.signaller.signals)
+        monkeypatch.setattr(rig.signaller, "count_open_runs", counted)
+        monkeypatch.setattr(rig.signaller, "open_runs", listed)
+        await until(lambda: rig.signaller.signalled.count(ref("lost")) >= 4)
+    assert counted.call_count > 2 * listed.call_count
 
 
 async def test_orders_that_a_cold_start_has_not_reached_are_not_reported_as_missed(

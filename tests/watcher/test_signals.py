@@ -116,6 +116,7 @@ async def test_open_runs_are_those_of_the_kind_whatever_else_runs(temporal_env: 
         await asyncio.sleep(0.1)  # visibility follows a little later
     assert {home, away} <= seen
     assert ended not in seen
+    assert await signaller.count_open_runs("KeystoneProject") == len(seen)
 
 
 async def test_a_server_that_does_not_take_it_says_whether_it_would_take_any(temporal_env: WorkflowEnvironment) -> None:
