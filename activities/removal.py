@@ -7,16 +7,18 @@ ControlPlane is gone, K-ORC has no credentials left, so each stage runs once and
 from __future__ import annotations
 
 import logging
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from datetime import timedelta
 
 from activities import claims, declared, references, stores
 from activities.context import Functions, StepContext
 from activities.errors import holding_nothing
+from activities.projection import Projection
 from workflows.reconcile import gates
+from workflows.reconcile.child import Seen
 from workflows.reconcile.kind import Call, Delete, Registry
-from workflows.reconcile.removal import Removing, decide_pushed, decide_removal, held_pushes
-from workflows.reconcile.steps import Removal
+from workflows.reconcile.removal import Removing, decide_pushed, decide_removal, dependents_first, held_pushes
+from workflows.reconcile.steps import STEP_DEADLINE, Removal
 
 _log = logging.getLogger(__name__)
 
@@ -56,8 +58,10 @@ async def _delete(ctx: StepContext, stage: Delete) -> Removing:
     async with await declared.projection_of(ctx, may_lack=() if inputs.plane else kinds) as projection:
         await declared.read(ctx, projection, lambda _inputs, _seen: stage.children)
         lost = await stores.lost(ctx.management, held_pushes(marks, projection.seen))
-        removing = await projection.drive(
-            lambda seen: decide_removal(kinds, marks, inputs.plane, seen, stage.spares, inputs.order.deleted, lost)
+        removing = await _in_order(
+            ctx,
+            projection,
+            lambda seen: decide_removal(kinds, marks, inputs.plane, seen, stage.spares, inputs.order.deleted, lost),
         )
         if inputs.plane is None:
             # This is the last chance to release a PushSecret whose store is gone.
@@ -67,3 +71,15 @@ async def _delete(ctx: StepContext, stage: Delete) -> Removing:
                 "the ControlPlane is gone: %d children deleted, not waited for", len(removing.left), extra=ctx.log
             )
     return removing
+
+
+async def _in_order(ctx: StepContext, projection: Projection, decide: Callable[[Seen], Removing]) -> Removing:
+    """Waits for dependents during the first half of the step. The other children are then deleted regardless."""
+
+    def dependents(seen: Seen) -> Removing:
+        early = ctx.guard is not None and ctx.guard.left > STEP_DEADLINE.total_seconds() / 2
+        return dependents_first(decide(seen), seen) if early and ctx.inputs.plane else Removing()
+
+    if (await projection.drive(dependents)).stays:  # K-ORC does not respond, so the step does not wait again
+        return await projection.drive(lambda seen: decide(seen).model_copy(update={"stays": False}))
+    return await projection.drive(decide)

@@ -15,7 +15,7 @@ from workflows.api.korc import GROUP
 from workflows.keystoneservice import delivery, manifests, sweep
 from workflows.keystoneservice.kind import KIND
 from workflows.reconcile.child import key
-from workflows.reconcile.removal import Removing, decide_pushed, decide_removal, held_pushes
+from workflows.reconcile.removal import Removing, decide_pushed, decide_removal, dependents_first, held_pushes
 from workflows.reconcile.verdict import Act
 
 KINDS = tuple(
@@ -62,6 +62,20 @@ def test_dependents_go_first_and_managed_before_probes(gone: bool) -> None:
         without = whole()
         without.drop(delivery.push_secret(without.reg, "0" * 64))
         assert not removal(without, gone=True).stays
+
+
+@pytest.mark.row("S15")
+def test_a_delete_is_postponed_until_the_dependents_are_gone_and_keeps_its_place() -> None:
+    live = whole()
+    at_once, waves = removal(live).do, []
+    while (wave := dependents_first(removal(live), live.seen)).stays:
+        waves.append(wave.do)
+        assert wave.do
+        for each in wave.do:
+            live.drop(each.body)
+    waves.append(removal(live).do)
+    assert [wave[0].kind for wave in waves] == ["RoleAssignment", "Service", "Project"]
+    assert sum(waves, ()) == at_once
 
 
 @pytest.mark.row("S14")

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from datetime import datetime, timedelta
+from itertools import takewhile
 from typing import Any
 
 from workflows.api.controlplane import ControlPlane
@@ -26,6 +27,8 @@ CREATE_GRACE = timedelta(seconds=30)
 STORE_GRACE = timedelta(seconds=30)
 """How long a PushSecret's deletion may take before its store is checked. A missing store may be recreated by then."""
 
+_HOLDING = ("serviceRef", "userRef", "projectRef", "defaultProjectRef")
+"""The fields by which a child holds the deletion of a managed child."""
 
 PUSHED = "PushSecret"
 _NOT_KORCS = {
@@ -101,6 +104,19 @@ def decide_removal(
     # Without the plane K-ORC has no credentials and cannot finish. External Secrets may still have its store.
     answers = [each for each in left if plane is not None or each.startswith(PUSHED)]
     return Removing(do=tuple(do), left=tuple(left), stays=bool(answers))
+
+
+def dependents_first(removing: Removing, seen: Seen) -> Removing:
+    """The writes before the first delete of a child that a leaving child refers to. Empty if there is no such delete.
+
+    K-ORC would hold that child anyway, but each of its attempts costs a request to Keystone and a status write.
+    """
+    deleted = {each.name for each in removing.do if each.act is Act.DELETE}
+    children = seen.children.values()
+    leaving = [each.spec.get("resource") or {} for each in children if each.deleting or each.metadata.name in deleted]
+    used = {fields.get(ref) for fields in leaving for ref in _HOLDING}
+    do = tuple(takewhile(lambda each: each.act is not Act.DELETE or each.name not in used, removing.do))
+    return Removing() if do == removing.do else Removing(do=do, stays=True)
 
 
 def held_pushes(marks: Marks, seen: Seen, grace: timedelta | None = None) -> tuple[KorcObject, ...]:
