@@ -19,9 +19,10 @@ from pathlib import Path
 
 import psutil
 
-from deploy.local import programs, stack
+from deploy.local import stack
 from deploy.local.part import PartError
 from deploy.local.processes import GO_RUNTIME
+from deploy.local.show import shown
 from tests import check
 from tests.e2e.fixtures import instances
 
@@ -95,10 +96,8 @@ async def _forget_earlier() -> None:
 
 async def _provide_programs() -> None:
     """Beside running tests a build gets a small share of the processor, while the stacks that wait for it stay idle."""
-    for name in programs.PROGRAMS:
-        if not programs.path(stack.home(), name).exists():
-            print(f"fetching or building {name}", flush=True)
-            await programs.provide(stack.home(), name)
+    with shown() as progress:
+        await stack.provide_programs(progress)
 
 
 async def _compile() -> None:

@@ -13,6 +13,7 @@ import secrets
 from collections.abc import Mapping
 from pathlib import Path
 
+from deploy.local.environment import FULL_DISK
 from deploy.local.files import write_secret
 from deploy.local.part import PartError
 
@@ -50,6 +51,7 @@ async def run(
     text = output.decode(errors="replace")
     if process.returncode:
         last = " / ".join(line.strip() for line in text.strip().splitlines()[-3:]) or "it said nothing"
+        remedy = "free some space and run this again" if FULL_DISK.search(text) else remedy
         raise PartError(f"{Path(words[0]).name} failed with {process.returncode}: {last}; {remedy}")
     return text
 

@@ -15,6 +15,7 @@ from pathlib import Path
 
 UV = Path(__file__).parent / "uv.txt"
 REMEDY = "check the network, or set PIP_INDEX_URL to a package index that this machine reaches"
+FULL_DISK = re.compile("no space left|disk quota exceeded", re.IGNORECASE)
 
 
 def install(lock: Path, *, python: Path | str = sys.executable, target: Path | None = None) -> None:
@@ -25,7 +26,8 @@ def install(lock: Path, *, python: Path | str = sys.executable, target: Path | N
     if (uv := _uv()) and _run(uv, "pip", "install", "--python", str(python), *_index(), *locked) is None:
         return
     if error := _run(*_pip(python), "--no-compile", *locked):
-        raise OSError(f"{lock.name} cannot be installed: {error}; {REMEDY}, and run this again: it goes on from here")
+        remedy = "free some space" if FULL_DISK.search(error) else REMEDY
+        raise OSError(f"{lock.name} cannot be installed: {error}; {remedy}, and run this again: it goes on from here")
 
 
 def write_command(folder: Path) -> None:

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import psutil
 
-from deploy.local.environment import install
+from deploy.local.environment import FULL_DISK, install
 from deploy.local.files import alone
 from deploy.local.part import PartError, say
 
@@ -93,9 +93,9 @@ async def run_go(
 
 def _failure(what: str, last: list[str]) -> str:
     words = " / ".join(last) or "Go said nothing"
-    if re.search(r"dial tcp|no such host|i/o timeout|connection refused|network is unreachable", words):
+    if re.search(r"dial tcp|no such host|i/o timeout|connection refused|network is unreachable|EOF|reset by", words):
         remedy = "connect this machine to its source of Go modules (GOPROXY)"
-    elif "no space left" in words:
+    elif FULL_DISK.search(words):
         remedy = "free some space"
     else:
         remedy = "mend what it names"

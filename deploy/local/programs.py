@@ -5,7 +5,8 @@ conda-forge's packages (`deploy.local.published`); and as source of pinned Go mo
 holds a digest of everything that decides what it is, and it appears by a rename, so it is whole or absent.
 
 Builds run one at a time over all instances, in the order in which a first order needs them: two at once would only make
-the first one late. The operators and etcd are built from one module, so what they have in common is compiled once.
+the first one late. The next program's source is downloaded meanwhile. The operators and etcd are built from one module,
+so their common packages are compiled once.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import hashlib
 import json
 import re
 import shutil
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from weakref import WeakKeyDictionary
@@ -27,7 +28,8 @@ from deploy.local.part import PartError, say
 from deploy.local.published import Published, fetch
 
 MODULES = Path(__file__).parent / "programs"
-FLAGS = ("-buildvcs=false", "-mod=readonly", "-gcflags=all=-dwarf=false")
+# With -trimpath, a patched module shares its unchanged packages with the original in Go's cache.
+FLAGS = ("-trimpath", "-buildvcs=false", "-mod=readonly", "-gcflags=all=-dwarf=false")
 # Inlining and optimization are much of the compile time, and the operators mostly wait. The standard library keeps
 # both. Of several patterns that match a package, the last one counts.
 UNOPTIMIZED = ("-gcflags=all=-dwarf=false -l", "-gcflags=k8s.io/...=-dwarf=false -l -N", "-gcflags=std=-dwarf=false")
@@ -40,6 +42,7 @@ HELM_KUBERNETES = " ".join(
 )
 # All cold builds together leave about 9 GB in Go's caches; one build that begins with less than this fails midway.
 DISK_WANTED = 4 * 1024**3
+USUAL_PACE = 0.15  # seconds per package on two cores
 
 KORC = "github.com/k-orc/openstack-resource-controller/v2"
 EXTERNAL_SECRETS = "github.com/external-secrets/external-secrets"
@@ -109,12 +112,23 @@ PROGRAMS = {
     "etcd": Program(
         "operators", "go.etcd.io/etcd/server/v3", packages=567, installed=Installed("etcd --version", (3, 6), (4, 0))
     ),
-    "korc": Program("operators", "./korc", packages=634),
-    "cert-manager": Program("operators", "./cert-manager", packages=170),
+    "korc": Program(
+        "operators",
+        "./korc",
+        packages=359,
+        # The clients and informers of all built-in kinds would be half of the compile time.
+        patched="k8s.io/client-go",
+        patches={
+            "kubernetes/clientset.go": "korc/clientset/clientset.go",
+            "kubernetes/scheme/register.go": "korc/scheme/register.go",
+            "tools/leaderelection/leasecandidate.go": "",
+        },
+    ),
+    "cert-manager": Program("operators", "./cert-manager", packages=423),
     "external-secrets": Program(
         "operators",
         EXTERNAL_SECRETS,
-        packages=101,
+        packages=199,
         patched=EXTERNAL_SECRETS,
         patches={
             "pkg/provider/register/register.go": "external-secrets/providers.go",
@@ -128,7 +142,7 @@ PROGRAMS = {
         },
     ),
     # No part of the stack: a test of our traces sends them to it.
-    "collector": Program("collector", "./", packages=849),
+    "collector": Program("collector", "./", packages=556),
     "helm": Program(
         "helm",
         "helm.sh/helm/v3/cmd/helm",
@@ -182,7 +196,7 @@ async def provide(home: Path, name: str) -> Path:
         async with alone(home / "programs" / "fetch.lock"):
             if target.exists() or await fetch(home, program.published.package, _together(home, program.published)):
                 return target
-    async with _turn(name) as queue, alone(home / "programs" / "lock") as lock:
+    async with _turn(name, lambda: _download(home, name)) as queue, alone(home / "programs" / "lock") as lock:
         if not target.exists():
             await _build(home, name, queue, lock)
     return target
@@ -213,41 +227,63 @@ async def _on_the_machine(program: Program) -> str | None:
     return None
 
 
-async def _build(home: Path, name: str, queue: _Queue, lock: int) -> None:
-    program, target = PROGRAMS[name], path(home, name)
+def _check_disk(home: Path, name: str) -> None:
     free = shutil.disk_usage(home).free
     if free < DISK_WANTED:
         room = f"{free >> 20} MB free under {home}, {DISK_WANTED >> 20} are needed"
         raise PartError(f"{name} cannot be built: {room}; free some, or set C5C3_STACK_HOME to a folder with more")
+
+
+async def _download(home: Path, name: str) -> None:
+    """Downloads the modules that the program imports, which are far fewer than its `go.mod` names."""
+    program = PROGRAMS[name]
+    async with alone(home / "programs" / f"{name}.lock"):
+        _check_disk(home, name)
+        if program.patches:
+            await _patch(home, name)
+        arguments = ("list", "-deps", *_flags(home, name), program.package)
+        await run_go(home, MODULES / program.module, *arguments, what=f"fetching the source of {name}")
+
+
+async def _build(home: Path, name: str, queue: _Queue, lock: int) -> None:
+    program, target = PROGRAMS[name], path(home, name)
+    _check_disk(home, name)
     half = target.with_name(f".{name}.half")
 
     def compiled(packages: int, seconds: float) -> None:
-        queue.pace = seconds / packages
+        queue.pace = (seconds + 100 * USUAL_PACE) / (packages + 100)  # the first packages are a poor sample
         queue.left = max(0, program.packages - packages)
         say(f"building: package {packages} of at most {program.packages}, {queue.forecast(queue.left)}")
 
-    flags = (*program.flags, *(await _patched(home, program) if program.patches else ()))
-    arguments = ("build", "-v", *flags, "-ldflags", program.ldflags, "-o", str(half), program.package)
+    arguments = ("build", "-v", *_flags(home, name), "-ldflags", program.ldflags, "-o", str(half), program.package)
     await run_go(home, MODULES / program.module, *arguments, what=f"building {name}", lock=lock, compiled=compiled)
     half.replace(target)
 
 
-async def _patched(home: Path, program: Program) -> tuple[str, ...]:
-    """Flags by which Go builds a module with some of its files replaced. The module itself stays as it was downloaded.
+def _flags(home: Path, name: str) -> tuple[str, ...]:
+    program, stem = PROGRAMS[name], path(home, name)
+    return (*program.flags, *((f"-modfile={stem}.mod", f"-overlay={stem}.json") if program.patches else ()))
 
-    Go replaces no file below its own cache, so the module is reached by a link beside the built programs.
+
+async def _patch(home: Path, name: str) -> None:
+    """Writes the files that `_flags` names. The patched module itself stays as it was downloaded.
+
+    Go replaces no file below its own cache, so the module is reached by a link beside the built programs. Another run
+    may be building from these files, so each is replaced atomically.
     """
-    module, folder = MODULES / program.module, home / "programs"
-    source = folder / f"{Path(program.patched).name}.source"
-    source.unlink(missing_ok=True)
-    source.symlink_to(await module_folder(home, program.module, program.patched))
-    overlay = source.with_suffix(".json")
-    replaced = {str(source / old): new and str(module / new) for old, new in program.patches.items()}
-    overlay.write_text(json.dumps({"Replace": replaced}))
-    modfile = source.with_suffix(".mod")
-    modfile.write_text(f"{(module / 'go.mod').read_text()}\nreplace {program.patched} => {source}\n")
-    shutil.copyfile(module / "go.sum", modfile.with_suffix(".sum"))
-    return (f"-modfile={modfile}", f"-overlay={overlay}")
+    program, stem = PROGRAMS[name], path(home, name)
+    module, source, new = MODULES / program.module, stem.with_suffix(".source"), stem.with_suffix(".new")
+    new.unlink(missing_ok=True)
+    new.symlink_to(await module_folder(home, program.module, program.patched))
+    new.replace(source)
+    replaced = {str(source / file): patch and str(module / patch) for file, patch in program.patches.items()}
+    for suffix, text in {
+        ".json": json.dumps({"Replace": replaced}),
+        ".mod": f"{(module / 'go.mod').read_text()}\nreplace {program.patched} => {json.dumps(str(source))}\n",
+        ".sum": (module / "go.sum").read_text(),
+    }.items():
+        new.write_text(text)
+        new.replace(stem.with_suffix(suffix))
 
 
 async def module_folder(home: Path, module: str, path_: str) -> Path:
@@ -263,7 +299,7 @@ class _Queue:
     waiting: list[str] = field(default_factory=list)
     building: str = ""
     left: int = 0
-    pace: float = 0
+    pace: float = USUAL_PACE
 
     def first(self) -> str:
         return next(name for name in PROGRAMS if name in self.waiting)
@@ -278,8 +314,6 @@ class _Queue:
         order = list(PROGRAMS)
         before = [each for each in order[: order.index(name)] if each in self.waiting]
         words = ", ".join(filter(None, (self.building, *before)))
-        if not self.pace:
-            return f"is built after {words}"
         packages = self.left + sum(PROGRAMS[each].packages for each in (*before, name))
         return f"is built after {words}, in {self.forecast(packages)}"
 
@@ -288,19 +322,23 @@ _queues: WeakKeyDictionary[asyncio.AbstractEventLoop, _Queue] = WeakKeyDictionar
 
 
 @contextlib.asynccontextmanager
-async def _turn(name: str) -> AsyncIterator[_Queue]:
+async def _turn(name: str, download: Callable[[], Awaitable[None]]) -> AsyncIterator[_Queue]:
     """One build at a time in this process; of those that wait, the one that is needed first."""
     queue = _queues.setdefault(asyncio.get_running_loop(), _Queue())
     queue.waiting.append(name)
     try:
         await asyncio.sleep(0.05)  # until all that want a build have joined the queue
+        while name != queue.first():
+            say(queue.ahead(name))
+            await asyncio.sleep(0.1)
+        await download()
         while queue.building or name != queue.first():
             say(queue.ahead(name))
-            await asyncio.sleep(0.5)
-        queue.building = name
+            await asyncio.sleep(0.1)
+        queue.building, queue.left = name, PROGRAMS[name].packages
     finally:
         queue.waiting.remove(name)
     try:
         yield queue
     finally:
-        queue.building = ""
+        queue.building, queue.left = "", 0

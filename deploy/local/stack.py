@@ -20,7 +20,7 @@ from weakref import WeakKeyDictionary
 
 import psutil
 
-from deploy.local import ports, processes
+from deploy.local import ports, processes, programs
 from deploy.local.files import alone
 from deploy.local.part import Part, PartError, Stack, _saying
 from deploy.local.parts import registry
@@ -135,6 +135,29 @@ async def up(
     rest = [task for name, task in tasks.items() if name not in soon]
     _left()[instance] = asyncio.create_task(_all(rest, hurry=False))
     return stack
+
+
+async def provide_programs(progress: Progress = _silent) -> None:
+    """Fetches or builds every missing program without starting it."""
+
+    async def provide(name: str) -> None:
+        _saying.set(lambda detail: progress(name, "preparing", detail))
+        try:
+            await programs.provide(home(), name)
+        except OSError as error:
+            raise _no_room(name, error) from error
+        progress(name, "ready", "")
+
+    missing = (name for name in programs.PROGRAMS if not programs.path(home(), name).exists())
+    tasks = [asyncio.create_task(provide(name)) for name in missing]
+    try:
+        await asyncio.gather(*tasks)
+    finally:
+        await _cancel(tasks)
+
+
+def _no_room(name: str, error: OSError) -> PartError:
+    return PartError(f"{name}: {error}; check the free space and your rights under {home()}, and run this again")
 
 
 def _left() -> dict[str, asyncio.Task[None]]:
@@ -275,7 +298,7 @@ async def _bring(stack: Stack, part: Part, needs: list[asyncio.Task[None]], prog
     except OSError as error:
         state = "failed"
         say(str(error))
-        raise PartError(f"{part.name}: {error}; free space or rights under {stack.home} may be missing") from error
+        raise _no_room(part.name, error) from error
 
 
 async def _needed(part: Part, need: asyncio.Task[None]) -> None:

@@ -73,13 +73,21 @@ def test_every_program_has_its_module_pinned() -> None:
 
 async def test_builds_take_turns_in_the_order_of_need(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     built: list[str] = []
+    downloaded: list[int] = []
+    download = asyncio.Event()
     busy = 0
 
     async def fake(home: Path, folder: Path, *arguments: str, **_: object) -> str:
         nonlocal busy
+        if arguments[0] == "list":
+            downloaded.append(len(built))
+            download.set()
+            return ""
         busy += 1
         assert busy == 1
-        await asyncio.sleep(0.01)
+        download.clear()
+        if len(downloaded) < len(programs.PROGRAMS):
+            await asyncio.wait_for(download.wait(), 30)
         half = Path(arguments[arguments.index("-o") + 1])
         half.write_text("program")
         built.append(half.name)
@@ -89,6 +97,7 @@ async def test_builds_take_turns_in_the_order_of_need(tmp_path: Path, monkeypatc
     monkeypatch.setattr(programs, "run_go", fake)
     await asyncio.gather(*(programs.provide(tmp_path, name) for name in reversed(programs.PROGRAMS)))
     assert built == [f".{name}.half" for name in programs.PROGRAMS]
+    assert downloaded == [0, *range(len(built) - 1)], "only the next program's source is downloaded during a build"
     assert all(programs.path(tmp_path, name).exists() for name in programs.PROGRAMS)
 
 
@@ -96,6 +105,8 @@ async def test_an_interrupted_build_leaves_nothing_that_could_be_taken_for_a_pro
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def fake(home: Path, folder: Path, *arguments: str, **_: object) -> str:
+        if arguments[0] == "list":
+            return ""
         Path(arguments[arguments.index("-o") + 1]).write_text("half")
         raise asyncio.CancelledError
 
@@ -219,7 +230,8 @@ async def test_what_cannot_be_fetched_or_has_another_hash_is_built(
     conda(tmp_path, monkeypatch, script)
 
     async def build(home: Path, folder: Path, *arguments: str, **_: object) -> str:
-        Path(arguments[arguments.index("-o") + 1]).write_text("built")
+        if arguments[0] == "build":
+            Path(arguments[arguments.index("-o") + 1]).write_text("built")
         return ""
 
     monkeypatch.setattr(programs, "run_go", build)

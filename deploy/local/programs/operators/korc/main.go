@@ -1,4 +1,4 @@
-// Command identity runs K-ORC's controllers for Keystone: applications credentials, domains, endpoints, groups,
+// Command identity runs K-ORC's controllers for Keystone: application credentials, domains, endpoints, groups,
 // projects, roles, services and users. It is K-ORC's own command without its controllers for networks, servers and
 // volumes, and without served metrics, which takes half the time to compile.
 //
