@@ -8,6 +8,10 @@ Each step that received events yields an estimate: the number of concurrent step
 `TARGET_SECONDS`. The window is the lowest recent estimate, between a quarter of the slots and all of them.
 
 Read-only activities do not count, and neither do steps whose backend does not respond.
+
+Only first steps and polls always wait in the queue. The other activities are short or finish a begun order. If a slot
+is free, Temporal hands them to the worker with the response to its workflow task (eager execution), which saves a
+database write and a poll.
 """
 
 from __future__ import annotations
@@ -19,6 +23,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
 
+from temporalio import workflow
 from temporalio.worker import (
     ActivityInboundInterceptor,
     CustomSlotSupplier,
@@ -28,10 +33,14 @@ from temporalio.worker import (
     SlotPermit,
     SlotReleaseContext,
     SlotReserveContext,
+    StartActivityInput,
+    WorkflowInboundInterceptor,
+    WorkflowInterceptorClassInput,
+    WorkflowOutboundInterceptor,
 )
 
 from activities.slots import Backends, Running
-from workflows.reconcile.steps import STEP_DEADLINE
+from workflows.reconcile.steps import ADMIT, EXAMINE, FINISHING, STEP_DEADLINE
 
 TARGET_SECONDS = STEP_DEADLINE.total_seconds() / 2
 
@@ -47,7 +56,7 @@ class Window(CustomSlotSupplier, Interceptor):
         self.slots = slots
         self._report = report
         self._backends = Backends(slots)
-        self._reserved = 0
+        self._reserved: set[SlotPermit] = set()  # a set, because the SDK's threads change it too
         self._running: set[Running] = set()
         self._estimates = deque([slots / 2], _ESTIMATES)
         self._changed = asyncio.Event()
@@ -62,6 +71,9 @@ class Window(CustomSlotSupplier, Interceptor):
 
     def intercept_activity(self, next: ActivityInboundInterceptor) -> ActivityInboundInterceptor:
         return _Counted(next, self)
+
+    def workflow_interceptor_class(self, input: WorkflowInterceptorClassInput) -> type[WorkflowInboundInterceptor]:
+        return _Workflow
 
     @contextmanager
     def running(self) -> Iterator[Running]:
@@ -88,11 +100,11 @@ class Window(CustomSlotSupplier, Interceptor):
                 with suppress(TimeoutError):
                     async with asyncio.timeout(_RECHECK_SECONDS if self._running else None):
                         await self._changed.wait()
-            self._reserved += 1
-            return SlotPermit()
+            return self._reserve()
 
-    def try_reserve_slot(self, ctx: SlotReserveContext) -> None:
-        """Refuses eager activities, which would overtake the queue."""
+    def try_reserve_slot(self, ctx: SlotReserveContext) -> SlotPermit | None:
+        """A slot for an eager activity, even if the window is full."""
+        return self._reserve() if len(self._reserved) < self.slots else None
 
     def mark_slot_used(self, ctx: SlotMarkUsedContext) -> None:
         """`running` records the use."""
@@ -100,16 +112,20 @@ class Window(CustomSlotSupplier, Interceptor):
     def release_slot(self, ctx: SlotReleaseContext) -> None:
         """The SDK calls this on its own threads, possibly after the event loop has closed."""
         with suppress(RuntimeError):
-            self._loop.call_soon_threadsafe(self._release)
+            self._loop.call_soon_threadsafe(self._release, ctx.permit)
 
-    def _release(self) -> None:
-        self._reserved -= 1
+    def _reserve(self) -> SlotPermit:
+        self._reserved.add(permit := SlotPermit())
+        return permit
+
+    def _release(self, permit: SlotPermit) -> None:
+        self._reserved.discard(permit)
         self._changed.set()
 
     def _has_room(self) -> bool:
         """The slot of an open poll counts, because the poll may return a step that writes."""
-        load = self._reserved - len(self._running) + sum(each.load for each in self._running)
-        return self._reserved < self.slots and load < self.size
+        load = len(self._reserved) - len(self._running) + sum(each.load for each in self._running)
+        return len(self._reserved) < self.slots and load < self.size
 
 
 class _Counted(ActivityInboundInterceptor):
@@ -120,3 +136,17 @@ class _Counted(ActivityInboundInterceptor):
     async def execute_activity(self, input: ExecuteActivityInput) -> Any:
         with self._window.running():
             return await super().execute_activity(input)
+
+
+class _Workflow(WorkflowInboundInterceptor):
+    def init(self, outbound: WorkflowOutboundInterceptor) -> None:
+        super().init(_Queued(outbound))
+
+
+class _Queued(WorkflowOutboundInterceptor):
+    """Sends through the queue every activity that must not overtake other orders."""
+
+    def start_activity(self, input: StartActivityInput) -> workflow.ActivityHandle[Any]:
+        eager = input.priority.priority_key == FINISHING or input.activity in (ADMIT.name, EXAMINE.name)
+        input.disable_eager_execution = not eager
+        return super().start_activity(input)

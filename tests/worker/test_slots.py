@@ -15,6 +15,7 @@ from types import SimpleNamespace
 import pytest
 from temporalio import activity, workflow
 from temporalio.client import Client
+from temporalio.common import Priority
 from temporalio.runtime import Runtime, TelemetryConfig
 from temporalio.testing import WorkflowEnvironment
 
@@ -29,6 +30,7 @@ from worker import assembly
 from worker.core_metrics import CoreMetrics
 from worker.settings import WorkerSettings
 from workflows.api.kinds import KEYSTONE_PROJECT
+from workflows.reconcile.steps import FINISHING
 
 SLOTS, SHARE, ORDERS = 8, 2, 12
 
@@ -41,6 +43,15 @@ class Crowd:
     async def run(self) -> None:
         limit = timedelta(minutes=2)
         await asyncio.gather(*(workflow.execute_activity("use", start_to_close_timeout=limit) for _ in range(ORDERS)))
+
+
+@workflow.defn
+class Single:
+    """Runs one activity."""
+
+    @workflow.run
+    async def run(self, name: str, key: int | None) -> None:
+        await workflow.execute_activity(name, start_to_close_timeout=timedelta(minutes=2), priority=Priority(key))
 
 
 @asynccontextmanager
@@ -136,6 +147,36 @@ async def test_a_burst_of_steps_stays_within_the_window(temporal_env: WorkflowEn
 
     async with crowd(temporal_env, work, ORDERS) as results:
         assert set(results) <= set(range(1, SLOTS // 2 + 1))
+
+
+async def test_only_admissions_and_finishing_activities_pass_a_full_window(temporal_env: WorkflowEnvironment) -> None:
+    begun, go_on = asyncio.Queue[None](), asyncio.Event()
+
+    @activity.defn(name="use")
+    async def step() -> None:
+        slots.writing()
+        begun.put_nowait(None)
+        await go_on.wait()
+
+    @activity.defn(name="admit")
+    async def admit() -> None: ...
+
+    @activity.defn(name="short")
+    async def short() -> None: ...
+
+    queue, temporal = uuid.uuid4().hex, temporal_env.client
+    settings = WorkerSettings(task_queue=queue, max_concurrent_activities=SLOTS)
+    async with assembly.build(temporal, settings, [Crowd, Single], [step, admit, short]):
+        await temporal.start_workflow(Crowd.run, id=queue, task_queue=queue)
+        for _ in range(SLOTS // 2):
+            await begun.get()
+        first = await temporal.start_workflow(Single.run, args=["short", None], id=f"{queue}-first", task_queue=queue)
+        for args in (["admit", None], ["short", FINISHING]):
+            await temporal.execute_workflow(Single.run, args=args, id=f"{queue}-{args[0]}", task_queue=queue)
+        assert (await first.describe()).close_time is None
+        assert begun.empty()
+        go_on.set()
+        await first.result()
 
 
 async def test_the_window_follows_the_speed_of_the_controller(monkeypatch: pytest.MonkeyPatch) -> None:

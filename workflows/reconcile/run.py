@@ -346,7 +346,7 @@ class Run:
     def _fair(self, *, finishes: bool = False) -> Priority:
         """Workers alternate between control planes, and finish a reconciliation before they begin another."""
         key = fairness_key(self.order.plane_key or self.ref.namespace)
-        return Priority(priority_key=2 if finishes else None, fairness_key=key)
+        return Priority(priority_key=steps.FINISHING if finishes else None, fairness_key=key)
 
     def _patched(self, name: str) -> bool:
         """Like `workflow.patched`, but a run that replayed the old behaviour changes at its next reconciliation."""

@@ -39,6 +39,9 @@ POLL_RETRY = RetryPolicy(
 )
 """A poll repeats until something changes. Each attempt sets `next_retry_delay`, up to the maximum."""
 
+FINISHING = 2
+"""The priority of activities that finish a begun reconciliation. Temporal's default is 3, and lower is earlier."""
+
 MOVED = "OrderMoved"
 """Error type of a step that found its order gone, replaced, being deleted or paused before its first write."""
 
