@@ -235,9 +235,10 @@ class Projection:
         return not presumed.keys() <= self._absent
 
     async def _drive(self, decide: Callable[[Seen], D]) -> D:
-        until, rounds, alike, waited = 0.0, 0, 0, False
+        """A third of K-ORC's events change only finalizers. Those extend the wait, and are decided on at its end."""
+        until, rounds, alike, waited, deferred = 0.0, 0, 0, False, False
         done: tuple[Write, ...] = ()
-        decision = decide(self.seen)
+        decision = decide(seen := self.seen)
         while rounds < _MOST_WRITES:
             self._moved.clear()
             if decision.do:
@@ -247,13 +248,15 @@ class Projection:
                 await self._write(decision.do)
                 done = decision.do
                 until = self._lingering()
-            elif not decision.stays or not await self._change(until):
+            elif decision.stays and await self._change(until):
+                until, waited = self._lingering(), True
+                if deferred := _same_but_finalizers(seen.children, self._children):
+                    continue
+            elif not deferred:
                 if waited and not decision.stays:
                     slots.completed(self._controller)
                 return decision
-            else:
-                until, waited = self._lingering(), True
-            decision = decide(self.seen)
+            decision, deferred = decide(seen := self.seen), False
         _log.warning("write limit of the step reached, continuing later", extra={"order": self._ref.workflow_id})
         return decision
 
@@ -620,6 +623,16 @@ async def apply_onto(cluster: Cluster, kind: Kind, body: Object, uid: str | None
     if uid is not None:
         body = {**body, "metadata": {**body["metadata"], "uid": uid}}
     return await cluster.apply(kind, body, force=uid is not None)
+
+
+def _same_but_finalizers(before: Mapping[str, KorcObject], now: Mapping[str, KorcObject]) -> bool:
+    def rest(child: KorcObject) -> object:
+        meta = {**vars(child.metadata), "finalizers": (), "managed_fields": (), "resource_version": ""}
+        return {**vars(child), "metadata": meta}
+
+    return before.keys() == now.keys() and all(
+        child is before[name] or rest(child) == rest(before[name]) for name, child in now.items()
+    )
 
 
 def _newer(meta: Object, known: KorcObject | None) -> bool:

@@ -23,12 +23,15 @@ from tests.meddled import Call, Meddled
 from tests.runner import Runner
 from tests.world import REGISTRATIONS, World, retried, run, until
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, Kind
+from workflows.api.korc import KorcObject
 from workflows.keystoneproject import manifests, reasons
+from workflows.reconcile.child import Seen, write
 from workflows.reconcile.korc import UNLATCHED_AT
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.removal import Removing
 from workflows.reconcile.steps import TRANSPORT_RETRY_FAILED
-from workflows.reconcile.verdict import Outcome, Verdict
+from workflows.reconcile.verdict import Act, Outcome, Verdict
 
 pytestmark = pytest.mark.api
 POLICY = Kind("admissionregistration.k8s.io", "v1beta1", "mutatingadmissionpolicies", "MutatingAdmissionPolicy")
@@ -81,6 +84,32 @@ async def test_nothing_is_created_while_the_probe_is_pending(world: World) -> No
         assert await world.names() == [world.probe_of(ref)]
         assert await world.leases() == []
     assert "bad filter" in found.message
+
+
+@pytest.mark.parametrize("reported", [True, False])
+async def test_changes_of_finalizers_are_decided_on_at_the_end_of_a_wait(world: World, reported: bool) -> None:
+    await world.plane()
+    ref, decided = await world.order(), list[KorcObject]()
+    inputs, probe = await world.inputs(ref), world.probe_of(ref)
+    body = manifests.probe(ref, inputs.admitted_plane, "reporting")
+
+    def decide(seen: Seen) -> Removing:
+        if (live := seen.of(body)) is None:
+            return Removing(do=(write(Act.CREATE, body),))
+        decided.append(live)
+        return Removing(stays=not live.status.conditions)
+
+    async def react() -> None:
+        await world.korc.notice(probe)
+        if reported:
+            await world.korc.absent(probe)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(projection, "LINGER_SECONDS", 6.0)
+        async with (await world.projects._writing(inputs)).projection() as children:
+            await asyncio.gather(children.drive(decide), react())
+    states = [(bool(each.metadata.finalizers), bool(each.status.conditions)) for each in decided]
+    assert states == [(False, False), (True, reported)]
 
 
 async def test_the_probe_and_the_project_are_what_the_contract_lists(world: World) -> None:
