@@ -14,6 +14,7 @@ import signal
 import socket
 import uuid
 
+import uvloop
 from temporalio.client import Client
 from temporalio.service import RPCError
 
@@ -127,7 +128,7 @@ def run(settings: WatcherSettings, registry: Registry) -> int:
     _raise_file_limit()
     telemetry = start(settings, "c5c3-watcher")
     try:
-        asyncio.run(_serve(settings, registry, telemetry))
+        uvloop.run(_serve(settings, registry, telemetry))
     except (BadKubeconfig, CannotStart, TemporalUnusable) as error:
         _log.error("cannot start: %s", error)
         return 1

@@ -16,6 +16,7 @@ from collections.abc import Coroutine
 from contextlib import AsyncExitStack
 from typing import Any, TypeVar
 
+import uvloop
 from temporalio.client import Client
 from temporalio.service import RPCError
 from temporalio.worker import Worker
@@ -41,7 +42,7 @@ class _Stopped(Exception):
 
 def run(settings: WorkerSettings, registry: Registry) -> int:
     """Runs the worker and returns the exit code."""
-    return asyncio.run(_run(settings, registry))
+    return uvloop.run(_run(settings, registry))
 
 
 async def _run(settings: WorkerSettings, registry: Registry) -> int:
