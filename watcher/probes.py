@@ -1,8 +1,9 @@
 """Probes the dependencies that cannot be watched, and signals the orders that wait for them.
 
 A plane's dependency is probed only while an order's status names it. When it becomes available, all those orders are
-signalled. If they keep waiting, as after a refused login, one of them is signalled in every second round, and all of
-them once one has recovered. A probe that cannot be made counts as available, so that it never blocks a retry.
+signalled. If they keep waiting, as after a refused login, one of them is signalled every minute, and all of them once
+one has recovered. These trials cost Temporal actions, so they become rarer with the age of the problem. A probe that
+cannot be made counts as available, so that it never blocks a retry.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from workflows.api.kinds import MARIADB, SECRET, SECRET_STORE, STORE_KINDS
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase.manifests import CLIENT
 from workflows.mariadbdatabase.reasons import CLUSTER_NOT_READY, OPENBAO_ERROR
+from workflows.reconcile import pace
 from workflows.reconcile.order import OrderRef
 
 PROBE_SECONDS = 30.0
@@ -32,10 +34,17 @@ _log = logging.getLogger(__name__)
 
 
 class _Available(NamedTuple):
-    """The orders that wait for an available dependency, and the rounds since all were signalled."""
+    """The orders that wait for an available dependency.
+
+    age       seconds since all of them were signalled
+    trials    how often one of them has been signalled since
+    trial_at  the age at the latest signal
+    """
 
     orders: frozenset[OrderRef]
-    rounds: int
+    age: float = 0
+    trials: int = 0
+    trial_at: float = 0
 
 
 class Probes:
@@ -72,12 +81,15 @@ class Probes:
                 return
         except Exception as error:  # the order's own step reports the cause
             _log.debug("no probe for %s of ControlPlane %s: %s", reason, "/".join(plane), type(error).__name__)
-        rounds = before.rounds + 1 if before and before.orders <= orders else 0
-        self._available[reason, plane] = _Available(orders, rounds)
-        if not rounds:
+        if before is None or not before.orders <= orders:
+            self._available[reason, plane] = _Available(orders)
             self._enqueue(orders)
-        elif rounds % 2 == 0:
-            self._enqueue([sorted(orders, key=lambda ref: ref.workflow_id)[rounds // 2 % len(orders)]])
+            return
+        now = before._replace(orders=orders, age=before.age + PROBE_SECONDS)
+        if now.age - now.trial_at >= pace.error_interval(now.trial_at):
+            now = now._replace(trials=now.trials + 1, trial_at=now.age)
+            self._enqueue([sorted(orders, key=lambda ref: ref.workflow_id)[now.trials % len(orders)]])
+        self._available[reason, plane] = now
 
     async def _mariadb(self, plane: ControlPlane) -> bool:
         name = plane.database.cluster_ref.name if plane.database else ""

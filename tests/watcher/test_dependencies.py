@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from base64 import b64encode
+from itertools import pairwise
 from pathlib import Path
 
 from tests import bao_by_hand
@@ -89,3 +90,18 @@ async def test_openbao_is_sealed_then_refuses_then_recovers(tmp_path: Path) -> N
             await probes.round()
             assert signalled(house) == "a c"
             assert bao.calls == [HEALTH] * 6
+
+
+async def test_the_trials_of_a_dependency_that_keeps_refusing_become_rare() -> None:
+    house = waiting(MARIADB_DATABASE, "OpenBaoError")
+    probes = Probes(house.index, {}, house._enqueue)  # without a cluster, OpenBao counts as available
+    await probes.round()
+    assert signalled(house) == "a b c"
+    trials = {}
+    for number in range(1, 24 * 120 + 1):
+        await probes.round()
+        if name := signalled(house):
+            trials[number / 2] = name
+    assert list(trials.items())[:4] == [(1, "b"), (2, "c"), (3, "a"), (4, "b")]
+    assert max(later - earlier for earlier, later in pairwise(trials)) == 30
+    assert len(trials) < 70

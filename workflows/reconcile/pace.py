@@ -48,7 +48,12 @@ def pause(failures: int, lasted: float, *, probed: bool) -> float:
     seconds = doubled(FIRST_PAUSE, failures - 1, STEADY_PAUSE)
     if seconds < STEADY_PAUSE:
         return seconds
-    return LONGEST_PAUSE if probed else max(seconds, min(repeat_interval(lasted), LONGEST_PAUSE))
+    return LONGEST_PAUSE if probed else error_interval(lasted)
+
+
+def error_interval(lasted: float) -> float:
+    """The interval between attempts that have been failing for `lasted` seconds."""
+    return max(STEADY_PAUSE, min(repeat_interval(lasted), LONGEST_PAUSE))
 
 
 def repeat_interval(lasted: float) -> float:
