@@ -120,12 +120,13 @@ async def up(
     stack = open_stack(instance)
     wanted = chosen(parts)
     soon = core(wanted) if parts is None else {part.name for part in wanted}
-    soon = {*soon, *also}
-    wanted = chosen([*(part.name for part in wanted), *soon])
+    soon = {part.name for part in chosen([*soon, *also])}
+    wanted = chosen([*(part.name for part in wanted), *also])
     (stack.folder / "run" / "up").touch()
     tasks: dict[str, asyncio.Task[None]] = {}
-    for part in wanted:
-        needs = [tasks[need] for need in part.needs]
+    for part in sorted(wanted, key=lambda part: part.name not in soon):
+        # Starting the other parts would take processor time from the first order.
+        needs = [tasks[need] for need in (*part.needs, *(() if part.name in soon else sorted(soon)))]
         tasks[part.name] = asyncio.create_task(_bring(stack, part, needs, progress), name=part.name)
     try:
         await _all(tasks[name] for name in soon)

@@ -167,6 +167,13 @@ async def test_the_core_does_not_wait_for_later_parts(parts: Parts) -> None:
     assert "zz is up" in events
 
 
+async def test_later_parts_prepare_at_once_and_start_after_the_core(parts: Parts) -> None:
+    parts.are(Fake("a", later=True), Fake("b"), Fake("c", "b"))
+    await stack.up("t")
+    await stack.later("t")
+    assert events.index("a prepares") < events.index("b is up") < events.index("c is up") < events.index("a starts")
+
+
 async def test_a_later_failure_is_told_by_later_and_stops_no_other(parts: Parts) -> None:
     parts.are(Fake("a"), Fake("y", later=True, code="raise SystemExit('bad')"), Fake("z", later=True))
     await stack.up("t")
