@@ -137,7 +137,7 @@ async def _new_orders(site: Site, size: int, rounds: int) -> AsyncIterator[Figur
         took = time.monotonic() - began
         await site.quiet()
         seconds = _processor(site.stack, before)
-        used = {f"{part}, processor ms": 1000 * seconds[part] for part in (*_PRODUCT, "management")}
+        used = {f"{part}, processor ms": 1000 * seconds[part] for part in _PARTS}
         product = 1000 * sum(seconds[part] for part in _PRODUCT)
         total = {"requests": len(site.requests(mark)), "processor ms": product, **used, "to Ready, s": took}
         costs.append({what: value / len(orders) for what, value in total.items()})
