@@ -22,6 +22,7 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
+import psutil
 from temporalio.client import Client
 
 from deploy.local import stack
@@ -61,11 +62,18 @@ LIMITS = {"project": Limits(1.3, 1.2, 15, 40), "service": Limits(1.15, 1.15, 45,
 
 @dataclass(frozen=True)
 class Took:
-    """One phase of a round: its duration, processor seconds by part, and the operator's requests by verb and kind."""
+    """One phase of a round: its duration, processor seconds by part, and the operator's requests by verb and kind.
+
+    stolen  the share of the processor that the host of a virtual machine withheld meanwhile
+    """
 
     seconds: float
     processor: dict[str, float]
     requests: dict[str, int]
+    stolen: float
+
+    def __str__(self) -> str:
+        return f"{self.seconds:.2f} s" + (f" ({self.stolen:.0%} stolen by the host)" if self.stolen >= 0.05 else "")
 
 
 class Bench:
@@ -97,10 +105,12 @@ class Bench:
 
     async def _phase(self, timed: Awaitable[float]) -> Took:
         mark, begun = self.log.mark(), time.time()
+        psutil.cpu_times_percent()  # the next call reports the time since this one
         async with Usage(self.here, every=PATIENCE) as usage:  # no part restarts, so two samples suffice
             seconds = await timed
-        sent = self._sent(mark, begun)
-        return Took(seconds, usage.told(), dict(Counter(f"{each.verb} {each.resource}" for each in sent)))
+        stolen = getattr(psutil.cpu_times_percent(), "steal", 0) / 100
+        sent = Counter(f"{each.verb} {each.resource}" for each in self._sent(mark, begun))
+        return Took(seconds, usage.told(), dict(sent), stolen)
 
     def _sent(self, mark: int, begun: float) -> list[audit.Request]:
         """The operator's requests, without leader election and without the ends of earlier watches."""
@@ -112,7 +122,7 @@ class Bench:
         for number in range(-warm_up, rounds):
             for way in reversed(WAYS) if number % 2 else WAYS:
                 phases = await self.round(count, order=way == "ordered")
-                times = ", ".join(f"{phase} {took.seconds:.2f} s" for phase, took in phases.items())
+                times = ", ".join(f"{phase} {took}" for phase, took in phases.items())
                 _say(f"{'warm-up ' if number < 0 else ''}{count} {way}: {times}")
                 if number >= 0:
                     found[way].append({phase: asdict(took) for phase, took in phases.items()})
