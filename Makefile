@@ -7,7 +7,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: demo test check docs prove bench scale up down status logs clean
 
-demo: .venv/ready                 ## the stack, the product, three orders; ARGS=--once takes it all back and exits
+demo: .venv/ready                 ## the stack, the product, sample orders; ARGS=--once takes it all back and exits
 	$(RUN) -m deploy.local.demo --instance $(INSTANCE) $(ARGS)
 
 test: .venv/ready                 ## everything but the long runs; ARGS go to pytest

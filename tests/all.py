@@ -144,6 +144,9 @@ def main() -> int:
     except PartError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
+    except KeyboardInterrupt:
+        print("\ninterrupted; fetched and built programs stay for the next run", file=sys.stderr)
+        return 130
 
 
 if __name__ == "__main__":

@@ -20,6 +20,7 @@ from deploy.local import demo_proofs as proofs
 from deploy.local import kube, stack
 from deploy.local.demo_orders import DATABASES, PROJECT, PROJECTS, SERVICE, TENANT, USER, Sample, table
 from deploy.local.demo_proofs import Surprise
+from deploy.local.environment import INTERRUPTED
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import PartError, Stack
 from deploy.local.show import shown
@@ -62,9 +63,8 @@ async def demonstrate(instance: str, *, once: bool) -> None:
         await _follow(console, here, every, for_ever=True)
     except asyncio.CancelledError:
         console.print(f"\nThe stack stays up until `{_make(here, 'down')}`.")
-        raise
-    except PartError as error:
-        console.print(f"\nThe view ends, because the stack is stopped or unreachable: {error}", markup=False)
+    except PartError:
+        console.print(f"\nThe stack does not respond any more. `{_make(here, 'status')}` shows its parts.")
 
 
 async def _order(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
@@ -164,7 +164,8 @@ def main() -> int:
         print(f"error: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
-        return 0
+        print(f"\n{INTERRUPTED}", file=sys.stderr)
+        return 130
     return 0
 
 

@@ -9,12 +9,14 @@ import os
 import re
 import shlex
 import shutil
+import signal
 import subprocess
 import sys
 from pathlib import Path
 
 UV = Path(__file__).parent / "uv.txt"
 REMEDY = "check the network, or set PIP_INDEX_URL to a package index that this machine reaches"
+INTERRUPTED = "interrupted; run this again: it goes on from here"
 FULL_DISK = re.compile("no space left|disk quota exceeded", re.IGNORECASE)
 
 
@@ -70,6 +72,8 @@ def _run(*argv: str) -> str | None:
     )  # fmt: skip
     if done.returncode == 0:
         return None
+    if done.returncode in (-signal.SIGINT, 128 + signal.SIGINT):  # pip must not take over after Ctrl-C
+        raise InterruptedError(INTERRUPTED)
     if re.search(r"NewConnectionError|name resolution|dns error|error sending request|timed out", done.stdout):
         return "the package index does not answer"
     return (done.stdout.strip().splitlines() or ["no output"])[-1]
@@ -81,3 +85,5 @@ if __name__ == "__main__":
         write_command(Path(sys.executable).parent)
     except OSError as error:
         sys.exit(f"error: {error}")
+    except KeyboardInterrupt:
+        sys.exit(INTERRUPTED)

@@ -34,7 +34,7 @@ async def alone(file: Path) -> AsyncIterator[int]:
                 break
             except BlockingIOError:
                 if attempt == 5:
-                    say("waits for another run that is busy with the same")
+                    say("waits until another part or run has finished the same work")
                 await asyncio.sleep(0.1)
         yield descriptor
     finally:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import os
 import re
 import shutil
@@ -86,8 +87,8 @@ async def run_go(
         if process.returncode is None:
             await asyncio.shield(_end_tree(process))
     if process.returncode:
-        answer = [line.strip()[:400] for line in output.decode(errors="replace").splitlines() if '"Error"' in line]
-        raise PartError(_failure(what, last or answer))  # with -json an error is part of the answer
+        quoted = re.findall(rb'"Error": (".*")', output)  # with -json an error is part of the answer
+        raise PartError(_failure(what, last or [json.loads(each)[:400] for each in quoted]))
     return output.decode()
 
 

@@ -28,6 +28,8 @@ from deploy.local.parts import registry
 DEFAULT = "demo"
 # How long a process of an earlier run may fail to answer before it is replaced.
 ADOPTION = 30.0
+# With less free space, a failed part has probably found the disk full. etcd alone reserves 128 MB.
+LOW_DISK = 256 * 1024**2
 # Called with (part, state, detail): waiting, preparing, starting, bootstrapping, ready, failed.
 Progress = Callable[[str, str, str], None]
 # The background tasks of `up`, by event loop and instance.
@@ -294,12 +296,19 @@ async def _bring(stack: Stack, part: Part, needs: list[asyncio.Task[None]], prog
         raise
     except PartError as error:
         state = "failed"
-        say(str(error))
-        raise PartError(f"{part.name}: {error}") from None
+        say(cause := _full_disk(stack) or str(error))
+        raise PartError(f"{part.name}: {cause}") from None
     except OSError as error:
         state = "failed"
         say(str(error))
         raise _no_room(part.name, error) from error
+
+
+def _full_disk(stack: Stack) -> str:
+    """Replaces a part's own error, because a server reports a full disk in its own words or with a stack trace."""
+    free = shutil.disk_usage(stack.home).free
+    remedy = "free some space, or set C5C3_STACK_HOME to a folder with more, and run this again"
+    return f"only {free >> 20} MB are free under {stack.home}; {remedy}" if free < LOW_DISK else ""
 
 
 async def _needed(part: Part, need: asyncio.Task[None]) -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from deploy.local import golang, programs, published
+from deploy.local import environment, golang, programs, published
 from deploy.local.part import PartError
 from deploy.local.programs import Program
 
@@ -259,3 +259,20 @@ def test_an_unreachable_source_of_modules_is_one_sentence_with_a_remedy() -> Non
     )
     assert "GOPROXY" in text
     assert text.endswith("run this again: it goes on from here")
+
+
+async def test_an_error_in_the_json_of_go_is_quoted_as_text(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    fake_go(tmp_path, monkeypatch, "0")
+    answer = r"""mod) printf %s '{"Error": "Get \"m\": dial tcp"}'; exit 1 ;;"""
+    (tmp_path / "bin" / "go").write_text(FAKE_GO.replace("esac", f"{answer}\nesac"))
+    with pytest.raises(PartError, match='downloading m failed: Get "m": dial tcp; connect this machine'):
+        await programs.module_folder(tmp_path, "operators", "m")
+
+
+def test_pip_does_not_take_over_from_an_interrupted_uv(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    uv = tmp_path / "uv"
+    uv.write_text("#!/bin/sh\nexit 130\n")
+    uv.chmod(0o755)
+    monkeypatch.setattr(environment, "_uv", lambda: str(uv))
+    with pytest.raises(InterruptedError, match="run this again"):
+        environment.install(tmp_path / "absent.lock")

@@ -143,6 +143,15 @@ async def test_a_process_that_dies_tells_its_last_words(parts: Parts) -> None:
     assert "b starts" not in events
 
 
+async def test_a_process_that_dies_on_a_full_disk_is_one_sentence(
+    parts: Parts, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    parts.are(Fake("a", code="raise SystemExit('a stack trace')"))
+    monkeypatch.setattr(stack, "LOW_DISK", 1 << 60)
+    with pytest.raises(PartError, match=r"^a: only \d+ MB are free under .*; free some space.* run this again$"):
+        await stack.up("t")
+
+
 async def test_a_process_that_never_answers_is_given_up(parts: Parts) -> None:
     silent = Fake("a", code="import time; print('thinking', flush=True); time.sleep(60)")
     silent.patience = 0.5
