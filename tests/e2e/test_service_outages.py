@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import AsyncExitStack
 from pathlib import Path
 
 import pytest
@@ -57,6 +58,7 @@ async def test_a_keystone_outage_heals_by_itself_in_both_blocks_and_never_onto_a
     heals, collides, leaves = whole(register, "heals"), whole(register, "collides"), whole(register, "leaves")
     distrusts = register("distrusts", catalog=catalog("public"))
     everyone = (heals, collides, leaves)
+    idle = AsyncExitStack()
     async with real_stack.without("keystone"):
         await asyncio.gather(*(each.place() for each in everyone))
         for each in everyone:
@@ -70,12 +72,14 @@ async def test_a_keystone_outage_heals_by_itself_in_both_blocks_and_never_onto_a
             await distrusts.place()
             await latched(distrusts, "Service", "service")
             assert "x509" in (await distrusts.reads("catalog", "CatalogFailed"))["message"]
+        await idle.enter_async_context(real_stack.without("worker"))  # or a retry could take the names first
     strangers: list[tuple[str, Object]] = []
     make = real_stack.keystone.create
-    for each in (collides, leaves):
-        strangers.append(("services", await make("services", name=each.name, type="registry")))
-        strangers.append(("projects", await make("projects", name=each.project, domain_id="default")))
-        strangers.append(("users", await make("users", name=each.name, domain_id="default")))
+    async with idle:
+        for each in (collides, leaves):
+            strangers.append(("services", await make("services", name=each.name, type="registry")))
+            strangers.append(("projects", await make("projects", name=each.project, domain_id="default")))
+            strangers.append(("users", await make("users", name=each.name, domain_id="default")))
     theirs = {row["id"] for _, row in strangers}
     try:
         await leaves.delete()

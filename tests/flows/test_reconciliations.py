@@ -250,6 +250,7 @@ async def test_an_unreadable_plane_is_told_in_ready_and_keeps_the_conditions(ser
         await flow.send_signal()
         await flow.settled()
         await flow.pass_time(seconds=30)
+        await flow.settled()  # on a busy machine the 30 s may end during a reconciliation
         assert world.condition("ProjectReady")["status"] == "True"
         assert world.condition("Ready")["status"] == "False"
         assert "reading ControlPlane: 403 Forbidden" in world.condition("Ready")["message"]

@@ -240,6 +240,7 @@ async def test_trouble_says_nothing_of_an_order_that_it_could_not_look_at(serve:
         await flow.send_signal()
         await until(lambda: "no right" in world.condition("Ready").get("message", ""))
         assert world.condition(reasons.ACCOUNT_READY)["observedGeneration"] == 1
+        await flow.settled()
         assert (await flow.describe()).verdicts, "they are known still"
         world.management.refuse.clear()
         await flow.resync()

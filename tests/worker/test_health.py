@@ -83,7 +83,9 @@ async def test_old_polls_prove_nothing(temporal_env: WorkflowEnvironment, monkey
 
 async def test_a_server_that_went_away(monkeypatch: pytest.MonkeyPatch) -> None:
     async with await WorkflowEnvironment.start_local(
-        dev_server_existing_path=temporal_program(), dev_server_log_level="error"
+        dev_server_existing_path=temporal_program(),
+        dev_server_log_level="error",
+        dev_server_startup_timeout=timedelta(seconds=60),
     ) as env:
         client = await connect(settings_for(env), identity="worker@left")
         worker = assembly.build(client, WorkerSettings(task_queue="left"), [Toy], [touch])
