@@ -14,6 +14,7 @@ import re
 import sys
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 from urllib.parse import urlencode
 
@@ -286,7 +287,7 @@ class Cluster:
         target = "/".join(part for part in (namespace, name or made, sub) if part)
         doing = f"{_VERBS[method]} {kind.kind} {target}".rstrip() + _at(self.name)
         attributes = {"k8s.cluster": self.name or "management", "k8s.kind": kind.kind, "k8s.object": target}
-        with _tracer.start_as_current_span(f"{method} {kind.plural}", attributes=attributes) as span:
+        with _span(f"{method} {kind.plural}", attributes) as span:
             self._refuse_while_silent(doing)
             limit = aiohttp.ClientTimeout(total=None, sock_connect=5)
             busy = ClusterError(doing, 0, "NoAnswer", "the cluster is slow, and other orders already wait for it")
@@ -368,6 +369,14 @@ class Cluster:
         }
         payload = None if body is None else _yaml(body) if content_type == _APPLY else json.dumps(body).encode()
         return await self._api.send(method, path + ("?" + urlencode(query) if query else ""), headers, payload, limit)
+
+
+def _span(name: str, attributes: Mapping[str, str]) -> AbstractContextManager[trace.Span]:
+    """A request's span. None is started within a span that is not recorded, as is the case without a collector."""
+    parent = trace.get_current_span()
+    if parent.get_span_context().is_valid and not parent.is_recording():
+        return nullcontext(parent)
+    return _tracer.start_as_current_span(name, attributes=attributes)
 
 
 def _yaml(body: Object | None) -> bytes:

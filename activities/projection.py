@@ -235,7 +235,7 @@ class Projection:
         return not presumed.keys() <= self._absent
 
     async def _drive(self, decide: Callable[[Seen], D]) -> D:
-        """A third of K-ORC's events change only finalizers. Those extend the wait, and are decided on at its end."""
+        """Half of K-ORC's events are interim states. Those extend the wait, and are decided on at its end."""
         until, rounds, alike, waited, deferred = 0.0, 0, 0, False, False
         done: tuple[Write, ...] = ()
         decision = decide(seen := self.seen)
@@ -250,7 +250,7 @@ class Projection:
                 until = self._lingering()
             elif decision.stays and await self._change(until):
                 until, waited = self._lingering(), True
-                if deferred := _same_but_finalizers(seen.children, self._children):
+                if deferred := _only_interim(seen.children, self._children):
                     continue
             elif not deferred:
                 if waited and not decision.stays:
@@ -533,14 +533,18 @@ class Projection:
         """Waits for an event of any observed kind. False on a timeout, or if `slots` does not allow the wait."""
         if until <= time.monotonic():
             return False
-        await self._optional(self._subscribe_to_all(), until)
+        places = [each for each in self._places if each.kind != "Secret" and each not in self._subscriptions]
+        secrets = [each for each in self._secrets if each not in self._subscriptions]
+        if places or secrets:
+            subscribing = (*map(self._subscribe_to_children, places), *starmap(self._subscribe_to_secret, secrets))
+            await self._optional(side_by_side(*subscribing), until)
         if not await slots.wait_for(self._controller, self._moved, until - time.monotonic()):
             return False
         while self._changed_secrets:
             await self._optional(self._get("Secret", *self._changed_secrets.pop()), self._lingering())
         return True
 
-    async def _optional(self, read: Awaitable[None], until: float) -> None:
+    async def _optional(self, read: Awaitable[object], until: float) -> None:
         """Awaits a read that only serves a wait. If it fails, a later reconciliation continues."""
         try:
             async with asyncio.timeout(until - time.monotonic()):
@@ -553,11 +557,6 @@ class Projection:
         """The backend that the step waits for. K-ORC counts once per plane, because each has its own Keystone."""
         planes = [namespace for _, kind, namespace in self._places if self._resources[kind].group == GROUP]
         return f"K-ORC in {min(planes)}" if planes else f"controllers of {self._ref.kind}"
-
-    async def _subscribe_to_all(self) -> None:
-        places = [each for each in self._places if each.kind != "Secret" and each not in self._subscriptions]
-        secrets = [each for each in self._secrets if each not in self._subscriptions]
-        await side_by_side(*map(self._subscribe_to_children, places), *starmap(self._subscribe_to_secret, secrets))
 
     async def _subscribe_to_children(self, place: _Place) -> None:
         if place not in self._since:
@@ -625,10 +624,13 @@ async def apply_onto(cluster: Cluster, kind: Kind, body: Object, uid: str | None
     return await cluster.apply(kind, body, force=uid is not None)
 
 
-def _same_but_finalizers(before: Mapping[str, KorcObject], now: Mapping[str, KorcObject]) -> bool:
+def _only_interim(before: Mapping[str, KorcObject], now: Mapping[str, KorcObject]) -> bool:
+    """True if only finalizers have changed, or an id that K-ORC writes just before a child's first conditions."""
+
     def rest(child: KorcObject) -> object:
         meta = {**vars(child.metadata), "finalizers": (), "managed_fields": (), "resource_version": ""}
-        return {**vars(child), "metadata": meta}
+        status = {**vars(child.status), "id": child.status.conditions and child.status.id}
+        return {**vars(child), "metadata": meta, "status": status}
 
     return before.keys() == now.keys() and all(
         child is before[name] or rest(child) == rest(before[name]) for name, child in now.items()

@@ -18,7 +18,7 @@ import asyncio
 import time
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager, nullcontext
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 
@@ -108,12 +108,16 @@ def writing(*, removal: bool = False) -> None:
 
 def _lookup(name: str) -> tuple[_Backend, Running]:
     current = _activity.get(None)
-    return (current[0][name], current[1]) if current and name else (_Backend(1), Running())
+    return (current[0][name], current[1]) if current else (_Backend(1), Running())
+
+
+def using(name: str, busy: Exception) -> AbstractAsyncContextManager[None]:
+    """Occupies a slot of the backend. Raises `busy` if it is slow and has none left. An empty name has no limit."""
+    return _occupying(name, busy) if name else nullcontext()
 
 
 @asynccontextmanager
-async def using(name: str, busy: Exception) -> AsyncIterator[None]:
-    """Occupies a slot of the backend. Raises `busy` if it is slow and has none left. An empty name has no limit."""
+async def _occupying(name: str, busy: Exception) -> AsyncIterator[None]:
     backend, user = _lookup(name)
     while not backend.has_room(user):
         if backend.slow:

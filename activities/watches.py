@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
 from contextvars import Context
+from math import inf
 from typing import Any, Protocol
 
 from activities.errors import ClusterError
@@ -106,15 +107,16 @@ class _Shared:
         self.place = place
         self.since = self.at = since
         self.listeners: dict[Callable[[Event], None], int] = {}
-        self._recent: deque[Event] = deque()
+        self._recent: deque[tuple[int, Event]] = deque()
         self._timeout: asyncio.Timeout | None = None
 
     def add(self, since: int, listener: Callable[[Event], None]) -> None:
         self.listeners[listener] = since
         if len(self.listeners) == 1:
             self._restart_timeout()
-        for event in self._recent:
-            _deliver(event, listener, since)
+        for version, event in self._recent:
+            if version > since:
+                _deliver(event, listener)
 
     def remove(self, listener: Callable[[Event], None]) -> None:
         self.listeners.pop(listener, None)
@@ -128,34 +130,34 @@ class _Shared:
             async with asyncio.timeout(None) as self._timeout:
                 self._restart_timeout()
                 async for event in events:
-                    self.at = max(self.at, _version(event))
+                    at = int(event["object"]["metadata"]["resourceVersion"])
+                    self.at = max(self.at, at)
                     if self.listeners:
                         self._restart_timeout()
                     if event["type"] != "BOOKMARK":
-                        self._publish(event)
+                        self._publish(at, event)
         finally:
             self._timeout = None
 
     def _restart_timeout(self) -> None:
+        """A timer that is right to within a fifth stays, because a new one costs as much as an event."""
         if self._timeout is not None and not self._timeout.expired():
             seconds = _SILENT_SECONDS if self.listeners else KEPT_SECONDS
-            self._timeout.reschedule(asyncio.get_running_loop().time() + seconds)
+            deadline = asyncio.get_running_loop().time() + seconds
+            if abs(deadline - (self._timeout.when() or -inf)) > seconds / 5:
+                self._timeout.reschedule(deadline)
 
-    def _publish(self, event: Event) -> None:
-        self._recent.append(event)
+    def _publish(self, version: int, event: Event) -> None:
+        self._recent.append((version, event))
         if len(self._recent) > _REMEMBERED:
-            self.since = max(self.since, _version(self._recent.popleft()))
+            self.since = max(self.since, self._recent.popleft()[0])
         for listener, since in list(self.listeners.items()):
-            _deliver(event, listener, since)
+            if version > since:
+                _deliver(event, listener)
 
 
-def _deliver(event: Event, listener: Callable[[Event], None], since: int) -> None:
-    if _version(event) > since:
-        try:
-            listener(event)
-        except Exception as error:
-            _log.warning("a watch event could not be handled: %s", error)
-
-
-def _version(event: Event) -> int:
-    return int(event["object"]["metadata"]["resourceVersion"])
+def _deliver(event: Event, listener: Callable[[Event], None]) -> None:
+    try:
+        listener(event)
+    except Exception as error:
+        _log.warning("a watch event could not be handled: %s", error)

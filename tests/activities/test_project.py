@@ -87,7 +87,7 @@ async def test_nothing_is_created_while_the_probe_is_pending(world: World) -> No
 
 
 @pytest.mark.parametrize("reported", [True, False])
-async def test_changes_of_finalizers_are_decided_on_at_the_end_of_a_wait(world: World, reported: bool) -> None:
+async def test_interim_states_are_decided_on_at_the_end_of_a_wait(world: World, reported: bool) -> None:
     await world.plane()
     ref, decided = await world.order(), list[KorcObject]()
     inputs, probe = await world.inputs(ref), world.probe_of(ref)
@@ -101,15 +101,16 @@ async def test_changes_of_finalizers_are_decided_on_at_the_end_of_a_wait(world: 
 
     async def react() -> None:
         await world.korc.notice(probe)
+        await world.korc.cluster.patch(KORC_PROJECT, world.plane_ns, probe, {"status": {"id": "1"}}, sub="status")
         if reported:
-            await world.korc.absent(probe)
+            await world.korc.available(probe)
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(projection, "LINGER_SECONDS", 6.0)
         async with (await world.projects._writing(inputs)).projection() as children:
             await asyncio.gather(children.drive(decide), react())
-    states = [(bool(each.metadata.finalizers), bool(each.status.conditions)) for each in decided]
-    assert states == [(False, False), (True, reported)]
+    states = [(bool(each.metadata.finalizers), each.status.id, bool(each.status.conditions)) for each in decided]
+    assert states == [(False, "", False), (True, "1", reported)]
 
 
 async def test_the_probe_and_the_project_are_what_the_contract_lists(world: World) -> None:

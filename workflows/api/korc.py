@@ -40,7 +40,7 @@ class KorcObject(Model):
 
     metadata: Meta
     spec: dict[str, Any] = Field(default_factory=dict)
-    status: KorcStatus = KorcStatus()
+    status: KorcStatus = Field(default_factory=KorcStatus)  # pydantic would copy an instance deeply
     data: dict[str, str] = Field(default_factory=dict)
     partial: bool = False
 

@@ -60,14 +60,19 @@ def labels(order: OrderRef) -> dict[str, str]:
     return {f"{stem}-name": order.name, f"{stem}-namespace": order.namespace}
 
 
-@lru_cache(maxsize=1024)
 def marks(order: OrderRef, uid: str) -> Marks:
     """The marks of the order's children.
 
     The consumer name has no prefix, and only the ExternalSecret of that name counts as a child. External Secrets copies
     its labels to the Secret and removes the Secret itself.
     """
-    also = (f"ExternalSecret/{order.name}-credentials",)
+    return _marks(order.namespace, order.name, uid)
+
+
+@lru_cache(maxsize=1024)  # by strings, because models are slow to compare
+def _marks(namespace: str, name: str, uid: str) -> Marks:
+    order = OrderRef(kind="KeystoneService", cluster="", namespace=namespace, name=name)
+    also = (f"ExternalSecret/{name}-credentials",)
     return Marks(labels=labels(order), prefix=prefix(order), also=also, owner=uid)
 
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
@@ -19,8 +18,7 @@ It is not in the spec, because a generation may only increase: a GitOps tool cou
 """
 
 
-@dataclass(frozen=True)
-class Manifests:
+class Manifests(NamedTuple):
     """Every child is named by the order's prefix and a suffix. `owners` are its owner references."""
 
     marks: Marks

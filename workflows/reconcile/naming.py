@@ -70,6 +70,7 @@ EXACT = "c5c3.io/claims-exactly"
 """Label of a service's claim that covers one spelling. Claims of earlier releases cover all spellings."""
 
 
+@lru_cache(maxsize=1024)
 def claim_name(plane: str, kind: str, scope: str, name: str, *, exact: bool = False) -> str:
     """The name of the Lease that claims one identity in Keystone.
 
