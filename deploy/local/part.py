@@ -7,6 +7,7 @@ A part owns one long-lived process (or none). Every method may run again after a
 from __future__ import annotations
 
 import os
+import shutil
 from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -81,6 +82,16 @@ class Part:
 
 class PartError(Exception):
     """A part failed. The message is one sentence with the remedy."""
+
+
+def full_disk(home: Path, needed: int) -> str:
+    """The message for a disk with fewer free bytes than needed, otherwise empty."""
+    if (free := shutil.disk_usage(home).free) >= needed:
+        return ""
+    return (
+        f"only {free >> 20} MB are free under {home}, and {needed >> 20} are needed;"
+        " free some space, or set C5C3_STACK_HOME to a folder with more, and run this again"
+    )
 
 
 def say(text: str) -> None:

@@ -24,7 +24,7 @@ from weakref import WeakKeyDictionary
 
 from deploy.local.files import alone
 from deploy.local.golang import SETTINGS, run_go
-from deploy.local.part import PartError, say
+from deploy.local.part import PartError, full_disk, say
 from deploy.local.published import Published, fetch
 
 MODULES = Path(__file__).parent / "programs"
@@ -228,10 +228,8 @@ async def _on_the_machine(program: Program) -> str | None:
 
 
 def _check_disk(home: Path, name: str) -> None:
-    free = shutil.disk_usage(home).free
-    if free < DISK_WANTED:
-        room = f"{free >> 20} MB free under {home}, {DISK_WANTED >> 20} are needed"
-        raise PartError(f"{name} cannot be built: {room}; free some, or set C5C3_STACK_HOME to a folder with more")
+    if cause := full_disk(home, DISK_WANTED):
+        raise PartError(f"{name} cannot be built: {cause}")
 
 
 async def _download(home: Path, name: str) -> None:

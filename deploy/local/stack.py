@@ -22,7 +22,7 @@ import psutil
 
 from deploy.local import ports, processes, programs
 from deploy.local.files import alone
-from deploy.local.part import Part, PartError, Stack, _saying
+from deploy.local.part import Part, PartError, Stack, _saying, full_disk
 from deploy.local.parts import registry
 
 DEFAULT = "demo"
@@ -296,19 +296,13 @@ async def _bring(stack: Stack, part: Part, needs: list[asyncio.Task[None]], prog
         raise
     except PartError as error:
         state = "failed"
-        say(cause := _full_disk(stack) or str(error))
+        # A server reports a full disk in its own words, or with a stack trace.
+        say(cause := full_disk(stack.home, LOW_DISK) or str(error))
         raise PartError(f"{part.name}: {cause}") from None
     except OSError as error:
         state = "failed"
         say(str(error))
         raise _no_room(part.name, error) from error
-
-
-def _full_disk(stack: Stack) -> str:
-    """Replaces a part's own error, because a server reports a full disk in its own words or with a stack trace."""
-    free = shutil.disk_usage(stack.home).free
-    remedy = "free some space, or set C5C3_STACK_HOME to a folder with more, and run this again"
-    return f"only {free >> 20} MB are free under {stack.home}; {remedy}" if free < LOW_DISK else ""
 
 
 async def _needed(part: Part, need: asyncio.Task[None]) -> None:

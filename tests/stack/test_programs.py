@@ -118,7 +118,7 @@ async def test_an_interrupted_build_leaves_nothing_that_could_be_taken_for_a_pro
 
 async def test_a_full_disk_is_one_sentence(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(programs, "DISK_WANTED", 1 << 60)
-    with pytest.raises(PartError, match="MB free under"):
+    with pytest.raises(PartError, match=r"etcd cannot be built: only .* MB are free under"):
         await programs.provide(tmp_path, "etcd")
 
 

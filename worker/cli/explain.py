@@ -250,7 +250,7 @@ def _shown_run(out: Console, run: Run) -> None:
     elif not run.pending and run.status == "Running":
         out.print("idle until a dependency changes or a date is due")
     for one in run.passes:
-        _section(out, f"Reconciliation {age(one.at)} ago, because of {', '.join(one.causes) or 'polling'}")
+        _section(out, f"Reconciliation {age(one.at)} ago, triggered by: {', '.join(one.causes) or 'polling'}")
         table = show.grid("", "", "", last="", fold=True)
         for step in one.steps:
             tries = f"{step.attempts} tries" if step.attempts > 1 else ""
@@ -263,7 +263,7 @@ def _shown_run(out: Console, run: Run) -> None:
 
 def _result(step: Step) -> str:
     if step.name == "settle":
-        return f"{step.summary} ({step.outcome})" if step.outcome else step.summary
+        return f"{step.summary} ({step.outcome})" if step.outcome else ""  # the run's first lines show a current wait
     return step.outcome
 
 
