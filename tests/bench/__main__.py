@@ -155,13 +155,15 @@ class Bench:
         return {**found, "which": verbs}
 
 
-async def measure(kind: str, instance: str, runs: int, batches: list[int], rounds: int) -> dict[str, Any]:
+async def measure(
+    kind: str, instance: str, runs: int, batches: list[int], rounds: int, *, plain: bool
+) -> dict[str, Any]:
     with shown():
         here = await stack.up(instance, [*PARTS, *(["stores", "standin-roleassignment"] if kind == "service" else [])])
     load = os.getloadavg()
-    async with DESKS[kind](here) as desk:
+    async with DESKS[kind](here, plain=plain) as desk:
         bench = Bench(here, desk, await history.connect(here))
-        found: dict[str, Any] = {"kind": kind, "machine": _machine(), "load_before": load}
+        found: dict[str, Any] = {"kind": kind, "plain": plain, "machine": _machine(), "load_before": load}
         found["one"] = await bench.compare(1, runs, WARM_UP)
         found["cost"] = await bench.cost(min(5, runs))
         found["batches"] = [await bench.compare(count, rounds, 0) for count in batches]
@@ -234,6 +236,7 @@ def main() -> int:
     parser.add_argument("--runs", type=int, default=20, help="rounds of one order at a time (20)")
     parser.add_argument("--batch", type=_counts, default=[10, 200], help="sizes of batches, as in 10,200")
     parser.add_argument("--rounds", type=int, default=3, help="rounds of each batch (3)")
+    parser.add_argument("--plain", action="store_true", help="by hand, name users and services at their creation")
     parser.add_argument("--requests", action="store_true", help="also print the requests by verb and kind")
     parser.add_argument("--instance", default="bench", metavar="NAME")
     parser.add_argument("--save", action="store_true", help=f"write the numbers to {RESULTS.name}/KIND.json")
@@ -242,7 +245,7 @@ def main() -> int:
     if min(args.runs, args.rounds) < 1:
         parser.error("--runs and --rounds must be at least 1")
     try:
-        found = asyncio.run(measure(args.kind, args.instance, args.runs, args.batch, args.rounds))
+        found = asyncio.run(measure(args.kind, args.instance, args.runs, args.batch, args.rounds, plain=args.plain))
     except (PartError, Unexpected) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1

@@ -107,7 +107,10 @@ class Snapshot:
 
 
 class Desk:
-    """The desk for projects. Use it with `async with`."""
+    """The desk for projects. Use it with `async with`.
+
+    plain  the manual method creates users and services with their names, so K-ORC could adopt foreign ones
+    """
 
     kind = KEYSTONE_PROJECT
     segment = "keystoneproject"
@@ -116,8 +119,9 @@ class Desk:
     beside: tuple[Kind, ...] = ()
     """The kinds of the children beside the order."""
 
-    def __init__(self, stack: Stack) -> None:
+    def __init__(self, stack: Stack, *, plain: bool = False) -> None:
         self._stack = stack
+        self._plain = plain
         self._writing = asyncio.Semaphore(_HANDS)
 
     async def __aenter__(self) -> Self:
@@ -194,7 +198,7 @@ class Desk:
         meta = seen["metadata"]
         async with self._writing:
             await self.cluster.delete(KINDS[probe["kind"]], meta["namespace"], meta["name"], meta["uid"])
-        first = resource.declared(child, None, "by-hand", adopt=False)
+        first = resource.declared(child, None, "by-hand", adopt=self._plain)
         made = await self.wrote(first, labels, sights, available)
         if "name" in first["spec"]["resource"]:
             return made
