@@ -37,16 +37,12 @@ def configure(settings: type[S], argv: Sequence[str] | None, prog: str, purpose:
 
 @contextmanager
 def importing() -> Iterator[None]:
-    """Suspends garbage collection, and exempts the imported objects from it, because they are permanent.
-
-    Collections are rare afterwards. At the default threshold they take 4 % of the worker's time.
-    """
+    """Suspends garbage collection, and exempts the imported objects from it, because they are permanent."""
     gc.disable()
     try:
         yield
     finally:
         gc.freeze()
-        gc.set_threshold(10_000)
         gc.enable()
 
 
