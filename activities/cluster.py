@@ -372,7 +372,7 @@ class Cluster:
 
 
 def _span(name: str, attributes: Mapping[str, str]) -> AbstractContextManager[trace.Span]:
-    """A request's span. None is started within a span that is not recorded, as is the case without a collector."""
+    """Starts a request's span, unless the current span is not recorded because no collector is configured."""
     parent = trace.get_current_span()
     if parent.get_span_context().is_valid and not parent.is_recording():
         return nullcontext(parent)

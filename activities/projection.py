@@ -235,7 +235,7 @@ class Projection:
         return not presumed.keys() <= self._absent
 
     async def _drive(self, decide: Callable[[Seen], D]) -> D:
-        """Half of K-ORC's events are interim states. Those extend the wait, and are decided on at its end."""
+        """Interim events extend the wait. They are decided on with the next other event, or at the end of the wait."""
         until, rounds, alike, waited, deferred = 0.0, 0, 0, False, False
         done: tuple[Write, ...] = ()
         decision = decide(seen := self.seen)

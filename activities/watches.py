@@ -140,7 +140,7 @@ class _Shared:
             self._timeout = None
 
     def _restart_timeout(self) -> None:
-        """A timer that is right to within a fifth stays, because a new one costs as much as an event."""
+        """Moves the deadline only if it is off by more than a fifth, because a new timer for each event is costly."""
         if self._timeout is not None and not self._timeout.expired():
             seconds = _SILENT_SECONDS if self.listeners else KEPT_SECONDS
             deadline = asyncio.get_running_loop().time() + seconds
