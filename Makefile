@@ -5,16 +5,22 @@ RUN = .venv/bin/python
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test check docs prove bench scale up down status logs clean
+.PHONY: demo test test-all test-rest check docs prove bench scale up down status logs clean
 
 demo: .venv/ready                 ## the stack, the product, sample orders; ARGS=--once takes it all back and exits
 	$(RUN) -m deploy.local.demo --instance $(INSTANCE) $(ARGS)
 
-test: .venv/ready                 ## everything but the long runs; ARGS go to pytest
-	$(RUN) -m tests.all $(ARGS)
+test: .venv/ready                 ## checks, tests without a cluster, admission, life cycles; or pytest with ARGS
+	$(if $(ARGS),$(RUN) -m pytest -m "not prove" $(ARGS),$(RUN) -m tests.run quick)
+
+test-all: .venv/ready             ## `make test`, then `make test-rest`
+	$(RUN) -m tests.run all
+
+test-rest: .venv/ready            ## after `make test`: the other tests on API servers and on the stack, and outages
+	$(RUN) -m tests.run rest
 
 check: .venv/ready                ## seconds, no stack: lint, types, import contracts, pure tests
-	$(RUN) -m tests.check
+	$(RUN) -m tests.run check
 
 docs: .venv/ready                 ## the documentation as a site in build/docs; a warning is an error
 	$(RUN) -m sphinx -W --keep-going -q -b html docs build/docs

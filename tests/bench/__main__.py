@@ -29,12 +29,12 @@ from deploy.local import stack
 from deploy.local.part import PartError, Stack
 from deploy.local.parts.operator import SYSTEM
 from deploy.local.show import shown
-from tests import audit
 from tests.bench import history
 from tests.bench.desk import PATIENCE, USER, Desk, Unexpected
 from tests.bench.services import ServiceDesk
 from tests.bench.table import Row, printed
 from tests.bench.usage import Usage
+from tests.support import audit
 
 DESKS: dict[str, type[Desk]] = {"project": Desk, "service": ServiceDesk}
 PARTS = ("planes", "controllers-management", "controllers-target", "worker", "watcher")

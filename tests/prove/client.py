@@ -18,9 +18,9 @@ from deploy.local.api import ApiError
 from deploy.local.keystone_api import KeystoneError
 from deploy.local.part import PartError
 from deploy.local.parts import openbao, planes
-from tests.e2e.databases import Database, Estate
-from tests.e2e.services import Service
-from tests.e2e.stage import CP, Stage, unique, until
+from tests.support.stack.databases import Database, Estate
+from tests.support.stack.services import Service
+from tests.support.stack.stage import CP, Stage, unique, until
 
 PAUSE = 0.2
 

@@ -20,14 +20,14 @@ from temporalio.client import Client
 from deploy.local import kube, processes, stack
 from deploy.local.part import Stack
 from deploy.local.parts import planes, product, temporal
-from tests.e2e.fixtures import instance
-from tests.e2e.services import Service, account, catalog
-from tests.e2e.stage import until
 from tests.prove.conftest import ORDERS
 from tests.scale.clones import Original
 from tests.scale.measure import peak_mebibytes
+from tests.support.stack.fixtures import instance
+from tests.support.stack.services import Service, account, catalog
+from tests.support.stack.stage import until
 
-pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(2400)]
+pytestmark = pytest.mark.timeout(2400)
 
 SERVICES = 25 * ORDERS
 FASTER = {"C5C3_COLD_RINGS_PER_SECOND": "1000", "C5C3_RINGS_PER_SECOND": "1000"}

@@ -3,7 +3,7 @@
 C5C3_PROVE_DATABASES  how many at once (100); a rehearsal takes 10
 C5C3_PROVE_SEALED     how long OpenBao is sealed, in each half (20 s)
 
-On the instance of the end-to-end tests (C5C3_E2E_INSTANCE), for it has the stores and the stand-in.
+On the instance of the end-to-end tests (C5C3_TEST_INSTANCE), for it has the stores and the stand-in.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ import pytest
 
 from deploy.local import kube
 from deploy.local.parts import mariadb
-from tests.audit import OPERATOR, Audit
-from tests.e2e.databases import (
+from tests.support.audit import OPERATOR, Audit
+from tests.support.stack.databases import (
     DATABASES,
     EXTERNALS,
     GENERATORS,
@@ -30,14 +30,14 @@ from tests.e2e.databases import (
     estate,
     sealed,
 )
-from tests.e2e.stage import Object, Stage, condition, unique, until
+from tests.support.stack.stage import Object, Stage, condition, unique, until
 
 COUNT = int(os.environ.get("C5C3_PROVE_DATABASES", "100"))
 SEALED = float(os.environ.get("C5C3_PROVE_SEALED", "20"))
 PATIENCE = 900.0
 HANDS = 8
 
-pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(2 * PATIENCE)]
+pytestmark = pytest.mark.timeout(2 * PATIENCE)
 
 
 class Batch:

@@ -14,7 +14,7 @@ from tests.bench.desk import LABEL, NAMESPACE, PATIENCE, Desk, eventually, ready
 from tests.prove.conftest import ORDERS
 from workflows.api.kinds import KEYSTONE_PROJECT
 
-pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(PATIENCE)]
+pytestmark = pytest.mark.timeout(PATIENCE)
 
 SOME = max(4, ORDERS // 10)
 

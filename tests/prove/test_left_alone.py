@@ -15,12 +15,12 @@ from temporalio.client import Client
 from deploy.local import kube
 from deploy.local.part import Stack
 from deploy.local.parts.planes import set_conditions
-from tests import audit
 from tests.bench import history
 from tests.bench.desk import NAMESPACE, Desk, ready, reference
 from tests.prove.conftest import SECONDS
+from tests.support import audit
 
-pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(SECONDS + 300)]
+pytestmark = pytest.mark.timeout(SECONDS + 300)
 
 FOREIGN = ("openstack-ext", "cp-ext")
 FOREIGN_NAMESPACE = "team-ext"

@@ -12,12 +12,12 @@ import pytest_asyncio
 
 from deploy.local import kube
 from deploy.local.parts import openbao, stores
-from tests.e2e.databases import Database
-from tests.e2e.services import Service, account
-from tests.e2e.stage import Stage, until
 from tests.prove.client import logging_in, new_database, refreshed, replica_down, rotated
+from tests.support.stack.databases import Database
+from tests.support.stack.services import Service, account
+from tests.support.stack.stage import Stage, until
 
-pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 OUTAGE = 10
 LIFETIME = 40

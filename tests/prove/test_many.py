@@ -12,14 +12,14 @@ import pytest
 from deploy.local import stack
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
-from tests import audit
 from tests.bench import history
 from tests.bench.desk import LABEL, NAMESPACE, PATIENCE, Desk, Snapshot, eventually, ready, reference
 from tests.bench.usage import Usage
 from tests.prove.conftest import ORDERS
+from tests.support import audit
 from workflows.api.kinds import KEYSTONE_PROJECT
 
-pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(2 * PATIENCE + 300)]
+pytestmark = pytest.mark.timeout(2 * PATIENCE + 300)
 
 KILLS = ((0.05, "worker"), (0.30, "watcher"), (0.50, "worker"))
 """Who is killed once so much of the batch is Ready."""

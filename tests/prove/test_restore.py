@@ -9,12 +9,12 @@ import pytest
 
 from deploy.local import kube
 from deploy.local.api import Api
-from tests.e2e.databases import DATABASES, GENERATORS
-from tests.e2e.services import RESOURCES, Service, account, catalog
-from tests.e2e.stage import CP, Object, Order, Stage, until
 from tests.prove.client import new_database, refreshed, rotated
+from tests.support.stack.databases import DATABASES, GENERATORS
+from tests.support.stack.services import RESOURCES, Service, account, catalog
+from tests.support.stack.stage import CP, Object, Order, Stage, until
 
-pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 RESTORED = ("name", "namespace", "labels", "annotations", "finalizers")
 """The metadata that Velero restores (pkg/restore/restore.go). It restores Secrets first, and status on request."""

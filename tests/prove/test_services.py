@@ -3,7 +3,7 @@
 C5C3_PROVE_SERVICES  how many registrations at once (100); a rehearsal takes 10
 C5C3_PROVE_OUTAGE    how long each outage lasts (120 s)
 
-On the instance of the end-to-end tests (C5C3_E2E_INSTANCE), for it has the stores and the stand-in.
+On the instance of the end-to-end tests (C5C3_TEST_INSTANCE), for it has the stores and the stand-in.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ import pytest
 from deploy.local import kube
 from deploy.local.parts import openbao
 from deploy.openbao.layout import tenant_store
-from tests.audit import OPERATOR, Audit
-from tests.e2e.databases import sealed
-from tests.e2e.services import ORDERS, RESOURCES, Service, account, catalog
-from tests.e2e.stage import CP, PLANES, Object, Plane, Stage, condition, unique, until
+from tests.support.audit import OPERATOR, Audit
+from tests.support.stack.databases import sealed
+from tests.support.stack.services import ORDERS, RESOURCES, Service, account, catalog
+from tests.support.stack.stage import CP, PLANES, Object, Plane, Stage, condition, unique, until
 
 SERVICES = int(os.environ.get("C5C3_PROVE_SERVICES", "100"))
 OUTAGE = float(os.environ.get("C5C3_PROVE_OUTAGE", "120"))
@@ -33,7 +33,7 @@ NAMED = 60.0
 """Seconds after which every order that waits has to name what it waits for."""
 HANDS = 8
 
-pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(2 * PATIENCE + OUTAGE)]
+pytestmark = pytest.mark.timeout(2 * PATIENCE + OUTAGE)
 
 
 class Batch:

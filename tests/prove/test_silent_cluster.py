@@ -12,10 +12,10 @@ import psutil
 import pytest
 
 from deploy.local import kube, processes
-from tests.e2e.stage import Order, Stage, until
 from tests.prove.conftest import ORDERS
+from tests.support.stack.stage import Order, Stage, until
 
-pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(1800)]
+pytestmark = pytest.mark.timeout(1800)
 
 
 async def test_new_orders_are_served_beside_a_silent_cluster(real_stack: Stage, place: Callable[..., Order]) -> None:

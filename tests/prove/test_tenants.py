@@ -11,15 +11,15 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from deploy.local import kube
-from tests import audit
 from tests.bench import history
-from tests.e2e.services import Service, account
-from tests.e2e.stage import Object, Stage, condition, unique, until
-from tests.e2e.tenants import Tenant, Tenants
 from tests.prove.client import Logins
 from tests.prove.conftest import ORDERS, SECONDS
+from tests.support import audit
+from tests.support.stack.services import Service, account
+from tests.support.stack.stage import Object, Stage, condition, unique, until
+from tests.support.stack.tenants import Tenant, Tenants
 
-pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(3600)]
+pytestmark = pytest.mark.timeout(3600)
 
 KUBELET_DELAY = 60
 SCHEDULE = {"interval": "3m", "gracePeriod": "2m"}

@@ -21,13 +21,13 @@ import pytest_asyncio
 from deploy.local import kube, processes
 from deploy.local.parts import keystone, openbao, operator, product
 from deploy.local.parts.crds import load
-from tests.audit import OPERATOR, WRITES, Audit
-from tests.e2e.databases import Database, Estate, estate
-from tests.e2e.services import Service, account, catalog
-from tests.e2e.stage import CP, LEASES, Order, Placed, Plane, Stage, condition, unique, until
 from tests.prove.client import logging_in, refreshed, replica_down, rotated
+from tests.support.audit import OPERATOR, WRITES, Audit
+from tests.support.stack.databases import Database, Estate, estate
+from tests.support.stack.services import Service, account, catalog
+from tests.support.stack.stage import CP, LEASES, Order, Placed, Plane, Stage, condition, unique, until
 
-pytestmark = [pytest.mark.prove, pytest.mark.real, pytest.mark.timeout(1800)]
+pytestmark = pytest.mark.timeout(1800)
 
 RELEASE = "f554969"
 CHECKOUT = product.REPOSITORY

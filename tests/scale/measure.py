@@ -16,10 +16,10 @@ import psutil
 from activities.cluster import Object
 from deploy.local import kube, processes, stack
 from deploy.local.part import Stack
-from tests.audit import writes
-from tests.e2e.stage import until
 from tests.scale.report import Figure
 from tests.scale.site import FIRST, LONE, PATIENCE, PLANES, SECOND, Site, specs
+from tests.support.audit import writes
+from tests.support.stack.stage import until
 from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_SERVICE, KORC_ENDPOINT, MARIADB_DATABASE, SECRET, Kind
 from workflows.keystoneservice.manifests import prefix
 from workflows.reconcile.order import OrderRef

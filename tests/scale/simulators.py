@@ -20,10 +20,10 @@ from activities.cluster import Cluster, Object
 from activities.errors import ClusterError
 from deploy.local import kube
 from deploy.local.parts.planes import secret
-from tests.e2e.stage import condition
-from tests.external_secrets_by_hand import ExternalSecretsByHand, version
-from tests.korc_by_hand import NO_CONNECTION, KorcByHand
-from tests.ordered import ready_on
+from tests.support.databases import ready_on
+from tests.support.fakes.external_secrets import ExternalSecretsByHand, version
+from tests.support.fakes.korc_by_hand import NO_CONNECTION, KorcByHand
+from tests.support.stack.stage import condition
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, KINDS, PUSH_SECRET, SECRET, VAULT_DYNAMIC_SECRET, Kind
 from workflows.api.korc import GROUP
 

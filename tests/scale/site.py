@@ -26,10 +26,10 @@ from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao, planes, product, temporal
 from deploy.openbao.bootstrap import Bootstrap
 from deploy.openbao.layout import Tenant, tenant_store
-from tests.audit import OPERATOR, Audit, Request
-from tests.ordered import ready_on
 from tests.scale.clones import Original, ref_of
 from tests.scale.simulators import Simulators
+from tests.support.audit import OPERATOR, Audit, Request
+from tests.support.databases import ready_on
 from workflows.api.kinds import CONTROL_PLANE, KINDS, MARIADB, SECRET_STORE, Kind
 from workflows.mariadbdatabase import manifests, schema
 from workflows.reconcile.order import OrderRef

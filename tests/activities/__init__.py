@@ -1,1 +1,0 @@
-"""Tests of the activities, against real services where possible."""

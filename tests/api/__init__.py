@@ -1,0 +1,1 @@
+"""Tests on real API servers. The other controllers are fakes."""

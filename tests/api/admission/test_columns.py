@@ -1,0 +1,173 @@
+"""What `kubectl get` shows of each kind: the API server's own Table, against the columns of the reference."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from unittest.mock import ANY
+
+import pytest
+
+from tests.api.admission.api import TABLE, Api, Object, plural_path
+from tests.api.admission.conftest import DEPLOY, definitions
+
+CONDITION = {"status": "True", "reason": "AllReady", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}
+READY = {"type": "Ready", **CONDITION}
+PLANE = {"name": "cp", "namespace": "openstack"}
+REFS = {"controlPlaneRef": PLANE, "userRef": {"name": "reader"}, "projectRef": {"name": "reporting"}}
+
+# kind: columns after Name, a spec, a status with everything in it, and the row that is then shown (all but Age).
+EXPECTED: dict[str, tuple[list[tuple[str, str]], Object, Object, list[object]]] = {
+    "KeystoneProject": (
+        [("Ready", "string"), ("ControlPlane", "string"), ("Project", "string"), ("Age", "date")],
+        {"controlPlaneRef": PLANE},
+        {"conditions": [READY], "projectName": "Reporting"},
+        ["True", "cp", "Reporting"],
+    ),
+    "KeystoneService": (
+        [("Ready", "string"), ("ControlPlane", "string"), ("Type", "string"), ("Age", "date")],
+        {"controlPlaneRef": PLANE, "catalog": {"serviceType": "image"}},
+        {"conditions": [READY], "catalog": {"serviceID": "a"}},
+        ["True", "cp", "image"],
+    ),
+    "MariaDBDatabase": (
+        [
+            ("Ready", "string"),
+            ("ControlPlane", "string"),
+            ("Database", "string"),
+            ("Refreshed", "date"),
+            ("Age", "date"),
+        ],
+        {"controlPlaneRef": PLANE},
+        {"conditions": [READY], "databaseName": "reports", "credentialsRefreshedAt": "2026-02-01T00:00:00Z"},
+        ["True", "cp", "reports", ANY],  # how long ago
+    ),
+    "KeystoneUser": (
+        [
+            ("Ready", "string"),
+            ("ControlPlane", "string"),
+            ("Generation", "integer"),
+            ("NextRotation", "string"),
+            ("Age", "date"),
+        ],
+        {"controlPlaneRef": PLANE},
+        {"conditions": [READY], "passwordGeneration": 3, "nextPasswordRotation": "2026-02-01T00:00:00Z"},
+        ["True", "cp", 3, "2026-02-01T00:00:00Z"],
+    ),
+    "KeystoneRoleAssignment": (
+        [
+            ("Ready", "string"),
+            ("ControlPlane", "string"),
+            ("User", "string"),
+            ("Project", "string"),
+            ("Role", "string"),
+            ("Age", "date"),
+        ],
+        {**REFS, "role": "member"},
+        {"conditions": [READY]},
+        ["True", "cp", "reader", "reporting", "member"],
+    ),
+    "KeystoneApplicationCredential": (
+        [
+            ("Ready", "string"),
+            ("ControlPlane", "string"),
+            ("User", "string"),
+            ("Project", "string"),
+            ("Generation", "integer"),
+            ("NextRotation", "string"),
+            ("Age", "date"),
+        ],
+        REFS,
+        {"conditions": [READY], "credentialGeneration": 3, "nextRotation": "2026-02-01T00:00:00Z"},
+        ["True", "cp", "reader", "reporting", 3, "2026-02-01T00:00:00Z"],
+    ),
+    "ControlPlane": (
+        [("Ready", "string"), ("Release", "string"), ("Age", "date")],
+        {"openStackRelease": "2025.2", "infrastructure": {}},
+        {"conditions": [READY]},
+        ["True", "2025.2"],
+    ),
+}
+SHORT_NAMES = {
+    "KeystoneService": "kssvc",
+    "KeystoneProject": "ksproj",
+    "KeystoneUser": "ksuser",
+    "KeystoneRoleAssignment": "ksrole",
+    "KeystoneApplicationCredential": "ksappcred",
+    "MariaDBDatabase": "mdbdb",
+}
+OURS = [d for d in definitions() if d["spec"]["group"] == "c5c3.io"]
+
+
+def test_every_kind_of_ours_has_expected_columns() -> None:
+    assert {d["spec"]["names"]["kind"] for d in OURS} == set(EXPECTED)
+    assert len(OURS) + 1 == len(list(DEPLOY.glob("crds/**/*.yaml"))), "one file holds a policy instead"
+
+
+@contextmanager
+def stored(api: Api, namespace: str, kind: str) -> Iterator[str]:
+    """Stores an object called `shown` and yields the path of its collection."""
+    path = plural_path("c5c3.io/v1alpha1", f"{kind.lower()}s", namespace)
+    order = {"apiVersion": "c5c3.io/v1alpha1", "kind": kind, "metadata": {"name": "shown"}, "spec": EXPECTED[kind][1]}
+    made = api.request("POST", path, order)
+    assert made.ok, made.message
+    try:
+        yield path
+    finally:
+        api.request("DELETE", f"{path}/shown")
+
+
+def cells(api: Api, path: str, status: Object) -> Object:
+    """The row of `kubectl get -o wide` for this status, by column."""
+    patched = api.request("PATCH", f"{path}/shown/status", {"status": status}, content="application/merge-patch+json")
+    assert patched.ok, patched.message
+    table = api.request("GET", f"{path}/shown", accept=TABLE).body
+    return {c["name"]: cell for c, cell in zip(table["columnDefinitions"], table["rows"][0]["cells"], strict=True)}
+
+
+@pytest.mark.row("P12", "U30", "R23", "AC29")
+@pytest.mark.parametrize("kind", EXPECTED)
+def test_columns(api: Api, namespace: str, kind: str) -> None:
+    columns, _, status, row = EXPECTED[kind]
+    with stored(api, namespace, kind) as path:
+        table = api.request("GET", f"{path}/shown", accept=TABLE).body
+        shown = [(c["name"], c["type"]) for c in table["columnDefinitions"] if c["priority"] == 0]
+        assert shown == [("Name", "string"), *columns]
+        # A fresh order has no conditions: its columns are empty, not an error.
+        assert table["rows"][0]["cells"][:2] == ["shown", None]
+
+        found = cells(api, path, status)
+        assert found.pop("Age").endswith("s"), "Age is an age"
+        assert found.pop("Reason", None) is None
+        assert list(found.values()) == ["shown", *row]
+
+
+@pytest.mark.parametrize("kind", SHORT_NAMES)
+def test_the_wide_table_shows_why_an_order_is_not_ready(api: Api, namespace: str, kind: str) -> None:
+    def false(type_: str, reason: str) -> Object:
+        return {**CONDITION, "type": type_, "status": "False", "reason": reason}
+
+    done = {**CONDITION, "type": "FirstReady"}
+    with stored(api, namespace, kind) as path:
+        refused = [done, false("DeliveryReady", "DeliveryRefused"), false("Ready", "NotAllReady")]
+        assert cells(api, path, {"conditions": refused})["Reason"] == "DeliveryRefused"
+        assert cells(api, path, {"conditions": [done, false("Ready", "Paused")]})["Reason"] == "Paused"
+
+
+@pytest.mark.parametrize("kind", SHORT_NAMES)
+def test_a_fresh_order_is_not_healthy_to_kstatus(api: Api, namespace: str, kind: str) -> None:
+    with stored(api, namespace, kind) as path:
+        assert api.request("GET", f"{path}/shown").body["status"] == {"observedGeneration": -1}
+
+
+def test_short_names(api: Api) -> None:
+    served = api.request("GET", "/apis/c5c3.io/v1alpha1").body["resources"]
+    assert {each["kind"]: name for each in served for name in each.get("shortNames", ())} == SHORT_NAMES
+
+
+@pytest.mark.parametrize("kind", ["KeystoneRoleAssignment", "KeystoneApplicationCredential"])
+def test_orders_are_selected_by_their_references(api: Api, namespace: str, kind: str) -> None:
+    with stored(api, namespace, kind) as path:
+        for user, project, count in (("reader", "reporting", 1), ("other", "reporting", 0), ("reader", "other", 0)):
+            found = api.request("GET", path, fieldSelector=f"spec.userRef.name={user},spec.projectRef.name={project}")
+            assert len(found.body["items"]) == count

@@ -1,0 +1,159 @@
+"""The manifests in deploy/ on a real API server: they grant exactly these rights, and samples are admitted."""
+
+from __future__ import annotations
+
+import pytest
+import yaml
+
+from deploy.local.parts import planes
+from deploy.local.parts.crds import load
+from tests.api.admission.api import Api, Object, plural_path
+from tests.api.admission.conftest import DEPLOY
+from tests.support.pages import blocks, pages
+
+VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
+SAMPLES = sorted(f"samples/{file.name}" for file in DEPLOY.glob("samples/*.yaml"))
+OPERATOR = "system:serviceaccount:c5c3-system:c5c3-operator"
+GROUPS = ["system:serviceaccounts", "system:serviceaccounts:c5c3-system", "system:authenticated"]
+ANY = "team-a"
+KEPT = {"get", "list", "watch", "create", "patch", "delete"}
+"""The verbs for an object that the product applies, watches and deletes."""
+KORC = ("projects", "services", "endpoints", "users", "domains", "roles", "roleassignments", "applicationcredentials")
+ORDERS = (
+    "keystoneprojects",
+    "keystoneusers",
+    "keystoneroleassignments",
+    "keystoneapplicationcredentials",
+    "mariadbdatabases",
+)
+SERVICES = "keystoneservices"
+SERVED = {"": {"get", "list", "watch", "update"}, "status": {"patch"}, "finalizers": {"update"}}
+"""The verbs for an order, by subresource."""
+
+# (group, resource, subresource, namespace): the verbs that are allowed there. Everything else must be refused.
+MANAGEMENT: dict[tuple[str, str, str, str], set[str]] = {
+    **{("c5c3.io", plural, sub, ANY): verbs for plural in (*ORDERS, SERVICES) for sub, verbs in SERVED.items()},
+    ("c5c3.io", "controlplanes", "", ANY): {"get", "list", "watch"},
+    ("c5c3.io", "controlplanes", "status", ANY): set(),
+    **{("openstack.k-orc.cloud", plural, "", ANY): KEPT for plural in KORC},
+    **{("openstack.k-orc.cloud", plural, "status", ANY): {"patch"} for plural in KORC},
+    ("openstack.k-orc.cloud", "groups", "", ANY): set(),
+    ("external-secrets.io", "externalsecrets", "", ANY): KEPT,
+    ("external-secrets.io", "externalsecrets", "status", ANY): set(),
+    ("external-secrets.io", "pushsecrets", "", ANY): KEPT,
+    ("external-secrets.io", "secretstores", "", ANY): {"get", "list", "watch"},
+    ("external-secrets.io", "clustersecretstores", "", ""): {"get", "list", "watch"},
+    ("k8s.mariadb.com", "databases", "", ANY): KEPT - {"get"},
+    ("k8s.mariadb.com", "mariadbs", "", ANY): {"get", "list"},
+    ("cert-manager.io", "certificates", "", ANY): {"get", "list", "create", "patch"},
+    ("cert-manager.io", "clusterissuers", "", ""): set(),
+    ("generators.external-secrets.io", "vaultdynamicsecrets", "", ANY): KEPT,
+    ("", "serviceaccounts", "", ANY): {"get", "create", "patch"},
+    ("coordination.k8s.io", "leases", "", ANY): {"get", "create", "deletecollection", "patch"},
+    ("coordination.k8s.io", "leases", "", "c5c3-system"): {"get", "create", "update", "deletecollection", "patch"},
+    ("", "secrets", "", ANY): KEPT,
+    ("", "events", "", ANY): set(),
+    ("", "namespaces", "", ""): {"get"},
+    ("", "serviceaccounts", "token", "c5c3-system"): set(),
+    ("apiextensions.k8s.io", "customresourcedefinitions", "", ""): set(),
+    ("rbac.authorization.k8s.io", "clusterroles", "", ""): set(),
+}
+
+
+# The target cluster holds orders, their delivered Secrets, and databases if Keystone is placed there.
+TARGET: dict[tuple[str, str, str, str], set[str]] = {
+    **{("c5c3.io", plural, sub, ANY): verbs for plural in ORDERS for sub, verbs in SERVED.items()},
+    ("c5c3.io", "keystoneservices", "", ANY): set(),
+    ("c5c3.io", "controlplanes", "", ANY): set(),
+    ("openstack.k-orc.cloud", "projects", "", ANY): set(),
+    ("coordination.k8s.io", "leases", "", ANY): set(),
+    ("coordination.k8s.io", "leases", "", "c5c3-system"): set(),
+    ("", "secrets", "", ANY): KEPT,
+    ("", "serviceaccounts", "", ANY): set(),
+    ("", "namespaces", "", ""): {"get"},
+    ("k8s.mariadb.com", "databases", "", ANY): KEPT - {"get"},
+    ("k8s.mariadb.com", "mariadbs", "", ANY): {"get"},
+    ("cert-manager.io", "certificates", "", ANY): set(),
+    ("generators.external-secrets.io", "vaultdynamicsecrets", "", ANY): set(),
+}
+Where = tuple[str, str, str, str]
+EACH = [
+    pytest.param(cluster, where, id="-".join([cluster, *(p for p in where if p)]))
+    for cluster, table in (("management", MANAGEMENT), ("target", TARGET))
+    for where in table
+]
+
+
+def documents(name: str) -> list[Object]:
+    return load(DEPLOY / name)
+
+
+def path_of(document: Object) -> str:
+    meta, plural = document["metadata"], f"{document['kind'].lower()}s"
+    return f"{plural_path(document['apiVersion'], plural, meta.get('namespace'))}/{meta['name']}"
+
+
+def allowed(api: Api, user: str, groups: list[str], where: Where) -> set[str]:
+    """The verbs that the API server allows this user there."""
+    asked = dict(zip(("group", "resource", "subresource", "namespace"), where, strict=True))
+    verbs = set()
+    for verb in VERBS:
+        review: Object = {
+            "apiVersion": "authorization.k8s.io/v1",
+            "kind": "SubjectAccessReview",
+            "spec": {"user": user, "groups": groups, "resourceAttributes": {**asked, "verb": verb}},
+        }
+        answer = api.request("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", review)
+        assert answer.ok, answer.message
+        if answer.body["status"]["allowed"]:
+            verbs.add(verb)
+    return verbs
+
+
+@pytest.fixture(scope="module")
+def clusters(api: Api, target_api: Api) -> dict[str, Api]:
+    """Both clusters, with the rights of deploy/rbac applied."""
+    both = {"management": api, "target": target_api}
+    for cluster, server in both.items():
+        for document in documents(f"rbac/{cluster}.yaml"):
+            applied = server.apply(path_of(document), document, fieldValidation="Strict")
+            assert applied.ok, applied.message
+    return both
+
+
+@pytest.mark.parametrize(("cluster", "where"), EACH)
+def test_rights_are_exactly_these(clusters: dict[str, Api], cluster: str, where: Where) -> None:
+    table = MANAGEMENT if cluster == "management" else TARGET
+    assert allowed(clusters[cluster], OPERATOR, GROUPS, where) == table[where]
+
+
+@pytest.mark.parametrize(("cluster", "table"), [("management", MANAGEMENT), ("target", TARGET)])
+def test_the_table_of_rights_names_every_right(cluster: str, table: dict[Where, set[str]]) -> None:
+    rules = [rule for d in documents(f"rbac/{cluster}.yaml") for rule in d.get("rules", ())]
+    granted = {(g, r) for rule in rules for g in rule["apiGroups"] for r in rule["resources"]}
+    assert granted == {(g, f"{r}/{s}" if s else r) for (g, r, s, _), verbs in table.items() if verbs}
+
+
+def test_registrations_are_served_at_home_alone(api: Api, target_api: Api) -> None:
+    path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/keystoneservices.c5c3.io"
+    assert api.request("GET", path).ok
+    assert target_api.request("GET", path).code == 404
+
+
+@pytest.mark.parametrize("sample", SAMPLES)
+def test_a_sample_is_admitted(api: Api, namespace: str, sample: str) -> None:
+    for order in documents(sample):
+        assert order["metadata"]["namespace"] in planes.NAMESPACES
+        order["metadata"]["namespace"] = namespace
+        admitted = api.apply(path_of(order), order, dryRun="All", fieldValidation="Strict")
+        assert admitted.ok, admitted.message
+
+
+def test_samples_and_the_examples_of_pages_can_be_applied_together() -> None:
+    """Orders of one name must agree on their references, which are immutable."""
+    samples = [order for sample in SAMPLES for order in documents(sample)]
+    texts = [block.text for page in pages() for block in blocks(page, "yaml") if not block.excused]
+    seen: dict[str, Object] = {}
+    for order in (*samples, *(one for text in texts for one in yaml.safe_load_all(text))):
+        references = {field: value for field, value in order.get("spec", {}).items() if field.endswith("Ref")}
+        assert seen.setdefault(path_of(order), references) == references, path_of(order)

@@ -1,0 +1,56 @@
+"""People's rights on real API servers, after Kubernetes' controller has aggregated deploy/rbac/people.yaml."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+
+from tests.api.admission.api import Api, Object
+from tests.api.admission.test_deploy import ORDERS, SERVICES, VERBS, allowed, path_of
+from tests.unit.deploy.test_definitions import DEFINITIONS
+
+READ = {"get", "list", "watch"}
+OURS = [name.removesuffix(".c5c3.io") for name in DEFINITIONS if name.endswith(".c5c3.io")]
+GRANTED = {
+    "view": dict.fromkeys(ORDERS, READ),
+    "edit": {plural: set(VERBS) for plural in ORDERS},
+    "admin": {plural: set(VERBS) for plural in ORDERS},
+    "c5c3-orders-services-view": {SERVICES: READ},
+    "c5c3-orders-services-edit": {SERVICES: set(VERBS)},
+}
+
+
+def test_every_kind_of_order_is_in_a_role() -> None:
+    assert {plural for each in GRANTED.values() for plural in each} == set(OURS) - {"controlplanes"}
+
+
+@pytest.mark.parametrize("cluster", ["management", "target"])
+@pytest.mark.parametrize("role", GRANTED)
+def test_a_role_grants_exactly_its_kinds_in_its_namespace(api: Api, target_api: Api, cluster: str, role: str) -> None:
+    server, person = api if cluster == "management" else target_api, f"person-{role}"
+
+    def rights(subresource: str, namespace: str) -> dict[str, set[str]]:
+        found = {plural: allowed(server, person, [], ("c5c3.io", plural, subresource, namespace)) for plural in OURS}
+        return {plural: verbs for plural, verbs in found.items() if verbs}
+
+    binding: Object = {
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "kind": "RoleBinding",
+        "metadata": {"name": person, "namespace": "team-a"},
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role},
+        "subjects": [{"kind": "User", "name": person}],
+    }
+    bound = server.apply(path_of(binding), binding)
+    assert bound.ok, bound.message
+    try:
+        deadline = time.monotonic() + 30
+        while (granted := rights("", "team-a")) != GRANTED[role] and time.monotonic() < deadline:
+            time.sleep(0.5)
+        if not server.request("GET", f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{role}").body["rules"]:
+            pytest.skip("even Kubernetes' own rules are missing: controllers built from source do not aggregate roles")
+        assert granted == GRANTED[role]
+        assert rights("status", "team-a") == {}
+        assert rights("", "team-b") == {}
+    finally:
+        server.request("DELETE", path_of(binding))

@@ -1,0 +1,197 @@
+"""The commands in this process, on real API servers and Temporal, with no worker or watcher."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import os
+import sys
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
+from pathlib import Path
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
+from click.testing import CliRunner
+from temporalio.client import Client
+
+from activities.cluster import Object
+from activities.clusters import REGISTRATION_LABEL
+from deploy.local import kube, pki
+from deploy.local.parts import temporal
+from tests import ROOT
+from tests.support.command_line import Output, closed_port
+from tests.support.world import REGISTRATIONS, TARGET, World
+from worker.cli import explain
+from worker.cli.__main__ import main
+from worker.cli.reach import PeopleSettings, Reach
+from workflows.api.kinds import KEYSTONE_PROJECT, SECRET, Kind
+from workflows.reconcile.order import OrderRef
+from workflows.registry import REGISTRY
+
+RBAC = "rbac.authorization.k8s.io"
+
+
+def environment(world: World, login: Path | None = None) -> dict[str, str]:
+    path = login or kube.kubeconfig(world.stack, "management")
+    return {"KUBECONFIG": str(path), "TEMPORAL_ADDRESS": temporal.address(world.stack), "COLUMNS": ""}
+
+
+async def cli(world: World, words: str, login: Path | None = None, **more: str) -> Output:
+    env = {name: None for name in os.environ if name.startswith("C5C3_")} | environment(world, login) | more
+    result = await asyncio.to_thread(CliRunner().invoke, main, words, env=env, catch_exceptions=False)
+    return Output(result.exit_code, result.stdout, result.stderr)
+
+
+@asynccontextmanager
+async def started(world: World, words: str) -> AsyncIterator[asyncio.StreamReader]:
+    """The output of a command that keeps running."""
+    process = await asyncio.create_subprocess_exec(
+        *(sys.executable, "-m", "worker.cli", *words.split()),
+        env=environment(world),
+        cwd=ROOT,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.STDOUT,
+    )
+    assert process.stdout
+    try:
+        yield process.stdout
+    finally:
+        if process.returncode is None:
+            process.kill()
+        await process.wait()
+
+
+async def report(world: World, ref: OrderRef, status: str, reason: str, generation: int = 1) -> None:
+    condition = {"type": "Ready", "status": status, "reason": reason, "message": "words"}
+    body = {
+        "conditions": [{**condition, "observedGeneration": generation, "lastTransitionTime": "2026-01-01T00:00:00Z"}]
+    }
+    await world.home(ref.cluster).patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"status": body}, sub="status")
+
+
+@pytest.mark.parametrize("cluster", ["", TARGET])
+async def test_pause_and_unpause_change_only_their_annotation(world: World, cluster: str) -> None:
+    ref = await world.order(cluster=cluster)
+    await world.annotate(ref, "mine", "stays")
+    for verb, added in (("pause", {"c5c3.io/paused": "true"}), ("unpause", {})):
+        for changed in (True, False):
+            said = await cli(world, f"{verb} {ref.workflow_id} -o json")
+            assert said.json == {"order": ref.workflow_id, "paused": verb == "pause", "changed": changed}
+            assert (await world.live(ref))["metadata"]["annotations"] == {"mine": "stays", **added}
+
+
+async def test_wait_needs_a_current_condition_or_the_deletion(world: World) -> None:
+    ref = await world.order()
+    wait = f"wait ksproj/{ref.name} -n {ref.namespace}"
+    await report(world, ref, "True", "AllReady", generation=0)
+    said = await cli(world, f"{wait} --timeout 0")
+    assert (said.code, "has not been reconciled" in said.err) == (1, True)
+    await report(world, ref, "False", "Slow")
+    assert (await cli(world, f"{wait} --for condition=ready=false --timeout 0")).code == 0
+    async with started(world, wait) as output:
+        assert await output.readline() == b"waiting: Slow: words\n"
+        await report(world, ref, "True", "AllReady")
+        assert (await output.read()).decode() == f"{ref.workflow_id}: Ready=True\n"
+    assert (await cli(world, f"{wait} --for delete --timeout 0")).code == 1
+    await world.delete(ref)
+    assert (await cli(world, f"{wait} --for=delete -o json")).json["state"] == "deleted"
+
+
+async def test_a_watch_reports_each_change_of_a_matching_order_once(world: World) -> None:
+    here = await world.order("here")
+    async with started(world, f"list ksproj -w --not-ready -n {world.order_ns} -o json") as output:
+
+        async def event() -> tuple[str, str, str]:
+            found = json.loads(await output.readline())
+            return found["type"], found["order"]["name"], found["order"]["reason"]
+
+        assert await event() == ("ADDED", "here", "-")
+        afar = await world.order("afar", cluster=TARGET)
+        assert await event() == ("ADDED", "afar", "-")
+        await world.annotate(here, "not", "shown")
+        await report(world, here, "True", "AllReady")
+        assert await event() == ("MODIFIED", "here", "AllReady")
+        await world.delete(here)
+        await world.delete(afar)
+        assert await event() == ("DELETED", "afar", "-")
+
+
+async def test_names_are_suggested_and_completed(world: World) -> None:
+    here, afar = await world.order("accounting"), await world.order("warehouse", cluster=TARGET)
+    for words, meant in (
+        ("explain ksproj/acounting", here),
+        ("rotate accounting", here),
+        ("wait ksproj/warehouse", afar),
+    ):
+        said = await cli(world, f"{words} -n {world.order_ns}")
+        assert (said.code, f"Did you mean {meant.workflow_id}" in said.out + said.err) == (1, True), said
+    assert f"management, {TARGET}" in (await cli(world, f"pause ksproj {afar.key}@egde-1")).err
+    line = f"c5c3-orders wait -n {world.order_ns} ksproj/acc"
+    said = await cli(world, "", _C5C3_ORDERS_COMPLETE="bash_complete", COMP_WORDS=line, COMP_CWORD="4")
+    assert said.out == "plain,ksproj/accounting\n"
+
+
+async def test_an_order_whose_run_was_ended_gets_the_remedy(world: World) -> None:
+    ref = await world.order()
+    client = await Client.connect(temporal.address(world.stack))
+    await (await client.start_workflow(ref.kind, id=ref.workflow_id, task_queue=world.order_ns)).terminate()
+    assert "c5c3-orders pause" in (await cli(world, f"explain {ref.workflow_id}")).line("no open run")
+    assert "starts a new run" in (await cli(world, f"resync {ref.workflow_id}")).err
+
+
+async def test_a_service_owner_gets_one_line_for_everything_hidden(world: World, tmp_path: Path) -> None:
+    ref, login = await world.order(), tmp_path / "owner"
+    pki.client_kubeconfig(world.stack, "management", "owner", login)
+    meta = {"metadata": {"name": "owner", "namespace": ref.namespace}}
+    rule = {"apiGroups": ["c5c3.io"], "resources": ["keystoneprojects"], "verbs": ["*"]}
+    binding = {"roleRef": {"kind": "Role", "name": "owner"}, "subjects": [{"kind": "User", "name": "owner"}]}
+    await world.admin.create(Kind(RBAC, "v1", "roles", "Role"), {**meta, "rules": [rule]})
+    await world.admin.create(Kind(RBAC, "v1", "rolebindings", "RoleBinding"), {**meta, **binding})
+
+    said = await cli(world, "list", login)
+    assert (said.code, said.out, said.err.count("\n"), "-n NAMESPACE" in said.err) == (1, "", 1, True)
+    checks = (await cli(world, "doctor -o json", login)).json["checks"]
+    assert {each["state"] for each in checks if each["area"] == "orders"} == {"warn"}
+    for words in (f"list -n {ref.namespace}", f"explain {ref.workflow_id}"):
+        said = await cli(world, words, login)
+        assert (said.code, ref.key in said.out, said.err.count("\n"), "no access" in said.err) == (0, True, 1, True)
+    assert ref.workflow_id in (await cli(world, f"pause {ref.workflow_id}s", login)).err.partition("Did you mean")[2]
+    with closed_port() as address:
+        for given, failed in (({"temporal_address"}, ("the run",)), (set(), ())):
+            settings = PeopleSettings.model_construct(given, temporal_address=address)
+            async with Reach(REGISTRY, settings, login, None) as reach:
+                assert (await explain.explained(reach, ref)).failed == failed
+
+
+async def test_bad_registrations_are_named_and_hide_nothing(world: World) -> None:
+    async def other_service(request: web.BaseRequest) -> web.Response:
+        return web.Response(text={"html": "<html>", "object": "{}", "array": "[]"}[request.path.split("/")[1]])
+
+    def changed(token: object = "s3cret", **cluster: str) -> Object:
+        config: Object = json.loads(kube.kubeconfig(world.stack, "target", "operator").read_text())
+        config["users"][0]["user"] = {"token": token}
+        config["clusters"][0]["cluster"] |= cluster
+        return config
+
+    ref = await world.order(cluster=TARGET)
+    async with RawTestServer(other_service) as server, AsyncExitStack() as cleanup:
+        bad = {f"bad-{each}": changed(server=str(server.make_url(f"/{each}"))) for each in ("html", "object", "array")}
+        bad |= {"bad-token": changed("s3cret\nmore"), "bad-login": changed(), "bad-shape": {"users": 5}}
+        for name, config in {**bad, "management": changed()}.items():
+            meta = {"name": name, "namespace": REGISTRATIONS, "labels": REGISTRATION_LABEL}
+            data = {"kubeconfig": base64.b64encode(json.dumps(config).encode()).decode()}
+            made = await world.admin.create(SECRET, {"metadata": meta, "data": data})
+            cleanup.push_async_callback(world.admin.delete, SECRET, REGISTRATIONS, name, made["metadata"]["uid"])
+        listed, doctor = await cli(world, "list"), await cli(world, "doctor")
+        for name in bad:
+            said = await cli(world, f"explain ksproj {ref.key}@{name}")
+            assert (said.code, "could not be read" in said.out) == (1, True), said
+    assert (listed.code, f"{ref.key}@{TARGET}" in listed.out) == (1, True)
+    assert sorted(line.partition(":")[0] for line in listed.err.splitlines()) == [*sorted(bad), "management"]
+    assert all(doctor.line("fail", "targets", name) for name in bad)
+    assert doctor.line(f"{TARGET}'s registration has all")
+    assert doctor.line("fail", "under another name")
+    assert "s3cret" not in listed.err + doctor.out

@@ -1,0 +1,72 @@
+"""Releasing an order removes only our finalizer, even with concurrent writers."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from temporalio.exceptions import ApplicationError
+
+from activities.clusters import Clusters
+from activities.orders import Orders
+from tests.support.audit import Audit, writes
+from tests.support.hooks import Call, Meddled
+from tests.support.programs import Product
+from tests.support.runner import Runner
+from tests.support.world import REGISTRATIONS, World, run
+from workflows.api.kinds import KEYSTONE_PROJECT
+from workflows.keystoneproject import reasons
+from workflows.keystoneproject.kind import KIND
+
+pytestmark = pytest.mark.row("S18")
+
+HOLD = "example.org/audit-hold"
+
+
+async def test_a_label_written_between_our_read_and_our_write_survives(world: World) -> None:
+    await world.plane()
+    ref = await world.order(finalizers=(HOLD, KIND.finalizer, "example.org/second"))
+    await world.delete(ref)
+    task = await world.removal(ref)
+    meddled = Meddled(world.clusters.management)
+    clusters = Clusters(meddled, REGISTRATIONS)
+    orders = Orders(clusters, Runner(clusters))
+    wrote = 0
+
+    async def write(call: Call) -> None:
+        nonlocal wrote
+        if call.writes:
+            wrote += 1
+            body = {"metadata": {"labels": {"example.org/note": "theirs"}}}
+            if wrote == 1:
+                await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, body)
+
+    meddled.before = write
+    with pytest.raises(ApplicationError) as caught:
+        await run(orders.release, task)
+    assert not caught.value.non_retryable
+    await run(orders.release, task)
+    meta = (await world.live(ref))["metadata"]
+    assert meta["finalizers"] == [HOLD, "example.org/second"]
+    assert meta["labels"] == {"example.org/note": "theirs"}
+    assert wrote == 2
+
+
+async def test_the_run_ends_and_does_not_tear_down_again_while_another_holds_the_object(product: Product) -> None:
+    world = product.world
+    await world.plane()
+    async with world.korc.playing():
+        ref = await world.order(finalizers=(HOLD,))
+        live = await product.reads(ref, reasons.PROVISIONED)
+        assert live["metadata"]["finalizers"] == [HOLD, KIND.finalizer]
+        await world.delete(ref)
+        await product.closed(ref)
+    assert (await world.live(ref))["metadata"]["finalizers"] == [HOLD]
+    assert await world.names() == []
+    audit = Audit(world.stack)
+    for label in ("a", "b"):
+        body = {"metadata": {"labels": {"example.org/note": label}}}
+        await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, body)
+        await asyncio.sleep(1.5)
+    assert not await product.is_open(ref)
+    assert writes(await audit.asked(world.plane_ns, world.order_ns)) == []

@@ -1,0 +1,29 @@
+"""Orders whose steps run on the real API servers."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+import pytest
+
+from activities import projection
+from tests.support.services import Registered
+from tests.support.tenants import Tenant
+from tests.support.world import World
+
+
+@pytest.fixture
+def registered(world: World) -> Registered:
+    return Registered(world)
+
+
+@pytest.fixture
+async def tenant(world: World) -> AsyncIterator[Tenant]:
+    """A plane that admits the test's namespace on both clusters."""
+    one = Tenant(world)
+    await one.registered.plane()
+    await one.allow("member", "reader")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(projection, "LINGER_SECONDS", 0)
+        patch.setattr(world.clusters, "management", one.operator)
+        yield one

@@ -1,0 +1,134 @@
+"""KeystoneRoleAssignment: consent, references, duplicates and K-ORC's results."""
+
+from __future__ import annotations
+
+import asyncio
+import uuid
+
+import pytest
+
+from tests.support import reference_orders as given
+from tests.support.fakes.korc_by_hand import REFUSED
+from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, Tenant
+from tests.support.world import TARGET
+from workflows.reconcile.steps import Removal
+
+
+@pytest.mark.row("R02")
+async def test_a_role_outside_the_list_is_refused(tenant: Tenant) -> None:
+    await given.pair(tenant)
+    order, world = await tenant.order(ROLE, role="service"), tenant.world
+    place = (f"{world.plane_ns}/cp", world.order_ns, "the management cluster", "spec.namespaceAssignments")
+    for allowed, shown in (((), "[]"), (("member",), '["member"]')):
+        await tenant.allow(*allowed)
+        with tenant.untouched():
+            await order.reads("RoleNotAllowed", 600, f"admits roles {shown}", '["service"]', *place)
+
+
+@pytest.mark.row("R05", "AC03")
+@pytest.mark.parametrize("kind", [ROLE, CREDENTIAL])
+async def test_the_user_is_checked_and_then_the_project(tenant: Tenant, kind: str) -> None:
+    order, world = await tenant.order(kind), tenant.world
+    with tenant.untouched():
+        for target, noun, name in ((USER, "User", "owner"), (PROJECT, "Project", "shop")):
+            named = f"{target} {world.order_ns}/{name}"
+            await order.reads(f"{noun}NotFound", 600, named, "the management cluster")
+            other = await tenant.order(target, controlPlaneRef={"name": "cp"})
+            await order.reads("ControlPlaneMismatch", 600, f"{world.order_ns}/cp", f"{world.plane_ns}/cp")
+            await other.delete()
+            other = await tenant.order(target)
+            await order.reads(f"WaitingFor{noun}", 600, "not reconciled yet")
+            await given.report(other, "ProbingForCollision")
+            await order.reads(f"WaitingFor{noun}", 600, "ProbingForCollision")
+            await given.report(other)
+            assert order.reasons[1:] == (() if kind == ROLE else ("WaitingForCredential",))
+
+
+@pytest.mark.row("R05", "R23")
+async def test_a_refusal_keeps_the_assignment_and_its_ids(tenant: Tenant) -> None:
+    user, project = await given.pair(tenant)
+    order = await given.assignment(user, project)
+    before = await order.status()
+    assert set(before) == {"roleID", "userID", "projectID"}
+    with tenant.untouched():
+        await given.report(user, "WaitingForServiceAccounts")
+        await order.reads("WaitingForUser", 600)
+        await tenant.allow()
+        await order.reads("RoleNotAllowed", 600)
+    assert await order.status() == before
+
+
+@pytest.mark.row("R07")
+async def test_the_oldest_of_equal_orders_binds(tenant: Tenant) -> None:
+    await given.pair(tenant)
+    await tenant.allow("member", "Member", "reader")
+    await tenant.order(ROLE, "another-pair", projectRef={"name": "other"})
+    await tenant.order(ROLE, "another-role", role="reader")
+    oldest = await tenant.order(ROLE, "z")
+    await asyncio.sleep(1)  # creation times have whole seconds
+    second, third = await tenant.order(ROLE, "b"), await tenant.order(ROLE, "c", role="Member")
+    await oldest.converge()
+    await oldest.delete()
+    with tenant.untouched():
+        for order in (second, third):
+            await order.reads("DuplicateRoleAssignment", 600, oldest.ref.key)
+    await oldest.remove()
+    await second.converge()
+    await third.reads("DuplicateRoleAssignment", 600, second.ref.key)
+
+
+@pytest.mark.row("R10")
+async def test_results_of_korc_name_the_role_first(tenant: Tenant) -> None:
+    await given.pair(tenant)
+    order = await tenant.order(ROLE)
+    role, bound = order["role"], order["assignment"]
+    await order.reads("WaitingForServiceAccounts", 10, f"{role.name} ")
+    await bound.fail("no such grant")
+    await order.reads("RoleAssignmentFailed", 10, "no such grant")
+    await role.fail("two roles match")
+    await order.reads("RoleAssignmentFailed", 10, "two roles match")
+    await tenant.korc.of("Role").available(role.name)
+    await tenant.korc.of("RoleAssignment").terminal(bound.name, REFUSED)
+    with tenant.refusing("PATCH roleassignments/status"):
+        await order.fails("RoleAssignmentError", "403")
+    await order.reads("WaitingForServiceAccounts", 10, bound.name)
+    await order.converge()
+    await order.reads("RoleAssigned", None, "'member'", "'owner'", "'shop'")
+    await tenant.allow("r" * 64, "r" * 65)
+    await (await tenant.order(ROLE, "fits", role="r" * 64)).reads("WaitingForServiceAccounts", 10)
+    with tenant.untouched():
+        await (await tenant.order(ROLE, "long", role="r" * 65)).reads("RoleAssignmentError", 600, "spec.role", "64")
+
+
+@pytest.mark.row("R16")
+async def test_a_korc_without_assignments_is_reported_and_holds_nothing(tenant: Tenant) -> None:
+    await given.pair(tenant)
+    order = await tenant.order(ROLE)
+    with tenant.refusing("GET roleassignments", unserved=True):
+        await order.reads("RoleAssignmentError", 10, "does not serve RoleAssignment", "Install a K-ORC")
+        await order.delete()
+        assert await order.tear_down() == Removal()
+
+
+@pytest.mark.row("R17")
+async def test_a_resource_with_a_new_id_is_bound_again(tenant: Tenant) -> None:
+    user, project = await given.pair(tenant)
+    order = await given.assignment(user, project)
+    for field, child in (("userID", user["user"]), ("projectID", project["project"]), ("roleID", order["role"])):
+        await tenant.korc.of(child.kind.kind).available(child.name, id_ := uuid.uuid4().hex)
+        assert (await order.converge())[field] == id_
+
+
+@pytest.mark.row("R18")
+async def test_an_order_on_a_target_cluster_ignores_namesakes_at_home(tenant: Tenant) -> None:
+    await given.member(tenant)
+    order = await tenant.order(ROLE, "later", cluster=TARGET)
+    await order.reads("UserNotFound", 600, 'target cluster "edge-1"')
+    user, project = await given.pair(tenant, TARGET)
+    assert await order.converge() == {
+        "roleID": tenant.korc.keystone.rows["Role", ("member",)],
+        "userID": (await user.status())["userID"],
+        "projectID": (await project.status())["projectID"],
+    }
+    await order.remove()
+    assert await tenant.world.leases() == []

@@ -1,0 +1,974 @@
+"""A database's steps on a real API server: gates, refusals, and which objects are written where."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from base64 import b64encode
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from datetime import timedelta
+from typing import Any
+
+import pytest
+import pytest_asyncio
+from temporalio.exceptions import ApplicationError
+
+from activities import mariadbcontext
+from activities.cluster import Cluster
+from activities.clusters import Clusters
+from activities.errors import ClusterError, NotServed, OpenBaoError, UsersStay
+from tests.support.audit import Audit, writes
+from tests.support.databases import Ordering, ready_on
+from tests.support.hooks import Call, Meddled
+from tests.support.runner import Runner
+from tests.support.world import CRD, REGISTRATIONS, TARGET, World, definition, run, until
+from workflows.api.kinds import (
+    CONTROL_PLANE,
+    DATABASE,
+    EVENT,
+    EXTERNAL_SECRET,
+    LEASE,
+    MARIADB,
+    SECRET,
+    SECRET_STORE,
+    SERVICE_ACCOUNT,
+    Kind,
+)
+from workflows.api.mariadbdatabase import Bao
+from workflows.mariadbdatabase import manifests, reasons
+from workflows.mariadbdatabase.kind import KIND
+from workflows.reconcile.delivery import delivered_name
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import OPENBAO, State
+
+
+@pytest_asyncio.fixture
+async def ordering(world: World) -> Ordering:
+    return Ordering(world)
+
+
+READS = (
+    "mariadbdatabases", "controlplanes", "mariadbs", "databases", "certificates", "secretstores", "secrets",
+    "vaultdynamicsecrets", "externalsecrets", "secrets", "secrets",
+)  # fmt: skip
+"""The reads for a Ready order. The Secrets are the client certificate, the credential and the delivered one."""
+
+
+async def both(ordering: Ordering, ref: OrderRef) -> tuple[str, str]:
+    found = await ordering.reasons(ref)
+    return found["DatabaseReady"], found["DeliveryReady"]
+
+
+@pytest.mark.row("M02")
+async def test_without_an_assignment_nothing_is_read_or_written_beyond_the_plane(ordering: Ordering) -> None:
+    world = ordering.world
+    await ordering.plane(assigned=False)
+    ref = await ordering.order()
+    audit = Audit(world.stack)
+    admitted = await ordering.reconcile(ref)
+    assert await both(ordering, ref) == ("NamespaceNotAssigned", "NamespaceNotAssigned")
+    assert {v.requeue_after for v in admitted.refused} == {60}
+    asked = await audit.asked(world.plane_ns, world.order_ns)
+    assert [(one.verb, one.resource) for one in asked if one.namespace == world.plane_ns] == [("get", "controlplanes")]
+    assert [one.split(" ->")[0] for one in writes(asked)] == [f"patch mariadbdatabases/status {ref.key}"]
+    assert not (await ordering.live(ref))["metadata"].get("finalizers")
+    assert ordering.vault.calls == []
+    assert await ordering.admin.get(SERVICE_ACCOUNT, world.plane_ns, "order-db-creds") is None
+
+
+@pytest.mark.row("M04")
+@pytest.mark.parametrize("shape", ["external", "brownfield", "dedicated", "static"])
+async def test_planes_that_issue_nothing_are_refused_on_both_conditions(ordering: Ordering, shape: str) -> None:
+    shared = {"clusterRef": {"name": "mariadb"}}
+    keystone = {"mode": "Managed", "dedicatedBackingServices": {"database": shared}}
+    specs: dict[str, dict[str, Any]] = {
+        "external": {"external": True},
+        "brownfield": {"infrastructure": {"database": {"host": "db.example.org"}}},
+        "dedicated": {"services": {"keystone": keystone}},
+        "static": {"infrastructure": {"database": {**shared, "credentialsMode": "Static"}}},
+    }
+    await ordering.plane(**specs[shape])
+    ref = await ordering.order()
+    admitted = await ordering.reconcile(ref)
+    assert await both(ordering, ref) == ("DynamicCredentialsUnavailable", "DynamicCredentialsUnavailable")
+    assert {v.requeue_after for v in admitted.refused} == {600}
+    assert await ordering.children() == []
+    assert (await ordering.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
+    assert ordering.vault.calls == []
+
+
+@pytest.mark.row("M05")
+async def test_a_plane_that_is_not_onboarded_yet_is_waited_for(ordering: Ordering) -> None:
+    await ordering.plane(credentials=False)
+    ref = await ordering.order()
+    admitted = await ordering.reconcile(ref)
+    assert await both(ordering, ref) == ("WaitingForDBCredentials", "WaitingForDBCredentials")
+    assert {v.requeue_after for v in admitted.refused} == {10}
+    await ordering.flip("True")
+    async with ordering.neighbours():
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
+
+
+@pytest.mark.row("M06")
+async def test_clusters_that_are_not_there(ordering: Ordering, caplog: pytest.LogCaptureFixture) -> None:
+    elsewhere = OrderRef(kind="MariaDBDatabase", cluster="edge-9", namespace=ordering.world.order_ns, name="far")
+    with caplog.at_level("INFO"):
+        assert (await run(ordering.orders.admit, elsewhere)).state is State.GONE
+    assert "edge-9" in caplog.text
+    keystone = {"mode": "Managed", "targetClusterRef": {"name": "edge-9"}}
+    await ordering.plane(services={"keystone": keystone})
+    ref = await ordering.order()
+    await ordering.reconcile(ref)
+    assert await both(ordering, ref) == ("TargetClusterUnavailable", "WaitingForCredentials")
+    assert "edge-9" in (await ordering.conditions(ref))["DatabaseReady"]["message"]
+
+
+@pytest.mark.row("M06")
+async def test_a_server_that_is_not_ready(ordering: Ordering) -> None:
+    await ordering.plane(mariadb=False)
+    ref = await ordering.order()
+    await ordering.reconcile(ref)
+    assert await both(ordering, ref) == ("ClusterNotReady", "WaitingForCredentials")
+    await ordering.server("False")
+    await ordering.reconcile(ref)
+    assert await both(ordering, ref) == ("ClusterNotReady", "WaitingForCredentials")
+    assert await ordering.children() == []
+    await ordering.server()
+    async with ordering.neighbours():
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
+
+
+@pytest.mark.row("M08")
+@pytest.mark.parametrize("schema", ["MySQL", "information_schema", "PERFORMANCE_SCHEMA", "sys"])
+async def test_reserved_schemas_are_refused_and_nothing_is_written(ordering: Ordering, schema: str) -> None:
+    await ordering.plane()
+    ref = await ordering.order(databaseName=schema)
+    audit = Audit(ordering.world.stack)
+    await ordering.reconcile(ref)
+    assert await both(ordering, ref) == ("DatabaseNameReserved", "WaitingForCredentials")
+    asked = await audit.asked(ordering.world.plane_ns)
+    assert writes(asked) == []
+    looked = await ordering.databases.check(await ordering.inputs(ref))
+    assert (looked.due, [v.requeue_after for v in looked.outcome.verdicts]) == (False, [600, 600])
+    assert ordering.vault.calls == []
+
+
+async def test_a_whole_reconciliation_writes_each_thing_once_and_in_order(ordering: Ordering) -> None:
+    world = ordering.world
+    await ordering.plane()
+    audit = Audit(world.stack)
+    ref = await ordering.ready()
+    role = manifests.role_name(ref, world.plane_ns)
+    first = ["login", "read", "run", "write", "read", "close"]
+    assert ordering.vault.calls[:6] == first, "the schema is claimed before the role is written"
+    assert ordering.vault.roles.keys() == {role}
+    done = [one.split(" ")[1] for one in writes(await audit.asked(world.plane_ns))]
+    assert done == ["leases", "serviceaccounts", "certificates", "databases", "vaultdynamicsecrets", "externalsecrets"]
+    data = await ordering.delivered(ref)
+    assert data["host"] == f"mariadb.{world.plane_ns}.svc"
+    assert data["username"].startswith("v-user")
+    # Reconciling a Ready order reads only READS.
+    audit, calls = Audit(world.stack), len(ordering.vault.calls)
+    await ordering.reconcile(ref)
+    asked = await audit.asked(world.plane_ns, world.order_ns)
+    assert writes(asked) == []
+    assert sorted(one.resource for one in asked) == sorted(READS)
+    assert ordering.vault.calls[calls:] == ["login", "read", "check", "close"]
+
+
+@pytest.mark.row("M29")
+async def test_status_says_it_all_and_keeps_it_and_there_are_no_events(ordering: Ordering) -> None:
+    world = ordering.world
+    await ordering.plane()
+    ref = await ordering.ready()
+    before = await ordering.status(ref)
+    told = {key: before[key] for key in before if key not in ("conditions", "observedGeneration")}
+    assert told == {
+        "databaseName": "reports",
+        "roleName": manifests.role_name(ref, world.plane_ns),
+        "host": f"mariadb.{world.plane_ns}.svc",
+        "port": 3306,
+        "credentialsRefreshedAt": told["credentialsRefreshedAt"],
+        "secretName": "reports-credentials",
+        "secretKeys": ["host", "port", "database", "username", "password"],
+    }
+    await ordering.without_server()
+    await ordering.reconcile(ref)
+    assert await both(ordering, ref) == ("ClusterNotReady", "WaitingForCredentials")
+    after = await ordering.status(ref)
+    assert {key: after[key] for key in told} == told
+    for cluster in (world.admin, world.target):
+        assert (await cluster.list(EVENT, world.order_ns))["items"] == []
+
+
+@pytest.mark.row("M09")
+@pytest.mark.parametrize("policy", ["Retain", "Delete"])
+async def test_a_schema_that_somebody_made_by_hand_is_left_alone_and_outlives_the_order(
+    ordering: Ordering, policy: str
+) -> None:
+    await ordering.plane()
+    ordering.vault.schemas["reports"] = ""
+    ref = await ordering.order(deletionPolicy=policy)
+    async with ordering.neighbours():
+        for _ in range(2):
+            await ordering.reconcile(ref)
+            assert await both(ordering, ref) == ("DatabaseCollision", "WaitingForCredentials")
+        assert await ordering.database(ref) is None
+        assert ordering.vault.roles == {}
+        assert "roleName" not in await ordering.status(ref)
+        await ordering.delete(ref)
+        await ordering.taken_down(ref)
+    assert ordering.vault.schemas == {"reports": ""}
+    assert await ordering.world.leases() == []
+
+
+@pytest.mark.row("M09")
+async def test_an_answer_that_is_lost_makes_no_schema_somebody_elses(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.order()
+    ordering.vault.refuse["run"] = OpenBaoError("OpenBao gave no answer")
+    async with ordering.neighbours():
+        await run(ordering.orders.admit, ref)
+        with pytest.raises(ApplicationError, match="gave no answer"):
+            await run(ordering.databases.provision_database, await ordering.inputs(ref))
+        assert await ordering.database(ref) is None, "no answer is no yes"
+        ordering.vault.refuse.clear()
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
+
+
+@pytest.mark.row("M09")
+async def test_an_order_that_was_served_before_schemas_were_claimed_is_not_asked_about(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.ready(deletionPolicy="Delete")
+    (claim,) = await ordering.world.leases()
+    unkeyed: dict[str, Any] = {"metadata": {"labels": {manifests.SCHEMA_KEY: None}}}
+    await ordering.admin.patch(LEASE, ordering.world.plane_ns, claim["metadata"]["name"], unkeyed)
+    ordering.vault.schemas["reports"] = ""
+    audit, calls = Audit(ordering.world.stack), len(ordering.vault.calls)
+    await ordering.reconcile(ref)
+    assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered")
+    assert writes(await audit.asked(ordering.world.plane_ns, ordering.world.order_ns)) == []
+    database = await ordering.database(ref)
+    assert database is not None
+    await ordering.admin.delete(
+        DATABASE, ordering.world.plane_ns, database["metadata"]["name"], database["metadata"]["uid"]
+    )
+    async with ordering.neighbours():
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
+    await ordering.delete(ref)
+    await ordering.taken_down(ref)
+    assert "run" not in ordering.vault.calls[calls:], "mariadb-operator drops the schema, by the Database's policy"
+
+
+@pytest.mark.row("M24")
+async def test_a_schema_that_was_made_anew_by_hand_is_not_dropped_with_the_order(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.ready(deletionPolicy="Delete")
+    ordering.vault.schemas["reports"] = ""
+    database = await ordering.database(ref)
+    assert database is not None
+    hold = {"metadata": {"finalizers": ["example.org/hold"]}}
+    await ordering.admin.patch(DATABASE, ordering.world.plane_ns, database["metadata"]["name"], hold)
+    await ordering.delete(ref)
+    assert (await ordering.torn_down(ref)).left
+    live = await ordering.database(ref)
+    assert live is not None
+    assert live["spec"]["cleanupPolicy"] == "Skip"
+    free: dict[str, Any] = {"metadata": {"finalizers": []}}
+    await ordering.admin.patch(DATABASE, ordering.world.plane_ns, database["metadata"]["name"], free)
+    await ordering.taken_down(ref)
+    assert ordering.vault.schemas == {"reports": ""}
+    assert await ordering.world.leases() == [], "the name is its owner's"
+
+
+@pytest.mark.row("M24")
+@pytest.mark.parametrize("policy", ["Retain", "Delete"])
+async def test_an_order_that_only_collided_takes_nothing_of_the_other_orders(ordering: Ordering, policy: str) -> None:
+    await ordering.plane()
+    await ordering.ready()
+    kept = dict(ordering.vault.schemas)
+    claims = await ordering.world.leases()
+    other = await ordering.order("other", databaseName="reports", deletionPolicy=policy)
+    async with ordering.neighbours():
+        await ordering.reconcile(other)
+        assert (await ordering.reasons(other))["DatabaseReady"] == "DatabaseCollision"
+    await ordering.delete(other)
+    await ordering.taken_down(other)
+    assert ordering.vault.schemas == kept
+    assert await ordering.world.leases() == claims
+
+
+@pytest.mark.row("M24")
+async def test_a_schema_that_was_made_anew_with_its_database_goes_with_the_order(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.ready(deletionPolicy="Delete")
+    live = await ordering.database(ref)
+    assert live is not None
+    await ordering.admin.delete(DATABASE, ordering.world.plane_ns, live["metadata"]["name"], live["metadata"]["uid"])
+    ordering.vault.schemas.clear()  # mariadb-operator drops it with the Database
+    async with ordering.neighbours():
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
+    assert ordering.vault.schemas.keys() == {"reports"}
+    await ordering.delete(ref)
+    await ordering.taken_down(ref)
+    assert ordering.vault.schemas == {}
+
+
+@pytest.mark.row("M24")
+async def test_a_schema_that_stays_is_its_orders_again_and_goes_with_it(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.ready()
+    kept = dict(ordering.vault.schemas)
+    await ordering.delete(ref)
+    await ordering.taken_down(ref)
+    assert ordering.vault.schemas == kept
+    ref = await ordering.ready(deletionPolicy="Delete")
+    assert ordering.vault.schemas == kept
+    await ordering.delete(ref)
+    await ordering.taken_down(ref)
+    assert ordering.vault.schemas == {}
+    assert await ordering.world.leases() == []
+
+
+@pytest.mark.row("M24")
+async def test_a_schema_goes_with_an_order_that_was_deleted_before_it_had_a_database(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.order()
+    ordering.vault.refuse["run"] = OpenBaoError("OpenBao gave no answer")
+    async with ordering.neighbours():
+        await run(ordering.orders.admit, ref)
+        with pytest.raises(ApplicationError, match="gave no answer"):
+            await run(ordering.databases.provision_database, await ordering.inputs(ref))
+    assert ordering.vault.schemas.keys() == {"reports"}
+    ordering.vault.refuse.clear()
+    await ordering.delete(ref)
+    await ordering.taken_down(ref)
+    assert ordering.vault.schemas == {}
+
+
+@pytest.mark.row("M09")
+async def test_an_order_that_was_restored_without_its_claim_learns_how_it_gets_its_schema_back(
+    ordering: Ordering,
+) -> None:
+    await ordering.plane()
+    ordering.vault.schemas["reports"] = "the uid that the order had"
+    ref = await ordering.order()
+    async with ordering.neighbours():
+        await ordering.reconcile(ref)
+        said = (await ordering.conditions(ref))["DatabaseReady"]
+        assert said["reason"] == "DatabaseCollision"
+        found = re.search(r"ALTER DATABASE `reports` COMMENT '([^']+)'", said["message"])
+        assert found is not None
+        ordering.vault.schemas["reports"] = found[1]
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
+
+
+@pytest.mark.row("M26")
+@pytest.mark.parametrize("answers", [True, False])
+async def test_with_the_plane_gone_a_schema_goes_only_if_the_server_says_whose_it_is(
+    ordering: Ordering, answers: bool
+) -> None:
+    await ordering.plane()
+    ref = await ordering.ready(deletionPolicy="Delete")
+    await ordering.world.delete_plane()
+    await ordering.delete(ref)
+    if not answers:
+        ordering.vault.refuse["login"] = OpenBaoError("OpenBao gave no answer")
+    await ordering.torn_down(ref)
+    assert await ordering.find(ref) is None
+    assert bool(ordering.vault.schemas) != answers
+    assert len(await ordering.world.leases()) == (0 if answers else 1)
+
+
+@pytest.mark.row("M15")
+async def test_a_strangers_database_of_the_childs_name_is_left_alone(ordering: Ordering) -> None:
+    world = ordering.world
+    await ordering.plane()
+    ref = await ordering.order()
+    name = f"{manifests.prefix(ref)}database"
+    spec = {"mariaDbRef": {"name": "other"}, "name": "theirs", "cleanupPolicy": "Skip"}
+    theirs = await ordering.admin.create(
+        DATABASE, {"metadata": {"name": name, "namespace": world.plane_ns}, "spec": spec}
+    )
+    async with ordering.neighbours(database=False):
+        await ordering.reconcile_until(ref, reasons.COLLISION, reasons.DATABASE_READY)
+    assert await ordering.database(ref) == theirs
+
+
+async def test_other_databases_are_gone_through_only_for_an_order_that_has_none(
+    ordering: Ordering, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await ordering.plane()
+    listed = list[str | None]()
+    real = Cluster.list
+
+    async def counted(self: Cluster, kind: Kind, *rest: Any, **more: Any) -> Any:
+        if kind is DATABASE and self is ordering.world.clusters.management:
+            listed.append(more.get("name"))
+        return await real(self, kind, *rest, **more)
+
+    monkeypatch.setattr(Cluster, "list", counted)
+    ref = await ordering.ready()
+    assert None in listed
+    listed.clear()
+    await ordering.reconcile(ref)
+    await run(ordering.databases.provision_database, await ordering.inputs(ref))
+    assert set(listed) == {f"{manifests.prefix(ref)}database"}
+
+
+async def test_a_new_order_reads_no_database_of_another_order(
+    ordering: Ordering, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await ordering.plane()
+    await ordering.ready("other")
+    schemas, real = set[str](), Cluster.list
+
+    async def recorded(self: Cluster, kind: Kind, *rest: Any, **more: Any) -> Any:
+        found = await real(self, kind, *rest, **more)
+        if kind is DATABASE and self is ordering.world.clusters.management:
+            schemas.update(each["spec"]["name"] for each in found["items"])
+        return found
+
+    monkeypatch.setattr(Cluster, "list", recorded)
+    await ordering.reconcile(await ordering.ready())
+    assert schemas == {"reports"}
+
+
+@pytest.mark.row("M09")
+@pytest.mark.parametrize("labelled", [True, False])
+async def test_a_database_without_claim_and_schema_still_has_its_name(ordering: Ordering, labelled: bool) -> None:
+    await ordering.plane()
+    first, namespace = await ordering.ready(), ordering.world.plane_ns
+    await ordering.admin.delete_all(LEASE, namespace, manifests.marks(first, "").labels)
+    ordering.vault.schemas.clear()
+    if not labelled:  # as the reference operator and earlier releases create it
+        bare: dict[str, Any] = {"metadata": {"labels": {manifests.SCHEMA_HASH: None}}}
+        await ordering.admin.patch(DATABASE, namespace, f"{manifests.prefix(first)}database", bare)
+    before, second = await ordering.database(first), await ordering.order("other", databaseName="reports")
+    await ordering.reconcile(first)
+    await ordering.reconcile(second)
+    assert await both(ordering, second) == ("DatabaseCollision", "WaitingForCredentials")
+    assert (await ordering.database(first), await ordering.world.leases()) == (before, [])
+
+
+@pytest.mark.parametrize("served", [False, True])
+async def test_a_store_of_another_provider_is_refused_by_name_and_holds_no_deletion(
+    ordering: Ordering, served: bool
+) -> None:
+    await ordering.plane()
+    await ordering.ready("other")  # the client certificate exists, so a login would be possible
+    ref = await (ordering.ready() if served else ordering.order())
+    meta = {"name": "openbao-tenant-store", "namespace": ordering.world.plane_ns}
+    await ordering.admin.create(SECRET_STORE, {"metadata": meta, "spec": {"provider": {"fake": {"data": []}}}})
+    ordering.vault.calls.clear()
+    await run(ordering.orders.admit, ref)
+    with pytest.raises(ApplicationError, match=r"/openbao-tenant-store has spec\.provider\.fake") as refusal:
+        await run(ordering.databases.provision_database, await ordering.inputs(ref))
+    assert (refusal.value.type, refusal.value.non_retryable, ordering.vault.calls) == (OPENBAO, True, [])
+    await ordering.delete(ref)
+    await ordering.taken_down(ref)
+    assert ("login" in ordering.vault.calls) == served, "only the order's generator has an address"
+    assert len(ordering.vault.roles) == 1
+
+
+@pytest.mark.row("M15")
+async def test_a_policy_edit_reaches_the_live_database(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.ready()
+    for policy, cleanup in (("Delete", "Delete"), ("Retain", "Skip")):
+        await ordering.edit(ref, deletionPolicy=policy)
+        await ordering.reconcile(ref)
+        live = await ordering.database(ref)
+        assert live is not None
+        assert live["spec"]["cleanupPolicy"] == cleanup
+
+
+@pytest.mark.row("M21")
+async def test_an_authority_comes_with_tls_and_goes_without_it(ordering: Ordering) -> None:
+    world = ordering.world
+
+    async def tls(mode: str) -> None:
+        database = {"database": {"tls": {"mode": mode, "caBundleSecretRef": {"name": "ca", "key": "other"}}}}
+        await ordering.admin.patch(CONTROL_PLANE, world.plane_ns, "cp", {"spec": {"infrastructure": database}})
+
+    await ordering.plane()
+    ref = await ordering.ready()
+    await tls("verify-full")
+    await ordering.reconcile(ref)
+    assert await both(ordering, ref) == ("DatabaseProvisioned", "WaitingForCABundle")
+    assert "ca.crt" not in await ordering.delivered(ref)
+    bundle = {"metadata": {"name": "ca", "namespace": world.plane_ns}, "data": {"ca.crt": b64encode(b"PEM").decode()}}
+    await ordering.admin.create(SECRET, bundle)
+    await ordering.reconcile(ref)
+    assert (await ordering.delivered(ref))["ca.crt"] == "PEM"
+    assert (await ordering.status(ref))["secretKeys"][-1] == "ca.crt"
+    await asyncio.sleep(1)  # the last requests may still be on their way into the log
+    audit = Audit(world.stack)
+    await ordering.reconcile(ref)
+    asked = await audit.asked(world.plane_ns, world.order_ns)
+    assert writes(asked) == []
+    assert sorted(one.resource for one in asked) == sorted((*READS, "secrets")), "and the authority"
+    await ordering.admin.patch(SECRET, ref.namespace, delivered_name(ref), {"data": {"theirs": "a2VwdA=="}})
+    await tls("disabled")
+    await ordering.reconcile(ref)
+    data = await ordering.delivered(ref)
+    assert "ca.crt" not in data
+    assert data["theirs"] == "kept"
+    assert (await ordering.status(ref))["secretKeys"][-1] == "password"
+
+
+@pytest_asyncio.fixture
+async def operator_there(ordering: Ordering) -> AsyncIterator[None]:
+    """The kinds of mariadb-operator on the target cluster, for as long as a test needs them there."""
+    target, files = ordering.world.target, ("mariadbs.yaml", "databases.yaml")
+    definitions = [definition(f"../local/crds/{file}") for file in files]
+    for each in definitions:
+        await target.create(CRD, each)
+    for kind in (MARIADB, DATABASE):
+        await until(lambda kind=kind: _served(target, kind))  # type: ignore[misc]
+    yield
+    for each in definitions:
+        live = await target.get(CRD, None, each["metadata"]["name"])
+        assert live is not None
+        await target._request("DELETE", CRD, None, live["metadata"]["name"])
+
+
+async def _served(cluster: Cluster, kind: Kind) -> bool:
+    try:
+        await cluster.list(kind)
+    except NotServed:
+        return False
+    return True
+
+
+@pytest.mark.row("M20")
+async def test_keystone_on_another_cluster_and_in_another_namespace(ordering: Ordering, operator_there: None) -> None:
+    """MariaDB and Database are where Keystone is; identity and credential stay beside the plane."""
+    world = ordering.world
+    keystone = {"mode": "Managed", "targetClusterRef": {"name": TARGET}, "namespace": {"name": world.order_ns}}
+    await ordering.plane(mariadb=False, services={"keystone": keystone})
+    await world.target.create(MARIADB, {"metadata": {"name": "mariadb", "namespace": world.order_ns}, "spec": {}})
+    await ready_on(world.target, MARIADB, world.order_ns, "mariadb")
+    ref = await ordering.order(cluster=TARGET)
+    name = f"{manifests.prefix(ref)}database"
+
+    async def made() -> bool:
+        return await world.target.get(DATABASE, world.order_ns, name) is not None
+
+    async def schema() -> None:
+        await until(made)
+        await ready_on(world.target, DATABASE, world.order_ns, name)
+
+    async with ordering.neighbours(database=False):
+        playing = asyncio.create_task(schema())
+        await ordering.reconcile_until(ref, reasons.DELIVERED)
+        await playing
+    assert await ordering.admin.get(DATABASE, world.plane_ns, name) is None
+    assert (await ordering.delivered(ref))["host"] == f"mariadb.{world.order_ns}.svc"
+    await ordering.delete(ref)
+    while await ordering.find(ref) is not None:
+        await ordering.torn_down(ref)
+    assert not await made()
+
+
+@pytest.mark.row("M22")
+async def test_a_refreshed_credential_is_delivered_and_said_once(
+    ordering: Ordering, caplog: pytest.LogCaptureFixture
+) -> None:
+    await ordering.plane()
+    text = "delivered a refreshed database credential"
+    with caplog.at_level("INFO"):
+        ref = await ordering.ready()
+        assert text not in caplog.text
+        user = await ordering.issue(manifests.credentials_name(ref))
+        await ordering.reconcile(ref)
+        await ordering.reconcile(ref)
+    assert (await ordering.delivered(ref))["username"] == user
+    (said,) = [record for record in caplog.records if record.message == text]
+    assert said.__dict__["username"] == user
+    assert said.__dict__["order"] == ref.workflow_id
+
+
+@pytest.mark.row("M22")
+async def test_a_refreshed_credential_is_delivered_while_a_replica_of_the_server_is_away(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.ready()
+    await ordering.server("False")
+    user = await ordering.issue(manifests.credentials_name(ref))
+    await ordering.reconcile(ref)
+    assert (await ordering.delivered(ref))["username"] == user
+    assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered")
+
+
+@pytest.mark.row("M22")
+@pytest.mark.parametrize("away", ["schema", "openbao"])
+async def test_a_refreshed_credential_is_delivered_whatever_else_is_wrong(ordering: Ordering, away: str) -> None:
+    """The current credential expires within a day, and the repair may take longer."""
+    await ordering.plane()
+    ref = await ordering.ready()
+    user = await ordering.issue(manifests.credentials_name(ref))
+    if away == "schema":
+        name = f"{manifests.prefix(ref)}database"
+        await ready_on(ordering.admin, DATABASE, ordering.world.plane_ns, name, "False", "Failed")
+    else:
+        ordering.vault.refuse["login"] = OpenBaoError("OpenBao answered 403 to POST auth: permission denied", 403)
+    with suppress(ApplicationError):
+        await run(ordering.databases.provision_database, await ordering.inputs(ref))
+    assert (await ordering.delivered(ref))["username"] == user
+
+
+@pytest.mark.row("M18", "M29")
+async def test_the_time_of_a_refresh_is_that_of_the_user_that_is_delivered(ordering: Ordering) -> None:
+    """External Secrets writes the Secret first, so its event arrives before the refresh time is reported."""
+    await ordering.plane()
+    ref = await ordering.ready()
+    name, when = manifests.credentials_name(ref), "2031-01-01T00:00:00Z"
+
+    async def delivered() -> bool:
+        return (await ordering.delivered(ref))["username"] == user
+
+    async def later() -> None:
+        await until(delivered)  # the Secret does not wait for the time
+        await ordering.say(name, when)
+
+    user = await ordering.write(name)
+    saying = asyncio.create_task(later())
+    await ordering.reconcile(ref)
+    await saying
+    assert (await ordering.status(ref))["credentialsRefreshedAt"] == when
+    # A missing refresh time delays the step only briefly. The next reconciliation picks it up.
+    user = await ordering.write(name)
+    await ordering.reconcile(ref)
+    assert (await ordering.delivered(ref))["username"] == user
+    assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered")
+    await ordering.say(name, "2031-01-02T00:00:00Z")
+    await ordering.reconcile(ref)
+    assert (await ordering.status(ref))["credentialsRefreshedAt"] == "2031-01-02T00:00:00Z"
+
+
+async def test_a_wait_does_not_log_in_at_each_look(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.order()
+    async with ordering.neighbours(external=False):
+        await ordering.reconcile(ref)
+    assert (await ordering.reasons(ref))["DatabaseReady"] == "WaitingForCredentials"
+    calls = len(ordering.vault.calls)
+    looked = await ordering.databases.check(await ordering.inputs(ref))
+    assert not looked.due
+    assert [v.reason for v in looked.outcome.verdicts] == ["WaitingForCredentials", "WaitingForCredentials"]
+    live = await ordering.conditions(ref)
+    assert looked.outcome.verdicts[0].message == live["DatabaseReady"]["message"]
+    assert ordering.vault.calls[calls:] == []
+
+
+@pytest.mark.parametrize("step", ["provision", "removal"])
+async def test_a_client_certificate_of_a_former_authority_is_issued_anew_once(
+    ordering: Ordering, monkeypatch: pytest.MonkeyPatch, step: str
+) -> None:
+    """After a CA renewal, cert-manager keeps the certificate until it expires."""
+    world = ordering.world
+    await ordering.plane()
+    ref = await ordering.ready()
+
+    async def certificate() -> str:
+        live = await ordering.admin.get(SECRET, world.plane_ns, manifests.CLIENT)
+        return str(live["metadata"]["uid"]) if live else ""
+
+    async def fail() -> None:
+        with suppress(ApplicationError):
+            if step == "provision":
+                await run(ordering.databases.provision_database, await ordering.inputs(ref))
+            else:
+                await ordering.torn_down(ref)
+
+    ordering.vault.refuse["login"] = OpenBaoError("not of ours", untrusted=True, passing=False)
+    if step == "removal":
+        await ordering.delete(ref)
+    before = await certificate()
+    await fail()
+    assert await certificate() == before, "a new one would not help"
+    monkeypatch.setattr(mariadbcontext, "_NEW", timedelta())
+    await fail()
+    assert await certificate() == ""
+
+
+async def test_openbao_refusing_is_an_error_of_its_own_kind_and_the_session_is_closed(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.order()
+    async with ordering.neighbours():
+        ordering.vault.refuse["write"] = OpenBaoError("OpenBao answered 400 to POST x: no", 400)
+        await run(ordering.orders.admit, ref)
+        with pytest.raises(ApplicationError) as caught:
+            await run(ordering.databases.provision_database, await ordering.inputs(ref))
+    assert (caught.value.type, caught.value.non_retryable) == ("OpenBaoError", True)
+    assert ordering.vault.calls[-4:] == ["read", "run", "write", "close"]
+    assert await ordering.database(ref) is None, "no Database before its role"
+
+
+async def test_a_role_that_openbao_stores_otherwise_is_an_error(
+    ordering: Ordering, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await ordering.plane()
+    ref = await ordering.order()
+    real = ordering.vault.write_role
+
+    async def changed(name: str, role: dict[str, Any]) -> None:
+        await real(name, {**role, "max_ttl": 60})
+
+    monkeypatch.setattr(ordering.vault, "write_role", changed)
+    async with ordering.neighbours():
+        await run(ordering.orders.admit, ref)
+        with pytest.raises(ApplicationError, match="otherwise than it was written"):
+            await run(ordering.databases.provision_database, await ordering.inputs(ref))
+
+
+@pytest.mark.row("M29")
+async def test_a_step_that_fails_once_the_role_may_be_there_tells_its_name(
+    ordering: Ordering, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Manual cleanup needs status.roleName to find the role."""
+    await ordering.plane()
+    ref = await ordering.order()
+    named = ({"roleName": manifests.role_name(ref, ordering.world.plane_ns)},)
+
+    async def told() -> tuple[object, ...]:
+        with pytest.raises(ApplicationError) as caught:
+            await run(ordering.databases.provision_database, await ordering.inputs(ref))
+        return tuple(caught.value.details)
+
+    async with ordering.neighbours():
+        ordering.vault.refuse["login"] = OpenBaoError("OpenBao gave no answer")
+        await run(ordering.orders.admit, ref)
+        assert await told() == ()
+        ordering.vault.refuse = {"write": OpenBaoError("OpenBao gave no answer")}
+        assert await told() == named
+        ordering.vault.refuse.clear()
+        real = Cluster.apply
+
+        async def refused(self: Cluster, kind: Kind, *rest: Any, **more: Any) -> Any:
+            if kind is DATABASE:
+                raise ClusterError("applying Database", 503, "ServiceUnavailable", "")
+            return await real(self, kind, *rest, **more)
+
+        monkeypatch.setattr(Cluster, "apply", refused)
+        assert await told() == named
+
+
+@pytest.mark.row("M25")
+@pytest.mark.parametrize("call", ["login", "revoke", "delete"])
+async def test_an_openbao_that_fails_in_teardown_holds_everything(ordering: Ordering, call: str) -> None:
+    await ordering.plane()
+    ref = await ordering.ready()
+    before = await ordering.children()
+    await ordering.delete(ref)
+    ordering.vault.refuse[call] = OpenBaoError("OpenBao answered 400 to POST x: no", 400)
+    with pytest.raises(ApplicationError, match='removing OpenBao database role "order'):
+        await ordering.torn_down(ref)
+    assert await ordering.children() == before
+    assert await ordering.secret(ref) is not None
+    assert (await ordering.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
+    if call == "revoke":
+        assert ordering.vault.roles, "the role stays while its leases are not revoked"
+    ordering.vault.refuse.clear()
+    async with asyncio.timeout(30):
+        while await ordering.find(ref) is not None:
+            await ordering.torn_down(ref)
+    assert [one for one in await ordering.children() if not one.startswith("Certificate")] == []
+    assert ordering.vault.roles == {}
+
+
+@pytest.mark.row("M25")
+async def test_a_deletion_waits_for_the_server_and_names_the_way_out(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.ready(deletionPolicy="Delete")
+    before = await ordering.children()
+    await ordering.delete(ref)
+    ordering.vault.refuse["revoke"] = UsersStay("connection refused", 400, passing=True)
+    (left,) = (await ordering.torn_down(ref)).left
+    role = manifests.role_name(ref, ordering.world.plane_ns)
+    assert f"bao lease revoke -force -prefix database/mariadb/creds/{role}" in left
+    assert await ordering.children() == before
+    # The user follows that advice and deletes the MariaDB, which will never respond again.
+    ordering.vault.refuse = {"run": OpenBaoError("OpenBao answered 500: connection refused", 500)}
+    await ordering.without_server()
+    await ordering.taken_down(ref)
+
+
+@pytest.mark.row("M23")
+async def test_what_was_fetched_during_the_teardown_is_revoked_before_the_end(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.ready()
+    await ordering.delete(ref)
+    calls = len(ordering.vault.calls)
+    while await ordering.find(ref) is not None:
+        await ordering.torn_down(ref)
+    session = ["login", "revoke", "delete", "read", "close"]
+    assert ordering.vault.calls[calls:] == [*session, *session]
+
+
+@pytest.mark.row("M25")
+async def test_kinds_that_nobody_serves_hold_a_deletion_only_where_the_plane_needs_them(ordering: Ordering) -> None:
+    """A plane that issues no credentials may lack mariadb-operator. For other planes the absence may be brief."""
+    far: dict[str, Any] = {"services": {"keystone": {"mode": "Managed", "targetClusterRef": {"name": TARGET}}}}
+    database = {"clusterRef": {"name": "mariadb"}, "credentialsMode": "Static"}
+    static: dict[str, Any] = {"infrastructure": {"database": database}}
+    await ordering.plane(mariadb=False, **far, **static)
+    ref = await ordering.order()
+    await ordering.reconcile(ref)
+    assert await both(ordering, ref) == ("DynamicCredentialsUnavailable", "DynamicCredentialsUnavailable")
+    await ordering.delete(ref)
+    dynamic = {"infrastructure": {"database": {"credentialsMode": "Dynamic"}}}
+    await ordering.admin.patch(CONTROL_PLANE, ordering.world.plane_ns, "cp", {"spec": dynamic})
+    with pytest.raises(ApplicationError, match="is its CRD there"):
+        await ordering.torn_down(ref)
+    inputs = await ordering.inputs(ref)
+    with pytest.raises(NotServed):
+        await ordering.databases.check_removal(inputs)
+    await ordering.admin.patch(CONTROL_PLANE, ordering.world.plane_ns, "cp", {"spec": static})
+    assert (await ordering.databases.check_removal(await ordering.inputs(ref))).left == ()
+    await ordering.torn_down(ref)
+    assert await ordering.find(ref) is None
+
+
+@pytest.mark.row("M26")
+async def test_a_role_is_said_to_be_left_once_whatever_is_there_of_the_order(
+    ordering: Ordering, caplog: pytest.LogCaptureFixture
+) -> None:
+    """Only its Database remains, and its deletion is held for a while."""
+    await ordering.plane()
+    ref = await ordering.order()
+    async with ordering.neighbours(database=False):
+        await ordering.reconcile_until(ref, reasons.WAITING_FOR_DATABASE, reasons.DATABASE_READY)
+    held = await ordering.database(ref)
+    assert held is not None
+    hold = {"metadata": {"finalizers": ["example.org/hold"]}}
+    await ordering.admin.patch(DATABASE, ordering.world.plane_ns, held["metadata"]["name"], hold)
+    client = await ordering.admin.get(SECRET, ordering.world.plane_ns, manifests.CLIENT)
+    assert client is not None
+    await ordering.admin.delete(SECRET, ordering.world.plane_ns, manifests.CLIENT, client["metadata"]["uid"])
+    await ordering.delete(ref)
+    with caplog.at_level("WARNING"):
+        for _ in range(2):
+            assert (await ordering.torn_down(ref)).left
+    free: dict[str, Any] = {"metadata": {"finalizers": []}}
+    await ordering.admin.patch(DATABASE, ordering.world.plane_ns, held["metadata"]["name"], free)
+    while await ordering.find(ref) is not None:
+        await ordering.torn_down(ref)
+    role = manifests.role_name(ref, ordering.world.plane_ns)
+    text = f'the OpenBao client certificate is gone; database role "{role}" stays in OpenBao'
+    assert [record.message for record in caplog.records].count(text) == 1
+    assert ordering.vault.roles.keys() == {role}
+
+
+@pytest.mark.row("M26")
+async def test_with_the_plane_gone_openbao_is_looked_for_where_the_reference_has_it(
+    ordering: Ordering, caplog: pytest.LogCaptureFixture
+) -> None:
+    await ordering.plane()
+    ref = await ordering.ready()
+    await ordering.world.delete_plane()
+    await ordering.delete(ref)
+    ordering.vault.refuse["login"] = OpenBaoError("OpenBao gave no answer")
+    with caplog.at_level("ERROR"):
+        await ordering.torn_down(ref)
+    assert await ordering.find(ref) is None
+    assert ordering.vault.servers[-1].server == "https://openbao.shared-services.svc:8200"
+    assert "OpenBao gave no answer" in caplog.text
+    assert await ordering.secret(ref) is None
+    assert await ordering.admin.get(EXTERNAL_SECRET, ordering.world.plane_ns, manifests.credentials_name(ref)) is None
+
+
+@pytest.mark.row("M26")
+@pytest.mark.parametrize("gone", ["plane", "store"])
+async def test_a_role_is_deleted_where_it_was_made_whoever_has_gone_first(ordering: Ordering, gone: str) -> None:
+    world = ordering.world
+    login = {"mountPath": "kubernetes/other", "role": "eso-tenant"}
+    vault = {"server": "https://bao.example.org", "auth": {"kubernetes": login}}
+    meta = {"name": "openbao-tenant-store", "namespace": world.plane_ns}
+    store = await ordering.admin.create(SECRET_STORE, {"metadata": meta, "spec": {"provider": {"vault": vault}}})
+    await ordering.plane()
+    ref = await ordering.ready()
+    await ordering.admin.delete(SECRET_STORE, world.plane_ns, meta["name"], store["metadata"]["uid"])
+    if gone == "plane":
+        await world.delete_plane()
+    await ordering.delete(ref)
+    calls = len(ordering.vault.servers)
+    await ordering.taken_down(ref)
+    there = Bao(server="https://bao.example.org", mount="kubernetes/other")
+    assert {*ordering.vault.servers[calls:]} == {there}
+    assert ordering.vault.roles == {}
+
+
+@pytest.mark.row("M26")
+async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(ordering: Ordering) -> None:
+    """A leftover Database would block its schema name for all later orders."""
+    await ordering.plane()
+    ref = await ordering.ready()
+    await ordering.world.delete_plane()
+    await ordering.delete(ref)
+    meddled, refused = Meddled(ordering.world.clusters.management), list[str]()
+
+    async def refuse(call: Call) -> None:
+        if call.method == "DELETE" and call.plural == "databases" and not refused:
+            refused.append(str(call))
+            raise ClusterError(str(call), 503, "ServiceUnavailable", "not now")
+
+    meddled.before = refuse
+    ordering.databases = Runner(Clusters(meddled, REGISTRATIONS), ordering.vault)
+    await ordering.torn_down(ref)
+    left = (await ordering.admin.list(DATABASE, ordering.world.plane_ns))["items"]
+    assert (len(refused), [each for each in left if not each["metadata"].get("deletionTimestamp")]) == (1, [])
+
+
+async def test_a_name_too_long_for_a_label_is_released_at_once(ordering: Ordering) -> None:
+    ref = OrderRef(kind="MariaDBDatabase", cluster="", namespace=ordering.world.order_ns, name="a" * 64)
+    await ordering.plane()
+    short = await ordering.order(finalizers=(KIND.finalizer,))
+    await ordering.delete(short)
+    inputs = (await ordering.inputs(short)).model_copy(update={"ref": ref})
+    assert not (await run(ordering.databases.remove_database, inputs)).left
+    assert ordering.vault.calls == []
+
+
+async def test_a_dropped_user_is_not_ready_until_it_is_replaced(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.ready()
+    ordering.vault.dropped.add((await ordering.delivered(ref))["username"])
+    ordering.vault.refuse["check"] = OpenBaoError("permission denied", 403)
+    await ordering.reconcile(ref)
+    assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered"), "a failed check proves nothing"
+    ordering.vault.refuse.clear()
+    audit = Audit(ordering.world.stack)
+    for _ in range(2):
+        await ordering.reconcile(ref)
+        assert await both(ordering, ref) == ("WaitingForCredentials", "WaitingForCredentials")
+    assert [one.split(" ")[1] for one in writes(await audit.asked(ordering.world.plane_ns))] == ["externalsecrets"]
+    user = await ordering.issue(manifests.credentials_name(ref))
+    await ordering.reconcile_until(ref, reasons.DELIVERED)
+    assert (await ordering.delivered(ref))["username"] == user
+
+
+async def test_a_deletion_names_the_mariadb_that_holds_it(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref, namespace = await ordering.ready(), ordering.world.plane_ns
+    hold = {"metadata": {"finalizers": ["database.k8s.mariadb.com/finalizer"]}}
+    await ordering.admin.patch(DATABASE, namespace, f"{manifests.prefix(ref)}database", hold)
+    await ready_on(ordering.admin, MARIADB, namespace, "mariadb", "False", "PodNotReady")
+    await ordering.delete(ref)
+    removal = await ordering.torn_down(ref)
+    assert removal.left[-1].startswith(f"MariaDB {namespace}/mariadb to be Ready (PodNotReady")
+    assert await ordering.databases.check_removal(await ordering.inputs(ref)) == removal
+
+
+async def test_a_deletion_removes_the_role_of_an_interrupted_check(ordering: Ordering) -> None:
+    await ordering.plane()
+    ref = await ordering.ready()
+    ordering.vault.roles[manifests.checking_role_name(ref, ordering.world.plane_ns)] = {}
+    await ordering.delete(ref)
+    await ordering.taken_down(ref)
+    assert ordering.vault.roles == {}
+
+
+async def test_a_new_order_reads_as_not_yet_observed(ordering: Ordering) -> None:
+    assert await ordering.status(await ordering.order()) == {"observedGeneration": -1}

@@ -1,0 +1,83 @@
+"""When a pushed password is given up: only if the store that holds it is certainly gone."""
+
+from __future__ import annotations
+
+import pytest
+
+from activities import stores
+from activities.cluster import Object
+from activities.errors import ClusterError
+from tests.support.hooks import Call, Meddled
+from tests.support.services import Registered
+from tests.support.world import NAMESPACE, World
+from workflows.api.kinds import PUSH_SECRET, SECRET_STORE
+from workflows.api.korc import KorcObject
+
+STORE = "openbao-tenant-store"
+NO_CERTIFICATE = 'could not get secrets client for store x: cannot get Kubernetes secret "tls": secrets "tls" not found'
+
+
+def push(namespace: str, message: str = NO_CERTIFICATE, **ref: str) -> KorcObject:
+    """A PushSecret whose key External Secrets has not removed."""
+    condition = {"type": "Ready", "status": "False", "reason": "Errored", "message": message}
+    return KorcObject.model_validate(
+        {
+            "metadata": {"name": "backup", "namespace": namespace},
+            "spec": {"deletionPolicy": "Delete", "secretStoreRefs": [ref or {"kind": "SecretStore", "name": STORE}]},
+            "status": {"conditions": [condition]},
+        }
+    )
+
+
+async def drop_store(world: World, namespace: str) -> None:
+    live = await world.admin.get(SECRET_STORE, namespace, STORE)
+    assert live is not None
+    await world.admin.delete(SECRET_STORE, namespace, STORE, live["metadata"]["uid"])
+
+
+async def test_a_store_that_lacks_its_client_certificate_is_not_given_up(registered: Registered) -> None:
+    await registered.store(ready=False)
+    world, mine = registered.world, push(registered.world.order_ns)
+    management = world.clusters.management
+    assert await stores.lost(management, [mine]) == frozenset()
+    assert await stores.lost(management, [mine], last=True) == frozenset()
+    await drop_store(world, world.order_ns)
+    assert await stores.lost(management, [mine]) == {"backup"}
+    assert await stores.lost(management, [push(world.order_ns, "PushSecret synced")]) == {"backup"}, (
+        "words do not count"
+    )
+
+
+async def test_a_store_that_nobody_can_ask_for_is_not_given_up(registered: Registered) -> None:
+    meddled = Meddled(registered.world.clusters.management)
+
+    async def refuse(call: Call) -> None:
+        raise ClusterError(str(call), 503, "ServiceUnavailable", "not now")
+
+    meddled.before = refuse
+    with pytest.raises(ClusterError):
+        await stores.lost(meddled, [push(registered.world.order_ns)])
+    found_by_labels = push(registered.world.order_ns, kind="SecretStore")
+    assert await stores.lost(registered.world.clusters.management, [found_by_labels]) == frozenset()
+
+
+async def test_in_a_namespace_that_is_deleted_missing_login_data_counts(registered: Registered) -> None:
+    """The login data cannot be re-created there, so the namespace would never finish terminating."""
+    world = registered.world
+    namespace, management = f"{world.order_ns}-going", world.clusters.management
+    await world.admin.create(NAMESPACE, {"metadata": {"name": namespace}})
+    held: Object = {
+        "metadata": {"name": "held", "namespace": namespace, "finalizers": ["example.org/held"]},
+        "spec": {"secretStoreRefs": [{"name": STORE}], "selector": {"secret": {"name": "x"}}, "data": []},
+    }
+    await world.admin.create(PUSH_SECRET, held)
+    await registered.store(ready=False, namespace=namespace)
+    keep = {"metadata": {"finalizers": ["example.org/held"]}}  # like a store that is still in use
+    await world.admin.patch(SECRET_STORE, namespace, STORE, keep)
+    assert await stores.lost(management, [push(namespace)]) == frozenset()
+    await world.admin._request("DELETE", NAMESPACE, None, namespace)
+    assert await stores.lost(management, [push(namespace)]) == {"backup"}
+    assert await stores.lost(management, [push(namespace, "Vault is sealed")]) == frozenset()
+    assert await stores.lost(management, [push(namespace, "Vault is sealed")], last=True) == {"backup"}
+    for kind, name in ((SECRET_STORE, STORE), (PUSH_SECRET, "held")):
+        await world.admin.patch(kind, namespace, name, {"metadata": {"finalizers": None}})

@@ -1,0 +1,30 @@
+"""The stories on a real API server, which adds schemas, admission, rights and the real garbage collector."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support import clock
+from tests.support.fakes.rules import MAIN
+from tests.support.stories.known import KINDS, KNOWN, stories, undisturbed
+from tests.support.stories.story import Story
+from tests.support.world import World
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_an_undisturbed_order_is_served_on_a_real_api_server(kind: type[Story], world: World) -> None:
+    clock.run(undisturbed(kind(MAIN, world)))
+
+
+@pytest.mark.prove
+@pytest.mark.parametrize("name", KNOWN)
+def test_known_stories_on_a_real_api_server(name: str, world: World) -> None:
+    kind, korc, lines = KNOWN[name]
+    clock.run(kind(korc, world).play([line.strip() for line in lines.splitlines()]))
+
+
+@pytest.mark.prove
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_tenth_as_many_stories_on_a_real_api_server(kind: type[Story], world: World) -> None:
+    stories(kind, 5 * KINDS[kind], derandomize=True, real=world)

@@ -1,0 +1,120 @@
+"""The orders that the real watcher signals."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from temporalio.exceptions import ApplicationError
+
+from activities.clusters import REGISTRATION_LABEL
+from deploy.local import kube
+from tests.support import reference_orders as given
+from tests.support.tenants import CREDENTIAL, PROJECT, READY, ROLE, USER, Order, Tenant, encoded
+from tests.support.watcher.objects import until
+from tests.support.watcher.place import RATES, Mine, operator, quiet, watching
+from tests.support.watcher.running import running
+from tests.support.world import TARGET
+from watcher.engine import Engine
+from workflows.api.kinds import SECRET
+from workflows.registry import REGISTRY
+
+
+@asynccontextmanager
+async def signals_of(tenant: Tenant, folder: Path) -> AsyncIterator[Mine]:
+    signals = Mine(tenant.world.order_ns)
+    async with watching(await operator(tenant.world.stack, folder), signals, rates=replace(RATES, fold_child=0.2)):
+        yield signals
+
+
+@pytest.mark.row("R06")
+async def test_signals_alone_complete_orders_that_came_together(tenant: Tenant, tmp_path: Path) -> None:
+    async with signals_of(tenant, tmp_path) as signals, asyncio.timeout(240):
+        orders = [await tenant.order(kind) for kind in (CREDENTIAL, ROLE, PROJECT, USER)]
+        while any(order.reasons != READY[order.ref.kind] for order in orders):
+            await until(lambda: signals.signalled)
+            signalled = signals.take()
+            for order in (each for each in orders if each.ref in signalled):
+                await order.reconcile()
+                while await tenant.respond(order.ref.kind):
+                    pass
+
+
+@pytest.mark.row("U26", "R21", "AC28")
+async def test_each_change_signals_exactly_the_orders_that_depend_on_it(tenant: Tenant, tmp_path: Path) -> None:
+    user, project = await given.user(tenant), await given.report(await tenant.order(PROJECT))
+    role, app = await given.assignment(user, project), await given.credential(user)
+    other = {"name": "other"}
+    namesakes = [await tenant.order(kind, cluster=TARGET) for kind in (USER, ROLE, CREDENTIAL)]
+    strangers = [
+        await tenant.order(kind, "x", plane="x", userRef=other, projectRef=other) for kind in (ROLE, CREDENTIAL)
+    ]
+
+    async def wakes(*orders: Order) -> None:
+        expected = {order.ref for order in orders}
+        await until(lambda: expected <= set(signals.signalled))
+        assert set(await quiet(signals, 0.4)) == expected
+
+    async with signals_of(tenant, tmp_path) as signals:
+        await until(lambda: {each.ref for each in (*namesakes, *strangers)} <= set(signals.signalled))
+        await quiet(signals, 2)
+        for order in (user, role, app):
+            await order.patch({"metadata": {"labels": {"edited": "true"}}})
+            await wakes(order)
+            for child in [order[suffix] for suffix in await order.children()] + [order.delivered] * order.kind.delivers:
+                await child.delete()
+                await wakes(order)
+        await namesakes[0]["user"].create(given.managed(name="far"))
+        await namesakes[0]["user"].fail("no")
+        await wakes(namesakes[0])
+        await user.set_status(passwordGeneration=3)
+        await wakes(role, app)
+        await given.report(project, "ProjectFailed")
+        await wakes(role, app)
+        await role.set_status(roleID="another")
+        await wakes(app)
+        await tenant.world.credential(False)
+        await wakes(user, project, role, app, *namesakes)
+        await wakes(await tenant.order(CREDENTIAL, "second"), user, project, role)
+        for kind in (ROLE, CREDENTIAL):
+            half = await tenant.order(kind, "half", projectRef=other)
+            await wakes(half, user)
+            await half.delete()
+            await wakes(half, user)
+
+
+@pytest.mark.row("U29")
+async def test_a_target_cluster_is_served_by_its_current_lists(tenant: Tenant, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("activities.clusters._RECHECK_SECONDS", 0)
+    world, signals = tenant.world, Mine(tenant.world.order_ns)
+    world.clusters._namespace = world.plane_ns  # the stack's own registration has no lists
+    kubeconfig = kube.kubeconfig(world.stack, "target", "operator").read_text()
+    meta = {"name": TARGET, "namespace": world.plane_ns, "labels": REGISTRATION_LABEL}
+    await world.admin.create(SECRET, {"metadata": meta, "data": encoded({"kubeconfig": kubeconfig, "namespaces": "x"})})
+
+    async def register(**lists: str) -> None:
+        data = {"assignedNamespaces": None, **encoded(lists)}
+        await world.admin.patch(SECRET, world.plane_ns, TARGET, {"data": data})
+
+    async def served(order: Order) -> None:
+        await until(lambda: order.ref in signals.signalled)
+        await order.reads("ProbingForCollision", 10)
+
+    first = await tenant.order(USER, cluster=TARGET)
+    async with running(Engine(tenant.operator, signals, world.plane_ns, REGISTRY, rates=RATES)) as engine:
+        await until(lambda: not engine.stale(90))
+        assert await quiet(signals) == []
+        await register(namespaces="x", assignedNamespaces=f" {world.order_ns} ")
+        await served(first)
+        await register(namespaces=world.order_ns, assignedNamespaces=world.order_ns)
+        await quiet(signals, 2)
+        second = await tenant.order(USER, "second", cluster=TARGET)
+        assert second.ref not in await quiet(signals)
+        with pytest.raises(ApplicationError, match="under both namespaces and assignedNamespaces"):
+            await second.reconcile()
+        await register(namespaces=world.order_ns)
+        await served(second)

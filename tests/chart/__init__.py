@@ -1,1 +1,0 @@
-"""Tests of the charts, the rights and the image."""

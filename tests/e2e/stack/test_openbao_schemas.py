@@ -1,0 +1,218 @@
+"""Schema ownership: the actual effect of the statements on a real MariaDB, through a real OpenBao."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import subprocess
+import time
+from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import pymysql
+import pytest
+import pytest_asyncio
+
+from activities.errors import OpenBaoError
+from activities.openbao import Session
+from activities.openbao_connection import OpenBaoConnection, tls
+from deploy.local import stack as stacks
+from deploy.local.authority import issue
+from deploy.local.part import Part, Stack
+from deploy.local.parts import mariadb, openbao
+from deploy.local.ports import is_free
+from deploy.openbao.bootstrap import Bootstrap, Reviewer
+from deploy.openbao.layout import Encryption, Tenant
+from tests.unit.deploy.test_openbao_bootstrap import JWT
+from workflows.api.mariadbdatabase import Bao
+from workflows.mariadbdatabase.schema import CHARACTER_SET, COLLATION, claiming, clearing, dropping, role
+
+NAME = "order.openstack.reports-12345678-database-claim"
+
+
+@dataclass
+class Bank:
+    """Connections to two servers, with case-sensitive and case-insensitive schema names."""
+
+    stack: Stack
+    folding: Stack
+
+    def sql(self, *statements: str, folding: bool = False) -> list[str]:
+        rows = mariadb.execute(self.folding if folding else self.stack, *((each, ()) for each in statements))
+        return [str(row[0]) for row in rows]
+
+    @asynccontextmanager
+    async def session(self) -> AsyncIterator[Session]:
+        """A session like the worker's, but logged in as root."""
+        connection = openbao.connection(self.stack)
+        pair = openbao.client_pair(self.stack)
+        keys = {"ca.crt": Path(connection.verify), "tls.crt": pair.certificate, "tls.key": pair.key}
+        context = tls({key: file.read_bytes() for key, file in keys.items()})
+        opened = OpenBaoConnection(Bao(server=connection.url), context, "", 30, time.monotonic() + 60)
+        opened._adapter.token = connection.token
+        with ThreadPoolExecutor(4) as pool:
+            yield Session(opened, pool)
+
+
+@contextmanager
+def serving(stack: Stack, part: Part, *more: str) -> Iterator[None]:
+    """The part's process, up."""
+    process = part.process(stack)
+    assert process is not None
+    log = stack.folder / f"{part.name}.log"
+    with log.open("wb") as out:
+        argv = (*process.argv, *more)
+        server = subprocess.Popen(argv, stdout=out, stderr=out, env={**os.environ, **process.env}, cwd=process.cwd)
+    try:
+        deadline = time.monotonic() + 60
+        while not asyncio.run(part.ready(stack)):
+            assert server.poll() is None, log.read_text()
+            assert time.monotonic() < deadline
+            time.sleep(0.1)
+        yield
+    finally:
+        server.terminate()
+        server.wait()
+
+
+@pytest.fixture(scope="module")
+def bank(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bank]:
+    free = [port for port in range(32200, 32300) if is_free(port)]
+    names = ("openbao", "openbao-cluster", "mariadb")
+    folder = tmp_path_factory.mktemp("schemas")
+    made = Stack("test", stacks.home(), folder, dict(zip(names, free, strict=False)))
+    folds = replace(made, folder=tmp_path_factory.mktemp("folding"), ports={"mariadb": free[3]})
+    for stack, part in ((made, openbao.OpenBao()), (made, mariadb.MariaDB()), (folds, mariadb.MariaDB())):
+        asyncio.run(part.prepare(stack))
+    with (folder / "openbao" / "openbao.hcl").open("a") as configuration:
+        configuration.write('default_lease_ttl = "1h"\nmax_lease_ttl = "12h"\n')
+    pair = issue(openbao.authority_pair(made), folder, "maria", ("127.0.0.1", "maria.folding.svc"))
+    options = ("--lower-case-table-names=1", f"--ssl-cert={pair.certificate}", f"--ssl-key={pair.key}")
+    with (
+        serving(made, openbao.OpenBao()),
+        serving(made, mariadb.MariaDB()),
+        serving(folds, mariadb.MariaDB(), *options),
+    ):
+        asyncio.run(openbao._initialise(made))
+        asyncio.run(openbao._unseal(made))
+        steps = Bootstrap(openbao.connection(made))
+        steps.secret_engines()
+        reviewer = Reviewer("https://127.0.0.1:1", openbao.authority_pair(made).certificate.read_text(), JWT)
+        steps.auth(reviewer, "c5c3-operator", "c5c3-system")
+        for namespace, on in (("openstack", made), ("folding", folds)):
+            tenant = Tenant("openstack", namespace, f"127.0.0.1:{on.ports['mariadb']}")
+            steps.database_tenant(tenant, mariadb.root_password(on))
+        yield Bank(made, folds)
+
+
+@pytest_asyncio.fixture
+async def session(bank: Bank) -> AsyncIterator[Session]:
+    async with bank.session() as made:
+        yield made
+
+
+async def test_a_schema_that_is_there_is_another_ones_and_stays(bank: Bank, session: Session) -> None:
+    bank.sql("CREATE DATABASE invoices", "CREATE TABLE invoices.paid (n INT)")
+    assert not await session.run(NAME, claiming("invoices", "u1", "openstack"))
+    assert not await session.run(NAME, dropping("invoices", "u1", "openstack", with_data=True))
+    assert bank.sql("SHOW TABLES FROM invoices") == ["paid"]
+
+
+async def test_a_claimed_schema_is_its_orders_however_often_it_is_asked(bank: Bank, session: Session) -> None:
+    for _ in range(2):
+        assert await session.run(NAME, claiming("reports", "u1", "openstack"))
+    assert not await session.run(NAME, claiming("reports", "u2", "openstack"))
+    assert not await session.run(NAME, dropping("reports", "u2", "openstack", with_data=True))
+    bank.sql("CREATE TABLE reports.t (s VARCHAR(20))", "INSERT INTO reports.t VALUES ('🚀')")
+    assert not await session.run(NAME, dropping("reports", "u1", "openstack", with_data=False))
+    assert await session.run(NAME, dropping("reports", "u1", "openstack", with_data=True))
+    assert "reports" not in bank.sql("SHOW DATABASES")
+    assert await session.run(NAME, dropping("reports", "u1", "openstack", with_data=True)), "gone is gone"
+
+
+async def test_what_mariadb_operator_made_anew_goes_while_nobody_has_used_it(bank: Bank, session: Session) -> None:
+    anew = f"CREATE DATABASE anew CHARACTER SET = '{CHARACTER_SET}' COLLATE = '{COLLATION}'"
+    for statements, goes in (
+        ((anew,), True),
+        ((anew, "CREATE TABLE anew.t (n INT)"), False),
+        (("CREATE DATABASE anew",), False),
+        ((f"{anew} COMMENT 'u2'",), False),
+    ):
+        bank.sql(*statements)
+        assert not await session.run(NAME, dropping("anew", "u1", "openstack", with_data=True))
+        assert await session.run(NAME, clearing("anew", "openstack")) == goes
+        bank.sql("DROP DATABASE IF EXISTS anew")
+
+
+async def test_asking_leaves_no_user_and_no_role(bank: Bank, session: Session) -> None:
+    users = bank.sql("SELECT User FROM mysql.user")
+    assert await session.run(NAME, claiming("traceless", "u1", "openstack"))
+    assert bank.sql("SELECT User FROM mysql.user") == users
+    assert await session.read_role(NAME) is None
+
+
+async def test_of_two_that_ask_at_once_one_gets_the_schema(bank: Bank) -> None:
+    async def ask(number: int) -> bool:
+        async with bank.session() as one:
+            return await one.run(f"{NAME}-{number}", claiming("wanted", f"u{number}", "openstack"))
+
+    assert sorted(await asyncio.gather(*map(ask, range(4)))) == [False, False, False, True]
+
+
+@pytest.mark.parametrize("first", ["reports", "Reports"])
+async def test_schemas_are_told_apart_as_the_server_does(bank: Bank, session: Session, first: str) -> None:
+    second = first.swapcase()
+    for schema, key, folded in ((first, "u1", True), (second, "u2", False)):
+        assert await session.run(NAME, claiming(schema, key, "folding")) == folded
+        assert await session.run(NAME, claiming(schema, key, "openstack"))
+    assert {first, second} <= {*bank.sql("SHOW DATABASES")}
+    for schema, key in ((first, "u1"), (second, "u2")):
+        for namespace in ("folding", "openstack"):
+            assert await session.run(NAME, dropping(schema, key, namespace, with_data=True))
+
+
+async def test_a_server_that_wants_tls_is_spoken_to_by_its_planes_authority(bank: Bank, session: Session) -> None:
+    steps, port = Bootstrap(openbao.connection(bank.stack)), bank.folding.ports["mariadb"]
+    password, address = mariadb.root_password(bank.folding), f"127.0.0.1:{port}"
+    ca = openbao.authority_pair(bank.stack).certificate
+    bank.sql("SET GLOBAL require_secure_transport = ON", folding=True)
+    try:
+        for encryption, answers in (
+            (None, False),
+            (Encryption(), True),
+            (Encryption(needed=False), True),
+            (Encryption(ca.read_text(), "maria.folding.svc"), True),
+            (Encryption(ca.read_text(), "other.folding.svc"), False),
+        ):
+            steps.database_tenant(Tenant("openstack", "folding", address, encryption=encryption), password)
+            if answers:
+                assert await session.run(NAME, claiming("sealed", "u1", "folding"))
+            else:
+                with pytest.raises(OpenBaoError, match=r"Access denied|certificate is valid for"):
+                    await session.run(NAME, claiming("sealed", "u1", "folding"))
+    finally:
+        with pymysql.connect(host="127.0.0.1", port=port, user="root", password=password, ssl_ca=str(ca)) as root:
+            root.cursor().execute("SET GLOBAL require_secure_transport = OFF")
+        steps.database_tenant(Tenant("openstack", "folding", address), password)
+
+
+async def test_a_credential_lives_for_two_days_whatever_openbao_grants_by_default(bank: Bank) -> None:
+    client = openbao.connection(bank.stack).client()
+    path = "order.openstack.lives-12345678-database"
+    client.write_data(f"database/mariadb/roles/{path}", data=role("reports", "openstack"))
+    issued = client.read(f"database/mariadb/creds/{path}")
+    assert issued["lease_duration"] == 48 * 3600
+    for mount in ("sys/mounts/database/mariadb", "sys/auth/kubernetes/management"):
+        assert client.read(f"{mount}/tune")["data"]["max_lease_ttl"] >= 72 * 3600
+    client.write_data(f"sys/leases/revoke-prefix/database/mariadb/creds/{path}", data={"sync": True})
+
+
+async def test_a_server_that_is_away_does_not_tell_whose_a_schema_is(bank: Bank, session: Session) -> None:
+    steps = Bootstrap(openbao.connection(bank.stack))
+    steps.database_tenant(Tenant("openstack", "away", "127.0.0.1:1"), "x")
+    with pytest.raises(OpenBaoError, match="connection refused") as caught:
+        await session.run(NAME, claiming("reports", "u1", "away"))
+    assert caught.value.passing

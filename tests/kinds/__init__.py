@@ -1,1 +1,0 @@
-"""Declarations of kinds, and a kind that exists only here."""

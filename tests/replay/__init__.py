@@ -1,1 +1,0 @@
-"""Histories that running orders may have. Every version of the workflows must replay them."""

@@ -1,1 +1,0 @@
-"""Tests that the stand-ins behave like the real controllers."""

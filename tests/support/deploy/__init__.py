@@ -1,0 +1,1 @@
+"""Runs Helm, Prometheus and the builds of image and wheel."""

@@ -1,0 +1,1 @@
+"""Drives workflows on a Temporal server that skips time."""

@@ -1,0 +1,161 @@
+"""Drives one order's workflow: signals it, skips time and reads its history."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from datetime import timedelta
+from typing import Any
+
+from temporalio.api.enums.v1 import EventType, PendingActivityState
+from temporalio.api.history.v1 import HistoryEvent
+from temporalio.api.workflow.v1 import PendingActivityInfo
+from temporalio.client import WorkflowHandle
+from temporalio.common import RetryPolicy, WorkflowIDConflictPolicy
+from temporalio.contrib.pydantic import pydantic_data_converter
+from temporalio.service import RPCError
+from temporalio.testing import WorkflowEnvironment
+
+from tests.support.flows.world import World
+from tests.support.waiting import pause
+from workflows.reconcile.order import CHANGED, RESYNC
+from workflows.reconcile.run_state import Described, RunState
+from workflows.reconcile.steps import Wait
+
+_CLOCK = (
+    EventType.EVENT_TYPE_WORKFLOW_EXECUTION_TIME_SKIPPING_TRANSITIONED,
+    EventType.EVENT_TYPE_WORKFLOW_EXECUTION_OPTIONS_UPDATED,
+)
+_BETWEEN_ATTEMPTS = PendingActivityState.PENDING_ACTIVITY_STATE_SCHEDULED
+PATIENCE = 120.0
+_RETRY = RetryPolicy(initial_interval=timedelta(milliseconds=100), maximum_interval=timedelta(minutes=5))
+
+
+class Flow:
+    """Uses signal-with-start, like the watcher."""
+
+    def __init__(self, env: WorkflowEnvironment, world: World, queue: str) -> None:
+        self.env = env
+        self.world = world
+        self.queue = queue
+
+    @property
+    def handle(self) -> WorkflowHandle[Any, Any]:
+        """The order's workflow, whichever run it is in."""
+        return self.env.client.get_workflow_handle(self.world.ref.workflow_id)
+
+    async def send_signal(self, *, retried: bool = True, run_state: RunState | None = None) -> None:
+        """Signals the workflow. A newly started run receives `run_state`, as if it had continued as new."""
+        await self.env.client.start_workflow(
+            self.world.ref.kind,
+            args=[run_state] if run_state else [],
+            id=self.world.ref.workflow_id,
+            task_queue=self.queue,
+            start_signal=CHANGED,
+            id_conflict_policy=WorkflowIDConflictPolicy.USE_EXISTING,
+            retry_policy=_RETRY if retried else None,
+        )
+
+    async def resync(self) -> None:
+        await self.handle.signal(RESYNC)
+
+    async def resync_now(self) -> Described:
+        answer: Described = await self.handle.execute_update("resync_now", result_type=Described)
+        return answer
+
+    async def describe(self) -> Described:
+        answer: Described = await self.handle.query("describe", result_type=Described)
+        return answer
+
+    async def details(self) -> str:
+        """The current details, as the UI asks for them."""
+        metadata = await self.handle.query("__temporal_workflow_metadata")
+        return str(metadata.current_details)
+
+    async def pass_time(self, **units: float) -> None:
+        """Advances this workflow's clock, at most until its last run ends."""
+        await self.env.fast_forward(self.handle, timedelta(**units))
+
+    async def settled(self) -> PendingActivityInfo:
+        """Returns the polling activity once it is between two attempts."""
+        found: list[PendingActivityInfo] = []
+
+        async def waits() -> bool:
+            pending = (await self.handle.describe()).raw_description.pending_activities
+            found[:] = [
+                each
+                for each in pending
+                if each.activity_type.name == "settle" and each.attempt > 1 and each.state == _BETWEEN_ATTEMPTS
+            ]
+            return bool(found)
+
+        await until(waits)
+        return found[0]
+
+    async def idle(self, passes: int) -> None:
+        """Waits until this many reconciliations have begun and the run only waits for a signal."""
+
+        async def rests() -> bool:
+            raw = (await self.handle.describe()).raw_description
+            quiet = not raw.pending_activities and not raw.HasField("pending_workflow_task")
+            return quiet and self.world.count("admit") >= passes
+
+        await until(rests)
+
+    async def ended(self) -> None:
+        async def over() -> bool:
+            status = (await self.handle.describe()).status
+            return status is not None and status.name == "COMPLETED"
+
+        await until(over)
+
+    async def events(self, run_id: str | None = None) -> list[HistoryEvent]:
+        """The history without the events that time skipping adds."""
+        handle = self.env.client.get_workflow_handle(self.world.ref.workflow_id, run_id=run_id)
+        return [event async for event in handle.fetch_history_events() if event.event_type not in _CLOCK]
+
+    async def runs(self) -> list[list[HistoryEvent]]:
+        """The histories of all runs that continued as new into each other up to now, the oldest first."""
+        histories: list[list[HistoryEvent]] = []
+        run_id: str | None = (await self.handle.describe()).run_id
+        while run_id:
+            events = await self.events(run_id)
+            histories.insert(0, events)
+            run_id = events[0].workflow_execution_started_event_attributes.continued_execution_run_id
+        return histories
+
+    async def waits(self) -> list[Wait]:
+        """The wait of each poll of the current run, in order."""
+        events = await self.events()
+        scheduled = [
+            event.activity_task_scheduled_event_attributes
+            for event in events
+            if event.event_type == EventType.EVENT_TYPE_ACTIVITY_TASK_SCHEDULED
+        ]
+        return [
+            pydantic_data_converter.payload_converter.from_payloads(each.input.payloads, [Wait])[0]
+            for each in scheduled
+            if each.activity_type.name == "settle"
+        ]
+
+    async def stop(self) -> None:
+        """Leaves nothing running on the shared server."""
+        try:
+            await self.handle.terminate()
+        except RPCError:
+            return  # it has ended, or never began
+
+
+async def until(condition: Callable[[], Any], patience: float = PATIENCE) -> None:
+    """Waits until the predicate, sync or async, holds."""
+    began = time.monotonic()
+    while True:
+        holds = condition()
+        if asyncio.iscoroutine(holds):
+            holds = await holds
+        if holds:
+            return
+        if time.monotonic() > began + patience:
+            raise TimeoutError("what was waited for did not come")
+        await pause(began)

@@ -1,0 +1,95 @@
+"""The fake worlds of users, role assignments and application credentials. The test sets the results of their steps."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from datetime import datetime
+from typing import ClassVar
+
+from activities.runner import CheckResult, StepRunner
+from tests.support.flows.world import Dictated, World, found
+from workflows.reconcile.kind import OrderKind, Step
+from workflows.reconcile.sequence import run_steps
+from workflows.reconcile.steps import Removal, RotationRequest, StepInput
+from workflows.reconcile.verdict import Outcome, Verdict, false
+from workflows.registry import REGISTRY
+
+
+class TenantWorld(World):
+    """One order of the kind that a subclass names.
+
+    faults  the reason for which a step waits, or its error, by the step's position
+    date    the date that the first step reports
+    """
+
+    declaration: ClassVar[OrderKind]
+
+    def __init_subclass__(cls, kind: str) -> None:
+        cls.declaration = of = REGISTRY[kind]
+        cls.order_kind, cls.finalizer = of.resource, of.finalizer
+        cls.steps = tuple(filter(None, (*(step.name for step in of.steps), of.removal, of.rotation)))
+
+    def __init__(self, name: str, *, cluster: str = "") -> None:
+        self.faults: dict[int, str | Exception] = {}
+        self.date: datetime | None = None
+        self.generation = 1
+        super().__init__(name, cluster=cluster)
+
+    @property
+    def reasons(self) -> tuple[str, ...]:
+        return tuple(self.condition(type_).get("reason", "") for type_ in self.declaration.condition_types)
+
+    def fields(self) -> dict[str, object]:
+        return {}
+
+    def kind(self) -> StepRunner:
+        return _Steps(self)
+
+
+class UserWorld(TenantWorld, kind="KeystoneUser"):
+    def fields(self) -> dict[str, object]:
+        return {"passwordGeneration": self.generation}
+
+
+class AssignmentWorld(TenantWorld, kind="KeystoneRoleAssignment"):
+    pass
+
+
+class CredentialWorld(TenantWorld, kind="KeystoneApplicationCredential"):
+    def fields(self) -> dict[str, object]:
+        return {"credentialID": f"id-{self.generation}", "credentialGeneration": self.generation}
+
+
+class _Steps(Dictated):
+    _world: TenantWorld
+
+    def __init__(self, world: TenantWorld) -> None:
+        async def remove(inputs: StepInput) -> Removal:
+            return found(world.remove)
+
+        async def rotate(request: RotationRequest) -> None:
+            world.generation = request.generation + 1
+
+        self._world = world
+        functions: list[Callable[..., object]] = [*map(self._activity, world.declaration.steps), remove, rotate]
+        for name, function in zip(world.steps, functions, strict=False):
+            function.__name__ = name
+            setattr(self, name, function)
+
+    async def check(self, inputs: StepInput) -> CheckResult:
+        if any(isinstance(fault, Exception) for fault in self._world.faults.values()):
+            return self.looked(Outcome(verdicts=()), due=True)
+        kind = self._world.declaration
+        return self.looked(await run_steps(kind, inputs, lambda step, inputs: self._activity(step)(inputs)))
+
+    def _activity(self, step: Step) -> Callable[[StepInput], Awaitable[Outcome]]:
+        world, type_ = self._world, step.condition.type
+
+        async def run(inputs: StepInput) -> Outcome:
+            if reason := found(world.faults.get(world.steps.index(step.name), "")):
+                return Outcome(verdicts=(false(type_, reason, "It waits."),))
+            date = None if step.after else world.date
+            verdict = Verdict(type=type_, status=True, reason="Done", message="It is done.", until=date)
+            return Outcome(verdicts=(verdict,), fields=world.fields())
+
+        return run

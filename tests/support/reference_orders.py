@@ -1,0 +1,149 @@
+"""Provisioned orders as the reference operator leaves them. No code of the product builds their children."""
+
+from __future__ import annotations
+
+import hashlib
+from typing import Any
+
+from activities.cluster import Object
+from tests.support.tenants import CREDENTIAL, PROJECT, READY, ROLE, USER, Order, Tenant, ago, encoded, labels, prefix
+from workflows.reconcile.order import OrderRef
+
+DOMAIN = "cp-domain-default"
+GENERATION = "cobaltcore.c5c3.io/password-generation"
+
+
+def managed(login: str = "cp-admin-password-cloud", **resource: Any) -> Object:
+    credentials = {"secretName": login, "cloudName": "admin"}
+    return {"spec": {"cloudCredentialsRef": credentials, "managementPolicy": "managed", "resource": resource}}
+
+
+def imported(**filter_: str) -> Object:
+    credentials = {"secretName": "k-orc-clouds-yaml", "cloudName": "admin"}
+    return {
+        "spec": {"cloudCredentialsRef": credentials, "managementPolicy": "unmanaged", "import": {"filter": filter_}}
+    }
+
+
+def backup(ref: OrderRef, plane_ns: str) -> Object:
+    leaf = "credentials" if ref.kind == USER else "application-credential"
+    path = f"openstack/keystone/{plane_ns}/{prefix(ref)[:-1]}/service-accounts/{leaf}"
+    spec = {
+        "deletionPolicy": "Delete",
+        "secretStoreRefs": [{"kind": "SecretStore", "name": "openbao-tenant-store"}],
+        "selector": {"secret": {"name": f"{prefix(ref)}source"}},
+        "data": [{"match": {"remoteRef": {"remoteKey": path}}}],
+    }
+    return {"spec": spec}
+
+
+def login(plane_ns: str, **auth: str) -> dict[str, str]:
+    """The values of a source Secret."""
+    auth = {"auth_url": f"http://cp-keystone.{plane_ns}.svc:5000/v3", **auth}
+    document = (
+        'clouds:\n  "admin":\n    auth:\n'
+        + "".join(f'      {key}: "{value}"\n' for key, value in auth.items())
+        + ("" if "password" in auth else "    auth_type: v3applicationcredential\n")
+        + '    region_name: "RegionOne"\n    endpoint_type: internal\n    identity_api_version: 3\n'
+    )
+    return {**auth, "region_name": "RegionOne", "clouds.yaml": document}
+
+
+def scoped_login(plane_ns: str, password: str) -> dict[str, str]:
+    """The values of `mint-cloud`."""
+    domains = {"user_domain_name": "Default", "project_domain_name": "Default"}
+    values = login(plane_ns, username="owner", password=password, project_name="shop", **domains)
+    return {"clouds.yaml": values["clouds.yaml"]}
+
+
+async def report(order: Order, refusal: str = "", **fields: Any) -> Order:
+    """Writes a Ready status, or one with this reason."""
+    pairs = zip((*order.kind.condition_types, "Ready"), (*READY[order.ref.kind], "AllReady"), strict=True)
+    shared = {"status": str(not refusal), "message": "", "observedGeneration": 1, "lastTransitionTime": ago(hours=1)}
+    conditions = [{"type": type_, "reason": refusal or reason, **shared} for type_, reason in pairs]
+    await order.set_status(conditions=conditions, observedGeneration=1, **fields)
+    return order
+
+
+async def user(tenant: Tenant, *, cluster: str = "", delivered: bool = True) -> Order:
+    """At generation 2, by its schedule."""
+    order = await _ordered(tenant, USER, cluster)
+    secret = order["password-v2"]
+    await secret.create({"data": encoded({"password": "second"})})
+    body = managed(name="owner", domainRef=DOMAIN, passwordRef=secret.name)
+    await order["user"].create(body, annotations={GENERATION: "2"})
+    id_ = tenant.korc.keystone.add("User", DOMAIN, f"owner{cluster}")
+    await tenant.korc.of("User").available(order["user"].name, id_, resource={"appliedPasswordRef": secret.name})
+    values = login(tenant.world.plane_ns, username="owner", password="second", user_domain_name="Default")
+    fields = await _deliver(order, values, "password") if delivered else {}
+    return await report(order, userID=id_, passwordGeneration=2, lastPasswordRotation=ago(hours=1), **fields)
+
+
+async def pair(tenant: Tenant, cluster: str = "") -> tuple[Order, Order]:
+    """A user and a project."""
+    project = await _ordered(tenant, PROJECT, cluster)
+    await project["project"].create(managed(name="shop", domainRef=DOMAIN))
+    made = await tenant.korc.of("Project").available(project["project"].name)
+    await report(project, projectID=made["status"]["id"], projectName="shop", domainName="Default")
+    return await user(tenant, cluster=cluster, delivered=False), project
+
+
+async def member(tenant: Tenant) -> tuple[Order, Order, Order]:
+    """A user, a project, and the status of a bound role."""
+    return *await pair(tenant), await report(await tenant.order(ROLE), roleID="member")
+
+
+async def assignment(owner: Order, project: Order) -> Order:
+    order, korc = await _ordered(owner.tenant, ROLE), owner.tenant.korc
+    role, bound = order["role"], order["assignment"]
+    await role.create(imported(name="member"))
+    await korc.of("Role").available(role.name, korc.keystone.add("Role", "member"))
+    await bound.create(managed(roleRef=role.name, userRef=owner["user"].name, projectRef=project["project"].name))
+    made = await korc.of("RoleAssignment").available(bound.name, korc.keystone.add("RoleAssignment", bound.name))
+    return await report(order, **made["status"]["resource"])
+
+
+async def credential(owner: Order) -> Order:
+    """At generation 2, by its schedule."""
+    order, korc, plane_ns = await _ordered(owner.tenant, CREDENTIAL), owner.tenant.korc, owner.world.plane_ns
+    await order["mint-cloud"].create({"data": encoded(scoped_login(plane_ns, "second"))})
+    await order["secret-v2"].create({"data": encoded({"value": "kept"})})
+    live, last, expiry = order["credential-v2"], ago(hours=1), ago(hours=-743)
+    refs = {"userRef": owner["user"].name, "secretRef": order["secret-v2"].name}
+    title = f"{CREDENTIAL} {order.ref.key} generation 2"
+    await live.create(managed(order["mint-cloud"].name, description=title, expiresAt=expiry, **refs))
+    await korc.of(live.kind.kind).available(live.name, id_ := korc.keystone.add(live.kind.kind, live.name))
+    auth = {"application_credential_id": id_, "application_credential_secret": "kept"}
+    fields = await _deliver(order, login(plane_ns, **auth), *auth)
+    return await report(
+        order, credentialID=id_, credentialGeneration=2, lastRotation=last, credentialExpiresAt=expiry, **fields
+    )
+
+
+async def order_of(tenant: Tenant, kind: str) -> Order:
+    if kind == USER:
+        return await user(tenant)
+    return await (assignment(*await pair(tenant)) if kind == ROLE else credential((await member(tenant))[0]))
+
+
+async def _ordered(tenant: Tenant, kind: str, cluster: str = "") -> Order:
+    order = await tenant.order(kind, cluster=cluster)
+    await order.patch({"metadata": {"finalizers": [f"c5c3.io/{kind.lower()}-teardown"]}})
+    return order
+
+
+async def _deliver(order: Order, values: dict[str, str], *keys: str) -> Object:
+    ref, keys = order.ref, ("clouds.yaml", *keys)
+    await order["source"].create({"data": encoded(values)})
+    stem, digest = f"c5c3.io/{ref.kind.lower()}-push", hashlib.sha256(values["clouds.yaml"].encode()).hexdigest()
+    annotations = {f"{stem}-hash": digest, f"{stem}-synced-before": "1-earlier"}
+    await order["backup"].create(backup(ref, order.world.plane_ns), annotations=annotations)
+    await order.tenant.eso.push(order["backup"].name)
+    uid = (await order.world.live(ref))["metadata"]["uid"]
+    owner = {"apiVersion": "c5c3.io/v1alpha1", "kind": ref.kind, "name": ref.name, "uid": uid}
+    await order.delivered.create(
+        {"data": encoded({key: values[key] for key in keys})},
+        labels={key: value for key, value in labels(ref).items() if not key.endswith("-cluster")},
+        ownerReferences=[{**owner, "controller": True, "blockOwnerDeletion": True}],
+    )
+    return {"secretName": order.delivered.name, "secretKeys": keys}

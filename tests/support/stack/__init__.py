@@ -1,0 +1,1 @@
+"""Places orders on the whole stack and observes them from outside."""

@@ -1,0 +1,105 @@
+"""Two MariaDBDatabases for one schema, and people who use that name as well."""
+
+from __future__ import annotations
+
+from activities.orders import Orders
+from tests.support.databases import Ordering
+from tests.support.fakes.mariadb import Engine, MariaDB, Operators, Schema, order_of
+from tests.support.runner import Runner
+from tests.support.stories.story import SOMEBODY, Story, event
+from tests.support.world import World
+from workflows.api.kinds import DATABASE, MARIADB_DATABASE
+from workflows.mariadbdatabase import manifests
+from workflows.reconcile.order import OrderRef
+
+SCHEMA = "invoices"
+
+
+class Databases(Story):
+    """Orders for the schema `invoices`. The first deletes its schema, the second retains it."""
+
+    kind = MARIADB_DATABASE
+
+    def __init__(self, korc: str, real: World | None = None) -> None:
+        super().__init__(korc, real)
+        self.mariadb = MariaDB()
+        self.engine = Engine(self.mariadb)
+        self.operators = Operators(self.admin, self.plane, self.mariadb, self.engine)
+        self.ordering = Ordering(self.world)
+        self.ordering.databases = Runner(self.world.clusters, self.engine)
+        self.ordering.orders = Orders(self.world.clusters, self.ordering.databases)
+
+    async def begins(self) -> None:
+        await super().begins()
+        await self.ordering.flip("True")
+        await self.ordering.server()
+
+    async def place(self, name: str) -> None:
+        policy = "Delete" if name == self.orders[0] else "Retain"
+        await self.ordering.order(name, databaseName=SCHEMA, deletionPolicy=policy)
+
+    async def others_act(self) -> None:
+        await self.ordering.certificate()
+        await self.operators.act()
+
+    async def serve(self, ref: OrderRef, *, deleting: bool) -> None:
+        await (self.ordering.torn_down(ref) if deleting else self.ordering.reconcile(ref))
+
+    @event("somebody creates the schema")
+    async def somebody_creates(self) -> None:
+        self.mariadb.schemas.setdefault(SCHEMA, Schema(SOMEBODY, tables=1))
+
+    @event("somebody drops the schema")
+    async def somebody_drops(self) -> None:
+        self.mariadb.schemas.pop(SCHEMA, None)
+
+    @event("somebody drops the schema and creates another one")
+    async def somebody_replaces(self) -> None:
+        if (was := self.mariadb.schemas.get(SCHEMA)) is not None:
+            self.mariadb.schemas[SCHEMA] = Schema(SOMEBODY, tables=1, others=(was.maker, *was.others))
+
+    @event("MariaDB stops answering")
+    async def mariadb_stops(self) -> None:
+        self.mariadb.up = False
+        await self.ordering.server("False")
+
+    @event("MariaDB answers again")
+    async def mariadb_answers(self) -> None:
+        self.mariadb.up = True
+        await self.ordering.server("True")
+
+    @event("OpenBao stops answering")
+    async def openbao_stops(self) -> None:
+        self.engine.up = False
+
+    @event("OpenBao answers again")
+    async def openbao_answers(self) -> None:
+        self.engine.up = True
+
+    @event("somebody deletes the Database of {!r}", *Story.orders)
+    async def child_is_deleted(self, name: str) -> None:
+        """Losing the data is expected here, because mariadb-operator drops the schema."""
+        child, there = f"{manifests.prefix(self.ref(name))}database", self.mariadb.schemas.get(SCHEMA)
+        live = await self.admin.get(DATABASE, self.plane, child)
+        if live is not None and there is not None and there.maker == order_of(child) and self.mariadb.up:
+            await self.admin.delete(DATABASE, self.plane, child, live["metadata"]["uid"])
+            await self.operators.act()
+
+    async def heals(self) -> None:
+        await super().heals()
+        await self.mariadb_answers()
+        self.engine.up = True
+
+    async def holds(self) -> None:
+        await super().holds()
+        assert not self.mariadb.trespasses, self.mariadb.trespasses[0]
+
+    async def nothing_is_left(self) -> None:
+        await super().nothing_is_left()
+        retained = order_of(f"{manifests.prefix(self.ref(self.orders[1]))}")
+        left = [
+            f"schema {name!r}" for name, one in self.mariadb.schemas.items() if one.maker not in (SOMEBODY, retained)
+        ]
+        left += [f"user {user!r} for schema {schema!r}" for user, (schema, _) in self.mariadb.users.items()]
+        left += [f"role {name!r}" for name in self.engine.roles]
+        assert not left, f"what was made for orders is left: {', '.join(left)}"

@@ -1,0 +1,95 @@
+"""The kinds of stories, stories that once failed, and how to run them."""
+
+from __future__ import annotations
+
+from hypothesis import HealthCheck, Phase, given, settings
+from hypothesis import strategies as st
+
+from tests.support import clock
+from tests.support.fakes.rules import MAIN, V2_6, V3_PRE, VERSIONS
+from tests.support.stories.databases import Databases
+from tests.support.stories.projects import Projects
+from tests.support.stories.story import Story, ready
+from tests.support.world import World
+
+KINDS: dict[type[Story], int] = {Projects: 60, Databases: 60}
+"""The number of stories per kind in each run."""
+KNOWN: dict[str, tuple[type[Story], str, str]] = {
+    "a schema that somebody made": (
+        Databases,
+        V2_6,
+        """
+        somebody creates the schema
+        the order 'one' is placed; a minute passes
+        """,
+    ),
+    "the schema of the order that came first": (
+        Databases,
+        V2_6,
+        """
+        the order 'two' is placed; a minute passes
+        the order 'one' is placed; a minute passes
+        the order 'one' is deleted; a minute passes
+        """,
+    ),
+    "a schema that was made anew": (
+        Databases,
+        V2_6,
+        """
+        the order 'one' is placed; a minute passes
+        somebody deletes the Database of 'one'; a minute passes
+        """,
+    ),
+    "a project in the place of the order's": (
+        Projects,
+        MAIN,
+        """
+        the order 'one' is placed; a minute passes
+        somebody deletes the project in Keystone and creates another one
+        somebody edits the K-ORC Project of 'one'; a minute passes
+        """,
+    ),
+    "a project that nobody could see": (
+        Projects,
+        V3_PRE,
+        """
+        somebody creates the project in Keystone
+        Keystone stops answering
+        the order 'one' is placed; a minute passes
+        Keystone answers again; a minute passes
+        """,
+    ),
+    "a project that came after the probe": (
+        Projects,
+        V2_6,
+        """
+        the order 'one' is placed; 10 s pass
+        somebody deletes the K-ORC Project of 'one'; 10 s pass
+        somebody creates the project in Keystone
+        """,
+    ),
+}
+
+
+def stories(kind: type[Story], count: int, *, derandomize: bool, real: World | None = None) -> None:
+    """Runs stories, each with a K-ORC version. The first failure is shrunk and raised."""
+
+    @settings(
+        max_examples=count, derandomize=derandomize, deadline=None, database=None, report_multiple_bugs=False,
+        phases=(Phase.generate, Phase.shrink), suppress_health_check=list(HealthCheck), print_blob=True,
+    )  # fmt: skip
+    @given(korc=st.sampled_from(VERSIONS), lines=kind.any())
+    def tell(korc: str, lines: list[str]) -> None:
+        clock.run(kind(korc, real).play(lines))
+
+    tell()
+
+
+async def undisturbed(story: Story) -> None:
+    await story.begins()
+    await story.is_placed("one")
+    await story.turns(10)
+    live = await story.find("one")
+    await story.admin.close()
+    assert live is not None
+    assert ready(live), live["status"]

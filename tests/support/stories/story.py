@@ -1,0 +1,277 @@
+"""Stories: arbitrary sequences of events around orders. An event is a method with a describing sentence.
+
+Each story class has its own world with people, outages and the product. It defines the invariants that always hold and
+those that hold at the end, after all outages are over.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from typing import Any, ClassVar, TypeVar, cast
+
+from hypothesis import strategies as st
+from temporalio.exceptions import ApplicationError
+
+from activities.cluster import Object
+from activities.clusters import Clusters
+from tests.support.fakes.apiserver import Server
+from tests.support.fakes.korc import Keystone, Korc
+from tests.support.fakes.korc_by_hand import KorcByHand
+from tests.support.services import Registered
+from tests.support.stories.real import RealServer
+from tests.support.world import REGISTRATIONS, World
+from workflows.api.controlplane import PAUSED
+from workflows.api.kinds import CONTROL_PLANE, KINDS, SECRET, Kind
+from workflows.reconcile.order import OrderRef
+from workflows.registry import REGISTRY
+
+SOMEBODY = "somebody"
+"""The maker of manually created resources."""
+
+_PAUSES = {"": (0, 0), "; 10 s pass": (1, 10), "; a minute passes": (8, 8), "; 10 minutes pass": (4, 150)}
+"""Pauses between events: the number of turns and the seconds after each."""
+
+_RESTORED = ("name", "namespace", "labels", "annotations", "finalizers")
+_KINDS = (*REGISTRY.resources.values(), *KINDS.values())
+
+Doing = TypeVar("Doing", bound=Callable[..., Awaitable[None]])
+
+
+def event(sentence: str, *each: str, weight: int = 1) -> Callable[[Doing], Doing]:
+    """Declares one event per word. The word replaces the braces in the sentence.
+
+    weight  the event's relative probability
+    """
+
+    def said(method: Doing) -> Doing:
+        vars(method)["said"] = {sentence.format(word): (word,) for word in each} or {sentence: ()}
+        vars(method)["weight"] = weight
+        return method
+
+    return said
+
+
+class Story:
+    """Orders of a kind, and everything around them.
+
+    korc  the version of K-ORC
+    real  namespaces on a real API server, to be used instead of the server in memory
+    """
+
+    orders: ClassVar[tuple[str, ...]] = ("one", "two")
+    kind: ClassVar[Kind]
+
+    plane, tenant = "openstack", "team-a"
+    """Their namespaces."""
+
+    def __init__(self, korc: str, real: World | None = None) -> None:
+        none = cast(Any, None)
+        self.admin = product = Server()
+        if real is not None:
+            self.admin = RealServer(real.stack)
+            product, self.plane, self.tenant = self.admin.product, real.plane_ns, real.order_ns
+        self.world = World(
+            stack=none, admin=self.admin, target=Server("edge-1"), clusters=Clusters(product, REGISTRATIONS),
+            plane_ns=self.plane, order_ns=self.tenant, korc=KorcByHand(self.admin, self.plane), audit=none,
+        )  # fmt: skip
+        self.registered = Registered(self.world)
+        self.keystone = Keystone()
+        self.korc = Korc(self.admin, self.plane, self.keystone, korc)
+        self._seen: dict[str, int] = {}
+        self._saved: list[tuple[Kind, Object]] = []
+
+    @classmethod
+    def any(cls) -> st.SearchStrategy[list[str]]:
+        """A strategy for stories, one event per line. A failing story shrinks to the fewest events."""
+        likely = [sentence for method in cls._events() for sentence in method.said for _ in range(method.weight)]
+        happens = st.builds(lambda what, pause: what and what + pause, st.sampled_from(["", *likely]), st.sampled_from(list(_PAUSES)))  # noqa: E501  # fmt: skip
+        return st.lists(happens, min_size=10, max_size=10)
+
+    @classmethod
+    def _events(cls) -> list[Any]:
+        return [method for name in dir(cls) if hasattr(method := getattr(cls, name), "said")]
+
+    async def play(self, lines: Sequence[str]) -> None:
+        """Runs the events. A violated invariant raises `AssertionError` with the story so far."""
+        does = {sentence: (each, words) for each in self._events() for sentence, words in each.said.items()}
+        told = []
+        try:
+            await self.begins()
+            for line in filter(None, lines):
+                told.append(line)
+                sentence, pause, length = line.partition("; ")
+                method, words = does[sentence]
+                await method(self, *words)
+                await self.turns(*_PAUSES[pause + length])
+            told.append("all that was broken works again, and time passes")
+            await self.heals()
+            await self.rests()
+            await self.holds_in_the_end()
+            told.append("every order is deleted, and time passes")
+            for name in self.orders:
+                await self.delete(name)
+            await self.rests()
+            await self.nothing_is_left()
+        except AssertionError as error:
+            story = "".join(f"\n  {number}. {line}" for number, line in enumerate(told, 1))
+            raise AssertionError(f"{error}\n{story}") from None
+        finally:
+            await self.admin.close()
+
+    # -- events of orders of any kind -----------------------------------------------------------------------------
+
+    async def place(self, name: str) -> None:
+        raise NotImplementedError
+
+    @event("the order {!r} is placed", *orders, weight=3)
+    async def is_placed(self, name: str) -> None:
+        if await self.find(name) is None:
+            await self.place(name)
+
+    @event("the order {!r} is deleted", *orders)
+    async def delete(self, name: str, how: str = "Background") -> None:
+        if (live := await self.find(name)) is not None:
+            body = {"propagationPolicy": how, "preconditions": {"uid": live["metadata"]["uid"]}}
+            await self.admin._request("DELETE", self.kind, self.tenant, name, body=body)
+
+    @event("the order {!r} is deleted in the foreground", *orders)
+    async def delete_in_the_foreground(self, name: str) -> None:
+        await self.delete(name, "Foreground")
+
+    @event("the order {!r} is paused", *orders)
+    async def pause(self, name: str, value: str | None = "true") -> None:
+        if await self.find(name) is not None:
+            await self.world.annotate(self.ref(name), PAUSED, value)
+
+    @event("the order {!r} goes on", *orders)
+    async def go_on(self, name: str) -> None:
+        await self.pause(name, None)
+
+    async def find(self, name: str) -> Object | None:
+        return await self.admin.get(self.kind, self.tenant, name)
+
+    def ref(self, name: str) -> OrderRef:
+        return OrderRef(kind=self.kind.kind, cluster="", namespace=self.tenant, name=name)
+
+    # -- events in their surroundings -----------------------------------------------------------------------------
+
+    @event("Keystone stops answering")
+    async def keystone_stops(self) -> None:
+        self.keystone.up = False
+
+    @event("Keystone answers again")
+    async def keystone_answers(self) -> None:
+        self.keystone.up = True
+
+    @event("K-ORC restarts")
+    async def korc_restarts(self) -> None:
+        self.korc.restart()
+
+    @event("the plane's cloud gets another name")
+    async def cloud_is_renamed(self) -> None:
+        live = await self.admin.get(CONTROL_PLANE, self.plane, "cp")
+        assert live is not None
+        now = live["spec"]["korc"]["adminCredential"]["cloudCredentialsRef"]["cloudName"]
+        ref = {"cloudCredentialsRef": {"cloudName": "admin" if now != "admin" else "root"}}
+        await self.admin.patch(CONTROL_PLANE, self.plane, "cp", {"spec": {"korc": {"adminCredential": ref}}})
+
+    @event("a backup is made")
+    async def backup_is_made(self) -> None:
+        self._saved = [
+            (kind, live)
+            for kind in _KINDS
+            for live in (await self.admin.list(kind))["items"]
+            if "deletionTimestamp" not in live["metadata"]
+        ]
+
+    @event("what is missing is restored from the backup")
+    async def backup_is_restored(self) -> None:
+        """Without status, uid and owners (Velero, pkg/restore/restore.go)."""
+        for kind, saved in self._saved:
+            meta = {key: value for key, value in saved["metadata"].items() if key in _RESTORED}
+            if await self.admin.get(kind, meta["namespace"], meta["name"]) is None:
+                await self.admin.create(kind, {**saved, "metadata": meta})
+
+    # -- time passes ----------------------------------------------------------------------------------------------
+
+    async def begins(self) -> None:
+        await self.registered.plane()
+        await self.world.assign("")
+        for name in ("k-orc-clouds-yaml", "cp-admin-password-cloud"):
+            await self.admin.create(SECRET, {"metadata": {"name": name, "namespace": self.plane}})
+
+    async def turns(self, count: int, seconds: float = 10) -> None:
+        """Runs several rounds in which each controller acts once."""
+        for _ in range(count):
+            await self.others_act()
+            for name in self.orders:
+                live = await self.find(name)
+                if live is None or (ready(live) and self._seen.get(name) == self.admin.version):
+                    continue  # an order that is Ready waits for an event
+                deleting = "deletionTimestamp" in live["metadata"]
+                if deleting and PAUSED in (live["metadata"].get("annotations") or {}):
+                    continue  # its workflow removes nothing until it resumes
+                with suppress(ApplicationError):
+                    await self.serve(self.ref(name), deleting=deleting)
+                self._seen[name] = self.admin.version
+            self.admin.collect()
+            await self.holds()
+            await asyncio.sleep(seconds)
+
+    async def others_act(self) -> None:
+        """The other controllers' turn."""
+        await self.korc.act()
+
+    async def rests(self) -> None:
+        """Runs until the state has been stable for a while."""
+        quiet = 0
+        for _ in range(40):
+            before = self.admin.version
+            await self.turns(1, 10 if not quiet else 150)
+            quiet = quiet + 1 if self.admin.version == before else 0
+            if quiet == 3:
+                return
+
+    async def serve(self, ref: OrderRef, *, deleting: bool) -> None:
+        """Reconciles the order once."""
+        await (self.world.torn_down(ref) if deleting else self.world.reconcile(ref))
+
+    # -- invariants -----------------------------------------------------------------------------------------------
+
+    async def heals(self) -> None:
+        self.keystone.up = True
+        for name in self.orders:
+            await self.go_on(name)
+
+    async def holds(self) -> None:
+        """Checks that foreign resources are unchanged. This must hold at all times."""
+        assert not self.keystone.trespasses, self.keystone.trespasses[0]
+
+    async def holds_in_the_end(self) -> None:
+        """Checks that deletions have completed."""
+        for name in self.orders:
+            live = await self.find(name)
+            assert live is None or "deletionTimestamp" not in live["metadata"], f"{name!r} stays: {_says(live)}"
+
+    async def nothing_is_left(self) -> None:
+        """Checks that no order left anything in any system."""
+        for name in self.orders:
+            live = await self.find(name)
+            assert live is None, f"the order {name!r} stays: {_says(live)}"
+        label = f"c5c3.io/{self.kind.kind.lower()}-name"
+        found = self.admin.objects.items()
+        left = [f"{kind} {name}" for (kind, _, name), live in found if label in (live["metadata"].get("labels") or {})]
+        left += [f"{row.kind} {row.fields}" for row in self.keystone.rows.values() if row.maker != SOMEBODY]
+        assert not left, f"what was made for orders is left: {', '.join(left)}"
+
+
+def ready(live: Object) -> bool:
+    conditions = (live.get("status") or {}).get("conditions") or []
+    return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
+
+
+def _says(live: Object | None) -> str:
+    conditions = ((live or {}).get("status") or {}).get("conditions") or []
+    return "; ".join(f"{each['reason']}: {each['message']}" for each in conditions)

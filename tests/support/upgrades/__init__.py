@@ -1,0 +1,1 @@
+"""Rolls out releases of the worker while orders run."""

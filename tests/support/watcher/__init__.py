@@ -1,0 +1,1 @@
+"""Objects, places and processes for the watcher's tests."""

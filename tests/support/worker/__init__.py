@@ -1,0 +1,1 @@
+"""Processes, proxies and toy workflows for the worker's tests."""

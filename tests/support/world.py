@@ -1,0 +1,426 @@
+"""One test's plane, namespaces and orders on the real API servers, with steps called as Temporal would.
+
+Each test has its own namespaces, so tests are independent. Steps run with the operator's rights. The administrator's
+rights are used only for setup and inspection.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import time
+import uuid
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, ParamSpec, TypeVar
+
+import yaml
+from temporalio.exceptions import ApplicationError
+from temporalio.testing import ActivityEnvironment
+
+from activities.cluster import Cluster, Object
+from activities.clusters import Clusters
+from activities.errors import ClusterError, NotServed
+from activities.orders import Orders
+from deploy.local import kube
+from deploy.local.part import Stack
+from tests import ROOT
+from tests.support import connections
+from tests.support.audit import Audit
+from tests.support.fakes.korc_by_hand import KorcByHand
+from tests.support.runner import Runner
+from tests.support.waiting import pause
+from workflows.api.kinds import (
+    CONTROL_PLANE,
+    KEYSTONE_APPLICATION_CREDENTIAL,
+    KEYSTONE_PROJECT,
+    KEYSTONE_ROLE_ASSIGNMENT,
+    KINDS,
+    KORC_PROJECT,
+    LEASE,
+    Kind,
+)
+from workflows.keystoneproject import manifests, reasons
+from workflows.keystoneproject.kind import KIND
+from workflows.reconcile import conditions
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import Admitted, Removal, Report, State, StepInput
+from workflows.reconcile.verdict import Outcome
+from workflows.registry import REGISTRY
+
+NAMESPACE = Kind("", "v1", "namespaces", "Namespace")
+CRD = Kind("apiextensions.k8s.io", "v1", "customresourcedefinitions", "CustomResourceDefinition")
+REGISTRATIONS = "c5c3-clusters"
+TARGET = "edge-1"
+DEPLOY = ROOT / "deploy"
+
+Parameters = ParamSpec("Parameters")
+Answer = TypeVar("Answer")
+
+
+async def run(
+    step: Callable[Parameters, Coroutine[Any, Any, Answer]], *args: Parameters.args, **kwargs: Parameters.kwargs
+) -> Answer:
+    """Runs the first attempt of a step."""
+    return await run_attempt(1, step, *args, **kwargs)
+
+
+async def run_attempt(
+    attempt: int,
+    step: Callable[Parameters, Coroutine[Any, Any, Answer]],
+    *args: Parameters.args,
+    **kwargs: Parameters.kwargs,
+) -> Answer:
+    """Runs a given attempt of a step."""
+    environment = ActivityEnvironment()
+    environment.info = dataclasses.replace(environment.info, attempt=attempt, scheduled_time=datetime.now(UTC))
+    return await environment.run(step, *args, **kwargs)
+
+
+async def retried(
+    step: Callable[Parameters, Coroutine[Any, Any, Answer]], *args: Parameters.args, **kwargs: Parameters.kwargs
+) -> Answer:
+    """Retries like Temporal, without the pauses, until success or a non-retryable error."""
+    for attempt in range(1, 6):
+        try:
+            return await run_attempt(attempt, step, *args, **kwargs)
+        except ApplicationError as error:
+            if error.non_retryable:
+                raise
+    return await run_attempt(6, step, *args, **kwargs)
+
+
+async def until(holds: Callable[[], Awaitable[bool]], seconds: float = 30) -> None:
+    """Polls until the predicate holds. Raises on timeout."""
+    began = time.monotonic()
+    while not await holds():
+        assert time.monotonic() < began + seconds, f"it did not come to hold within {seconds:g} s"
+        await pause(began)
+
+
+@dataclass
+class World:
+    """One test's part of the two clusters.
+
+    admin, target       the clusters with the administrator's rights
+    clusters            the clusters with the product's rights
+    plane_ns, order_ns  this test's namespaces; `order_ns` exists on both clusters
+    """
+
+    stack: Stack
+    admin: Cluster
+    target: Cluster
+    clusters: Clusters
+    plane_ns: str
+    order_ns: str
+    korc: KorcByHand
+    audit: Audit
+
+    def __post_init__(self) -> None:
+        self.projects = self.services = Runner(self.clusters)
+        self.orders = Orders(self.clusters, self.projects)
+
+    # -- arranging ----------------------------------------------------------------------------------------------
+
+    async def plane(
+        self,
+        *,
+        assigned: bool = True,
+        credential: bool = True,
+        external: bool = False,
+        name: str = "cp",
+        clusters: tuple[str, ...] = ("", TARGET),
+        **spec: Any,
+    ) -> Object:
+        """A ControlPlane, assigning the test's namespace on these clusters."""
+        keystone: Object = {"mode": "Managed"}
+        if external:
+            keystone = {"mode": "External", "external": {"authURL": "https://keystone.example.org/v3"}}
+        body = {
+            "metadata": {"name": name, "namespace": self.plane_ns},
+            "spec": {
+                "openStackRelease": "2025.2",
+                "services": {"keystone": keystone},
+                "namespaceAssignments": self.entries(*clusters) if assigned else [],
+                "korc": {
+                    "adminCredential": {
+                        "cloudCredentialsRef": {"secretName": "k-orc-clouds-yaml", "cloudName": "admin"},
+                        "userName": "admin",
+                        "projectName": "admin",
+                        "domainName": "Default",
+                    }
+                },
+                **({} if external else {"infrastructure": {"database": {"clusterRef": {"name": "mariadb"}}}}),
+                **spec,
+            },
+        }
+        await self.admin.create(CONTROL_PLANE, body)
+        return await self.credential(credential, name=name)
+
+    def entries(self, *clusters: str) -> list[Object]:
+        return [
+            {"namespace": self.order_ns, **({"targetClusterRef": {"name": cluster}} if cluster else {})}
+            for cluster in clusters
+        ]
+
+    async def assign(self, *clusters: str, name: str = "cp") -> None:
+        """Assigns the test's namespace on exactly these clusters."""
+        body = {"spec": {"namespaceAssignments": self.entries(*clusters)}}
+        await self.admin.patch(CONTROL_PLANE, self.plane_ns, name, body)
+
+    async def credential(self, ready: bool, *, name: str = "cp") -> Object:
+        condition = {
+            "type": "AdminCredentialReady",
+            "status": "True" if ready else "False",
+            "reason": "AdminCredentialReady" if ready else "WaitingForKORC",
+            "message": "",
+            "lastTransitionTime": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+        }
+        return await self.admin.patch(
+            CONTROL_PLANE, self.plane_ns, name, {"status": {"conditions": [condition]}}, sub="status"
+        )
+
+    async def order(
+        self,
+        name: str = "reporting",
+        project: str | None = None,
+        *,
+        cluster: str = "",
+        plane: str = "cp",
+        finalizers: tuple[str, ...] = (),
+        annotations: dict[str, str] | None = None,
+    ) -> OrderRef:
+        """An order in the test's namespace."""
+        body: Object = {
+            "metadata": {
+                "name": name,
+                "namespace": self.order_ns,
+                "finalizers": list(finalizers),
+                "annotations": annotations or {},
+            },
+            "spec": {"controlPlaneRef": {"name": plane, "namespace": self.plane_ns}},
+        }
+        if project is not None:
+            body["spec"]["projectName"] = project
+        await self.home(cluster).create(KEYSTONE_PROJECT, body)
+        return OrderRef(kind="KeystoneProject", cluster=cluster, namespace=self.order_ns, name=name)
+
+    def home(self, cluster: str) -> Cluster:
+        return self.target if cluster else self.admin
+
+    async def annotate(self, ref: OrderRef, key: str, value: str | None) -> Object:
+        body = {"metadata": {"annotations": {key: value}}}
+        return await self.home(ref.cluster).patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, body)
+
+    async def delete(self, ref: OrderRef) -> None:
+        live = await self.live(ref)
+        await self.home(ref.cluster).delete(
+            REGISTRY.resources[ref.kind], ref.namespace, ref.name, live["metadata"]["uid"]
+        )
+
+    async def delete_plane(self, name: str = "cp") -> None:
+        live = await self.admin.get(CONTROL_PLANE, self.plane_ns, name)
+        assert live is not None
+        await self.admin.delete(CONTROL_PLANE, self.plane_ns, name, live["metadata"]["uid"])
+
+    async def child(self, name: str, body: Object) -> Object:
+        """A foreign object with this name in the plane's namespace."""
+        meta = {**body.get("metadata", {}), "name": name, "namespace": self.plane_ns}
+        return await self.admin.create(KORC_PROJECT, {**body, "metadata": meta})
+
+    # -- observations -------------------------------------------------------------------------------------------
+
+    async def find(self, ref: OrderRef) -> Object | None:
+        return await self.home(ref.cluster).get(REGISTRY.resources[ref.kind], ref.namespace, ref.name)
+
+    async def live(self, ref: OrderRef) -> Object:
+        found = await self.find(ref)
+        assert found is not None, f"{ref.key} is gone"
+        return found
+
+    async def conditions(self, ref: OrderRef) -> dict[str, Object]:
+        live = await self.live(ref)
+        return {each["type"]: each for each in (live.get("status") or {}).get("conditions") or []}
+
+    async def reason(self, ref: OrderRef) -> str:
+        return str((await self.conditions(ref))["ProjectReady"]["reason"])
+
+    async def children(self) -> list[Object]:
+        """Every K-ORC Project in the plane's namespace."""
+        return list((await self.admin.list(KORC_PROJECT, self.plane_ns))["items"])
+
+    async def names(self) -> list[str]:
+        return sorted(each["metadata"]["name"] for each in await self.children())
+
+    async def leases(self) -> list[Object]:
+        return list((await self.admin.list(LEASE, self.plane_ns))["items"])
+
+    # -- the product's steps ------------------------------------------------------------------------------------
+
+    async def inputs(self, ref: OrderRef) -> StepInput:
+        """The step input from `admit`, which does not run the step itself if the finalizer is already set."""
+        meta = (await self.live(ref))["metadata"]
+        finalizer = REGISTRY[ref.kind].finalizer
+        if finalizer not in (finalizers := meta.get("finalizers") or []):
+            body = {"metadata": {"finalizers": [*finalizers, finalizer]}}
+            await self.home(ref.cluster).patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, body)
+        admitted = await run(self.orders.admit, ref)
+        assert admitted.state is State.PRESENT, admitted
+        assert not admitted.refused, admitted.refused
+        assert not admitted.trouble, admitted.trouble
+        return StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
+
+    async def removal(self, ref: OrderRef) -> StepInput:
+        """The input that `examine` returns for the teardown's steps."""
+        examined = await run(self.orders.examine, ref)
+        assert examined.state is State.DELETING, examined
+        assert not examined.trouble, examined.trouble
+        return StepInput(ref=ref, order=examined.order, plane=examined.plane)
+
+    async def reconcile(self, ref: OrderRef) -> Admitted:
+        """Runs the real steps in the workflow's order, without Temporal."""
+        admitted = await run(self.orders.admit, ref)
+        assert admitted.state is State.PRESENT, admitted
+        assert not admitted.trouble, admitted.trouble
+        if admitted.refused:
+            outcome = Outcome(verdicts=admitted.refused)
+        elif admitted.found is not None:
+            outcome = admitted.found
+        else:
+            inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
+            outcome = await retried(self.projects.provision_project, inputs)
+        await self.report(ref, admitted, outcome, admitted.order.paused)
+        return admitted
+
+    async def report(self, ref: OrderRef, seen: Admitted, outcome: Outcome, note: str = "") -> bool | None:
+        """Writes the status as the workflow would. Returns None if it is unchanged."""
+        order = seen.order
+        patch = conditions.changes(
+            order.status, order.generation, KIND.condition_types, outcome.verdicts, outcome.fields, note,
+            datetime.now(UTC),
+        )  # fmt: skip
+        if patch is None:
+            return None
+        report = Report(ref=ref, uid=order.uid, resource_version=order.resource_version, status=patch)
+        return await run(self.orders.report, report)
+
+    async def ready(self, name: str = "reporting", project: str | None = None, *, cluster: str = "") -> OrderRef:
+        """Provisions an order with the fake K-ORC running."""
+        ref = await self.order(name, project, cluster=cluster)
+        async with self.korc.playing():
+            await self.reconcile_until(ref, reasons.PROVISIONED)
+            await self.probe_gone(ref)
+        return ref
+
+    async def probe_gone(self, ref: OrderRef) -> None:
+        """Waits until K-ORC has released the deleted probe, which may be after the order is Ready."""
+
+        async def gone() -> bool:
+            return self.probe_of(ref) not in await self.names()
+
+        await until(gone)
+
+    async def reconcile_until(self, ref: OrderRef, reason: str, seconds: float = 60) -> None:
+        """Reconciles until the order has this reason. Once is enough unless K-ORC or the machine is slow."""
+        async with asyncio.timeout(seconds):
+            await self.reconcile(ref)
+            while await self.reason(ref) != reason:
+                await self.reconcile(ref)
+
+    async def removed(self, ref: OrderRef, seconds: float = 60) -> None:
+        """Deletes the order and runs its teardown to the end, with the fake controllers running."""
+        await self.delete(ref)
+        async with self.korc.playing(), asyncio.timeout(seconds):
+            while await self.find(ref) is not None:
+                await self.torn_down(ref)
+
+    async def torn_down(self, ref: OrderRef) -> Removal:
+        """Runs the teardown once and returns the remains. Releases the order if there are none."""
+        inputs = await self.removal(ref)
+        removal = await retried(self.projects.remove_project, inputs)
+        if not removal.left and not removal.held:
+            await run(self.orders.release, inputs)
+        return removal
+
+    def project_of(self, ref: OrderRef) -> str:
+        return manifests.project_name(ref)
+
+    def probe_of(self, ref: OrderRef) -> str:
+        return manifests.probe_name(ref)
+
+
+@asynccontextmanager
+async def made(stack: Stack, through: Callable[[Cluster], Cluster] = lambda cluster: cluster) -> AsyncIterator[World]:
+    """A world for one test. Its objects are deleted afterwards, regardless of finalizers.
+
+    through  a wrapper for the product's connection to the management cluster
+    """
+    mark = uuid.uuid4().hex[:8]
+    admin = await connections.borrow(kube.kubeconfig(stack, "management"))
+    target = await connections.borrow(kube.kubeconfig(stack, "target"), "target")
+    operator = await connections.borrow(kube.kubeconfig(stack, "management", "operator"))
+    plane_ns, order_ns = f"plane-{mark}", f"orders-{mark}"
+    for cluster, name in ((admin, plane_ns), (admin, order_ns), (target, order_ns)):
+        await cluster.create(NAMESPACE, {"metadata": {"name": name}})
+    world = World(
+        stack=stack, admin=admin, target=target, clusters=Clusters(through(operator), REGISTRATIONS),
+        plane_ns=plane_ns, order_ns=order_ns, korc=KorcByHand(admin, plane_ns), audit=Audit(stack),
+    )  # fmt: skip
+    on_target = Audit(stack, "target")
+    try:
+        yield world
+    finally:
+        await asyncio.gather(_swept(admin, world.audit, plane_ns, order_ns), _swept(target, on_target, order_ns))
+        await world.clusters.close()
+        await target.close()
+        await admin.close()
+
+
+async def _swept(cluster: Cluster, audit: Audit, *namespaces: str) -> None:
+    """Deletes the remaining objects, regardless of finalizers. The audit log shows which kinds have to be listed.
+
+    Namespaces stay, because deleting one costs hundreds of requests and never ends if an order in it keeps its
+    finalizer.
+    """
+    beside = (*REGISTRY.resources.values(), KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL)
+    kinds = {*KINDS.values(), *beside, CONTROL_PLANE}
+    used = {(each.group, each.resource, each.namespace) for each in audit.creations() if each.user != "controllers"}
+    places = [(kind, where) for kind in kinds for where in namespaces if (kind.group, kind.plural, where) in used]
+    await asyncio.gather(*(_emptied(cluster, *place) for place in places))
+
+
+async def _emptied(cluster: Cluster, kind: Kind, namespace: str) -> None:
+    """On shared cores a real API server may be unresponsive for a while."""
+    for _ in range(10):
+        try:
+            await _empty(cluster, kind, namespace)
+            return
+        except ClusterError as error:
+            if not error.passing:
+                raise
+            await asyncio.sleep(1)
+    await _empty(cluster, kind, namespace)
+
+
+async def _empty(cluster: Cluster, kind: Kind, namespace: str) -> None:
+    try:
+        found = (await cluster.list(kind, namespace))["items"]
+    except NotServed:
+        return
+    for meta in (item["metadata"] for item in found):
+        held = await cluster.delete(kind, namespace, meta["name"], meta["uid"])
+        if held:
+            body = {"metadata": {"uid": meta["uid"], "finalizers": None}}
+            try:
+                await cluster.patch(kind, namespace, meta["name"], body)
+            except ClusterError as error:
+                if error.status not in (404, 409):  # its finalizer was removed meanwhile
+                    raise
+
+
+def definition(file: str) -> Object:
+    """A CustomResourceDefinition of this repository."""
+    found: Object = yaml.safe_load((DEPLOY / "crds" / file).read_text())
+    return found

@@ -1,0 +1,1 @@
+"""Tests that need a Temporal server, and no cluster."""

@@ -1,0 +1,464 @@
+"""`python -m tests.temporal.replay.record [NAME...]`: records the stored histories, one scenario per path of an order.
+
+Run it after changing the step order under `workflow.patched`. Keep the older files, because running orders have such
+histories. Stored histories contain no machine names or stack traces.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import sys
+from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+from temporalio.client import WorkflowUpdateFailedError
+from temporalio.common import RetryPolicy
+from temporalio.testing import WorkflowEnvironment
+
+from activities.errors import ClusterError, Conflict, Moved, OpenBaoError
+from tests.support.flows.databases import DatabaseWorld
+from tests.support.flows.databases import delivered as database_delivered
+from tests.support.flows.databases import there as database_there
+from tests.support.flows.databases import waits as database_waits
+from tests.support.flows.flow import Flow, until
+from tests.support.flows.server import clock_server, serving
+from tests.support.flows.services import ServiceWorld, provisioned, waits
+from tests.support.flows.tenants import AssignmentWorld, CredentialWorld, TenantWorld, UserWorld
+from tests.support.flows.world import Stop, World, waiting
+from tests.support.upgrades.releases import UnguardedTeardown
+from workflows.api.controlplane import PAUSED
+from workflows.keystoneproject import reasons
+from workflows.keystoneproject.workflow import KeystoneProject
+from workflows.keystoneservice import reasons as service_reasons
+from workflows.mariadbdatabase import reasons as database_reasons
+from workflows.reconcile import membership, steps
+from workflows.reconcile.run import MANY_SIGNALS
+from workflows.reconcile.run_state import RunState
+from workflows.reconcile.steps import Removal
+from workflows.reconcile.verdict import Verdict, false
+
+FOLDER = Path(__file__).parent / "histories"
+
+_FAILED = "EVENT_TYPE_WORKFLOW_EXECUTION_FAILED"
+"""The last event of a run that this release cannot replay."""
+
+_DROPPED = frozenset({"identity", "stackTrace", "workerVersion"})
+
+
+async def becomes_ready(flow: Flow) -> None:
+    """Waits, becomes Ready after a poll, gets a needless signal, handles an update and goes idle."""
+    world = flow.world
+    world.order(finalized=False)
+    world.find = waiting("it", requeue_after=0.5)
+    await flow.send_signal()
+    await flow.settled()
+    await flow.send_signal()
+    await until(lambda: world.count("admit") == 2)
+    await flow.settled()
+    world.find = world.provisioned()
+    await flow.idle(3)
+    await flow.send_signal()
+    await flow.idle(4)
+    await flow.resync_now()
+    await flow.idle(5)
+
+
+async def is_frozen_and_troubled(flow: Flow) -> None:
+    """Is unassigned, refused by the API server, changed while reconciling, then unreadable. A resync heals it."""
+    world = flow.world
+    world.plane(assigned=False)
+    await flow.send_signal()
+    await flow.settled()
+    world.plane()
+    world.find = ClusterError("applying Project", 403, "Forbidden", "no right")
+    await flow.send_signal()
+    await until(lambda: world.condition("ProjectReady")["reason"] == reasons.ERROR)
+    await flow.settled()
+    world.find = world.provisioned()
+    world.home.refuse["patch keystoneprojects"] = Conflict("patch", 409, "Conflict", "it has changed")
+    await flow.send_signal()
+    await until(lambda: world.count("report") > 4)
+    world.home.refuse.clear()
+    await until(lambda: world.condition("Ready")["status"] == "True")
+    world.management.refuse["get controlplanes"] = ClusterError("reading", 403, "Forbidden", "no right")
+    await flow.send_signal()
+    await flow.settled()
+    world.management.refuse.clear()
+    await flow.resync()
+    await until(lambda: world.condition("Ready")["status"] == "True")
+    world.touch(annotations={PAUSED: "true"})
+    await flow.send_signal()
+    await until(lambda: world.condition("Ready")["status"] == "False")
+    await flow.settled()
+
+
+async def is_rung_without_end(flow: Flow) -> None:
+    """Is signalled until it continues as new."""
+    flow.world.hold = {"provision_project": (stop := Stop())}
+    await flow.send_signal()
+    await stop.reached()
+    await asyncio.gather(*(flow.send_signal() for _ in range(MANY_SIGNALS + 1)))
+    stop.go_on()
+    await flow.idle(2)
+    await flow.send_signal()
+    await flow.idle(3)
+
+
+async def is_deleted(flow: Flow) -> None:
+    """Is held by references, paused, waits for a child, is refused, and goes."""
+    world = flow.world
+    await flow.send_signal()
+    await flow.idle(1)
+    world.delete()
+    reason = membership.REFERENCED_BY_ASSIGNMENTS
+    held = Verdict(
+        type=reasons.PROJECT_READY, status=False, reason=reason, message="Deletion waits: 'a'", requeue_after=60
+    )
+    world.remove = Removal(held=(held,))
+    await flow.send_signal()
+    await flow.settled()
+    world.remove = World.left("Project openstack/x to be gone")
+    await flow.resync_now()
+    await flow.settled()
+    world.touch(annotations={PAUSED: "true"})
+    await flow.send_signal()
+    await until(lambda: PAUSED in world.condition("Ready")["message"])
+    await flow.settled()
+    world.touch(annotations={})
+    world.remove = ClusterError("deleting Project", 403, "Forbidden", "no right")
+    await flow.send_signal()
+    await until(lambda: "no right" in world.condition("Ready")["message"])
+    await flow.settled()
+    world.remove = Removal()
+    await flow.send_signal()
+    await flow.ended()
+
+
+async def is_deleted_after_a_late_step(flow: Flow) -> None:
+    """Its last step timed out, so its teardown begins with a wait."""
+    world = flow.world
+    world.hold = {"provision_project": (stop := Stop())}
+    limits = steps.START_TO_CLOSE, steps.STEP_DEADLINE, steps.RETRY
+    steps.START_TO_CLOSE, steps.STEP_DEADLINE = timedelta(seconds=3), timedelta(seconds=1)
+    steps.RETRY = RetryPolicy(maximum_attempts=1)
+    try:
+        await flow.send_signal()
+        await stop.reached()
+        world.delete()
+        await flow.send_signal()
+        await flow.ended()
+    finally:
+        stop.go_on()
+        steps.START_TO_CLOSE, steps.STEP_DEADLINE, steps.RETRY = limits
+
+
+async def is_replaced_in_teardown(flow: Flow) -> None:
+    """An order of the same name appears while the old one is torn down."""
+    world = flow.world
+    world.remove = World.left("Project openstack/x to be gone")
+    world.delete()
+    await flow.send_signal(run_state=RunState())
+    await flow.settled()
+    world.order(uid="uid-2", finalized=False)
+    await flow.send_signal()
+    await until(lambda: world.condition("Ready").get("status") == "True")
+    world.vanish()
+    await flow.send_signal()
+    await flow.ended()
+
+
+async def comes_back_in_teardown(flow: Flow) -> None:
+    """Has a teardown that this release cannot replay. The run fails, and its retry waits."""
+    world = flow.world
+    world.remove = World.left("Project openstack/x to be gone")
+    world.delete()
+    async with serving(flow.env, world, workflows=(KeystoneProject, UnguardedTeardown)) as other:
+        await other.send_signal(run_state=RunState())
+        await other.settled()
+    limit, steps.START_TO_CLOSE = steps.START_TO_CLOSE, timedelta(seconds=3)
+    try:
+        async with serving(flow.env, world, after=other) as back:
+            world.remove = Removal()
+            await back.send_signal()
+            await back.ended()
+    finally:
+        steps.START_TO_CLOSE = limit
+
+
+def _service(flow: Flow) -> ServiceWorld:
+    assert isinstance(flow.world, ServiceWorld)
+    return flow.world
+
+
+async def registers_and_rotates(flow: Flow) -> None:
+    """Waits, becomes Ready, idles, rotates twice, is rejected, loses a block and gets it back."""
+    world = _service(flow)
+    world.order(finalized=False)
+    world.account = waits(service_reasons.ACCOUNT_READY, service_reasons.WAITING_FOR_ACCOUNT)
+    await flow.send_signal()
+    await flow.settled()
+    world.account = provisioned()
+    await flow.resync_now()
+    world.at_rest = True
+    await flow.send_signal()
+    await flow.idle(3)
+    world.at_rest = False
+    await flow.handle.execute_update("rotate")
+    world.published = waits(service_reasons.ACCOUNT_READY, service_reasons.WAITING_FOR_ACCOUNT, "for OpenBao")
+    await flow.handle.execute_update("rotate")
+    world.published = provisioned()
+    world.nudge = ClusterError("patching User", 403, "Forbidden", "no right")
+    with contextlib.suppress(WorkflowUpdateFailedError):
+        await flow.handle.execute_update("rotate")
+    world.declare("catalog")
+    await flow.resync_now()
+    await flow.resync_now()
+    world.declare("catalog", "account")
+    await flow.resync_now()
+
+
+async def looks_at_every_block(flow: Flow) -> None:
+    """Loses a block. Every later reconciliation still checks both blocks."""
+    world = _service(flow)
+    world.order(finalized=False)
+    await flow.send_signal()
+    await flow.idle(1)
+    world.declare("catalog")
+    for _ in range(4):
+        await flow.resync_now()
+
+
+async def registers_with_trouble(flow: Flow) -> None:
+    """Is not allowed, is paused, changes during a block, fails in each, and continues as new during a rotation."""
+    world = _service(flow)
+    world.plane(assigned=False)
+    await flow.send_signal()
+    await flow.settled()
+    world.plane()
+    world.touch(annotations={PAUSED: "true"})
+    await flow.resync_now()
+    world.touch(annotations={})
+    world.catalog, catalog = Moved("it moved"), world.catalog
+    await flow.send_signal()
+    await until(lambda: world.count("admit") > 3)
+    world.catalog = ClusterError("applying Service", 403, "Forbidden", "no right")
+    await until(lambda: world.reasons[0] == service_reasons.CATALOG_ERROR)
+    await flow.settled()
+    world.catalog, world.published = catalog, ClusterError("applying Secret", 403, "Forbidden", "no right")
+    await flow.resync_now()
+    world.published = provisioned()
+    world.management.refuse["get controlplanes"] = ClusterError("reading", 403, "Forbidden", "no right")
+    await flow.send_signal()
+    await until(lambda: "reading" in world.condition("Ready")["message"])
+    await flow.settled()
+    world.management.refuse.clear()
+    await flow.resync_now()
+    world.hold = {"nudge_account": (stop := Stop())}
+    rotation = asyncio.create_task(flow.handle.execute_update("rotate"))
+    await stop.reached()
+    await asyncio.gather(*(flow.send_signal() for _ in range(MANY_SIGNALS + 1)))
+    world.hold = {}
+    stop.go_on()
+    await rotation
+    await flow.resync_now()
+
+
+async def is_unregistered(flow: Flow) -> None:
+    """Is deleted while a rotation is under way, waits for a child, is paused, and goes."""
+    world = _service(flow)
+    await flow.send_signal()
+    await flow.idle(1)
+    world.hold = {"nudge_account": (stop := Stop())}
+    rotation = asyncio.create_task(flow.handle.execute_update("rotate"))
+    await stop.reached()
+    world.remove = World.left("User openstack/x to be gone")
+    world.delete()
+    await flow.send_signal()
+    await until(lambda: world.count("admit") == 2)
+    stop.go_on()
+    await rotation
+    await until(lambda: world.count("remove_registration") > 0)
+    await flow.settled()
+    world.touch(annotations={PAUSED: "true"})
+    await flow.send_signal()
+    await until(lambda: PAUSED in world.condition("Ready")["message"])
+    world.touch(annotations={})
+    world.remove = Removal()
+    await flow.send_signal()
+    await flow.ended()
+
+
+async def _serves_a_tenant(flow: Flow) -> None:
+    """Waits, becomes Ready with a date, rotates, fails in each step, is held, waits for a child, and goes."""
+    world = flow.world
+    assert isinstance(world, TenantWorld)
+    kind = world.declaration
+    world.order(finalized=False)
+    world.faults = {0: "Waiting"}
+    await flow.send_signal()
+    await flow.settled()
+    world.faults, world.date = {}, datetime.now(UTC) + timedelta(days=30) if kind.rotation else None
+    await flow.resync_now()
+    if kind.rotation:
+        await flow.handle.execute_update("rotate")
+    world.faults = {0: "Waiting"}
+    await flow.resync_now()
+    for position, step in enumerate(kind.steps):
+        world.faults = {position: ClusterError("applying a child", 403, "Forbidden", "no right")}
+        await flow.resync_now()
+        assert world.reasons[position] == step.condition.error
+    held = false(kind.condition_types[0], membership.REFERENCED_BY_CREDENTIALS, "Deletion waits: 'a'", 60)
+    world.remove = Removal(held=(held,))
+    world.delete()
+    await flow.send_signal()
+    await until(lambda: world.reasons[0] == held.reason)
+    world.remove = World.left("a child to be gone")
+    await flow.resync_now()
+    world.remove = Removal()
+    await flow.send_signal()
+    await flow.ended()
+
+
+async def orders_a_user(flow: Flow) -> None:
+    await _serves_a_tenant(flow)
+
+
+async def orders_a_role(flow: Flow) -> None:
+    await _serves_a_tenant(flow)
+
+
+async def orders_a_credential(flow: Flow) -> None:
+    await _serves_a_tenant(flow)
+
+
+TENANT_WAYS: dict[Callable[[Flow], Awaitable[None]], type[World]] = {
+    orders_a_user: UserWorld,
+    orders_a_role: AssignmentWorld,
+    orders_a_credential: CredentialWorld,
+}
+
+
+def _database(flow: Flow) -> DatabaseWorld:
+    assert isinstance(flow.world, DatabaseWorld)
+    return flow.world
+
+
+async def orders_a_database(flow: Flow) -> None:
+    """Is provisioned, waits for a credential, is refused by OpenBao, cannot deliver, fails otherwise, and idles."""
+    world = _database(flow)
+    world.order(finalized=False)
+    world.database = database_waits(database_reasons.WAITING_FOR_CREDENTIALS)
+    await flow.send_signal()
+    await flow.settled()
+    world.database = OpenBaoError("OpenBao answered 403 to GET database/mariadb/roles/x: no", 403)
+    await flow.resync_now()
+    world.database, world.parcel = database_there(), ClusterError("applying Secret", 403, "Forbidden", "no right")
+    await flow.resync_now()
+    world.parcel = database_waits(database_reasons.NOT_PUBLISHED, database_reasons.DELIVERY_READY, requeue_after=600.0)
+    await flow.resync_now()
+    world.database = ClusterError("reading MariaDB openstack/mariadb", 403, "Forbidden", "no right")
+    await flow.send_signal()
+    await until(lambda: "reading MariaDB" in world.condition("Ready")["message"])
+    await flow.settled()
+    world.database, world.parcel = database_there(), database_delivered()
+    await flow.resync_now()
+    world.at_rest = True
+    await flow.send_signal()
+    await flow.idle(world.count("admit"))
+    world.plane(ready=False)
+    await flow.send_signal()
+    await until(lambda: world.reasons[0] == database_reasons.WAITING_FOR_DB_CREDENTIALS)
+    await flow.settled()
+
+
+async def drops_a_database(flow: Flow) -> None:
+    """Is deleted while OpenBao is sealed, waits for its Database, and goes."""
+    world = _database(flow)
+    await flow.send_signal()
+    await flow.idle(1)
+    world.remove = OpenBaoError('removing OpenBao database role "x": OpenBao answered 403', 403)
+    world.delete()
+    await flow.send_signal()
+    await until(lambda: "removing OpenBao" in world.condition("Ready")["message"])
+    await flow.settled()
+    world.remove = World.left("Database openstack/x to be gone")
+    await flow.resync_now()
+    await flow.settled()
+    world.remove = Removal()
+    await flow.send_signal()
+    await flow.ended()
+
+
+async def stays_ready_and_is_paused(flow: Flow) -> None:
+    """Stays Ready through a short error, and then reads Paused."""
+    world = flow.world
+    await flow.send_signal()
+    await flow.idle(1)
+    world.find = ClusterError("reading Project", 403, "Forbidden", "no")
+    await flow.resync_now()
+    world.find = world.provisioned()
+    world.touch(annotations={PAUSED: "true"})
+    await flow.resync_now()
+    await flow.resync_now()
+    await flow.settled()
+
+
+DATABASE_WAYS = (orders_a_database, drops_a_database)
+SERVICE_WAYS = (registers_and_rotates, looks_at_every_block, registers_with_trouble, is_unregistered)
+WAYS: tuple[Callable[[Flow], Awaitable[None]], ...] = (
+    becomes_ready,
+    is_frozen_and_troubled,
+    stays_ready_and_is_paused,
+    is_rung_without_end,
+    is_deleted,
+    is_deleted_after_a_late_step,
+    is_replaced_in_teardown,
+    comes_back_in_teardown,
+    *SERVICE_WAYS,
+    *DATABASE_WAYS,
+    *TENANT_WAYS,
+)
+
+
+async def record(env: WorkflowEnvironment, way: Callable[[Flow], Awaitable[None]]) -> None:
+    name = way.__name__.replace("_", "-")
+    made = ServiceWorld if way in SERVICE_WAYS else DatabaseWorld if way in DATABASE_WAYS else World
+    async with serving(env, TENANT_WAYS.get(way, made)(name)) as flow:
+        await way(flow)
+        run_id: str | None = (await flow.handle.describe()).run_id
+        histories: list[dict[str, Any]] = []
+        while run_id:
+            handle = env.client.get_workflow_handle(flow.world.ref.workflow_id, run_id=run_id)
+            histories.insert(0, json.loads((await handle.fetch_history()).to_json()))
+            run_id = histories[0]["events"][0]["workflowExecutionStartedEventAttributes"].get("continuedExecutionRunId")
+        followed = [each for each in histories if each["events"][-1]["eventType"] != _FAILED]
+        for number, history in enumerate(followed, 1):
+            lines = (json.dumps(_bare(event), sort_keys=True, ensure_ascii=False) for event in history["events"])
+            (FOLDER / f"{name}-{number}.json").write_text('{"events": [\n' + ",\n".join(lines) + "\n]}\n")
+        print(f"{name}: {len(histories)} run(s)")
+        await flow.stop()
+
+
+def _bare(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: _bare(inner) for key, inner in value.items() if key not in _DROPPED}
+    return [_bare(inner) for inner in value] if isinstance(value, list) else value
+
+
+async def main(names: list[str]) -> None:
+    FOLDER.mkdir(exist_ok=True)
+    async with clock_server() as env:
+        for way in WAYS:
+            if not names or way.__name__.replace("_", "-") in names:
+                await record(env, way)
+
+
+if __name__ == "__main__":
+    asyncio.run(main(sys.argv[1:]))
+    sys.stdout.flush()
+    os._exit(0)

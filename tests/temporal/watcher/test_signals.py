@@ -1,0 +1,175 @@
+"""The signaller on a real Temporal server: signal-with-start and plain signals."""
+
+from __future__ import annotations
+
+import asyncio
+import uuid
+
+import pytest
+from temporalio.api.enums.v1 import EventType
+from temporalio.api.taskqueue.v1 import TaskQueue
+from temporalio.api.workflowservice.v1 import PollWorkflowTaskQueueRequest
+from temporalio.client import Client, WorkflowExecutionStatus
+from temporalio.contrib.pydantic import pydantic_data_converter
+from temporalio.service import RPCError
+from temporalio.testing import WorkflowEnvironment
+
+from tests.support.flows.flow import until
+from tests.support.flows.server import serving
+from tests.support.flows.world import World
+from watcher.signals import NotTaken, TemporalSignaller
+from workflows.reconcile import search
+from workflows.reconcile.order import OrderRef
+
+PLANE = ("openstack", "cp")
+QUEUE = "nobody-polls-this"
+
+
+def fresh(cluster: str = "") -> OrderRef:
+    return OrderRef(kind="KeystoneProject", cluster=cluster, namespace="team-a", name=f"o-{uuid.uuid4().hex[:8]}")
+
+
+async def events(client: Client, ref: OrderRef) -> list[EventType.ValueType]:
+    history = await client.get_workflow_handle(ref.workflow_id).fetch_history()
+    return [event.event_type for event in history.events]
+
+
+async def test_a_missing_run_is_started_and_an_open_one_is_signalled(
+    temporal_env: WorkflowEnvironment,
+) -> None:
+    client, ref = temporal_env.client, fresh("edge-1")
+    signaller = TemporalSignaller(client, QUEUE)
+    assert await signaller.send_signal(ref, PLANE) == "rung"
+    run = await client.get_workflow_handle(ref.workflow_id).describe()
+    assert await signaller.send_signal(ref, PLANE) == "rung"
+    assert (await client.get_workflow_handle(ref.workflow_id).describe()).run_id == run.run_id, "never two"
+    assert (await events(client, ref)).count(EventType.EVENT_TYPE_WORKFLOW_EXECUTION_SIGNALED) == 2
+    assert run.workflow_type == "KeystoneProject"
+    assert run.id == f"KeystoneProject:team-a/{ref.name}@edge-1"
+    assert run.typed_search_attributes[search.CLUSTER] == "edge-1"
+    assert run.typed_search_attributes[search.KIND] == "KeystoneProject"
+    assert run.typed_search_attributes[search.NAMESPACE] == "team-a"
+    assert run.task_queue == QUEUE
+    assert run.raw_description.workflow_execution_info.priority.fairness_key == "openstack/cp", (
+        "one plane's storm delays no other's"
+    )
+
+
+async def test_an_order_may_name_its_plane_by_any_letters(temporal_env: WorkflowEnvironment) -> None:
+    """Only its run can report that the plane does not exist."""
+    signaller = TemporalSignaller(temporal_env.client, QUEUE)
+    for letter in "é漢😀":
+        assert await signaller.send_signal(fresh(), ("openstack", letter * 60)) == "rung"
+
+
+async def test_a_run_has_no_argument_no_end_and_comes_back_after_a_failure(temporal_env: WorkflowEnvironment) -> None:
+    client, ref = temporal_env.client, fresh()
+    await TemporalSignaller(client, QUEUE).send_signal(ref, PLANE)
+    history = await client.get_workflow_handle(ref.workflow_id).fetch_history()
+    started = history.events[0].workflow_execution_started_event_attributes
+    assert not started.input.payloads
+    assert started.retry_policy.maximum_attempts == 0
+    assert started.retry_policy.initial_interval.seconds > 0
+    assert not started.workflow_execution_timeout.seconds
+    assert not started.workflow_run_timeout.seconds
+
+
+async def test_a_new_order_of_the_same_name_is_served_by_the_same_id(temporal_env: WorkflowEnvironment) -> None:
+    client, ref = temporal_env.client, fresh()
+    signaller = TemporalSignaller(client, QUEUE)
+    await signaller.send_signal(ref, PLANE)
+    first = await client.get_workflow_handle(ref.workflow_id).describe()
+    await client.get_workflow_handle(ref.workflow_id).terminate()
+    assert await signaller.send_signal(ref, PLANE) == "rung"
+    second = await client.get_workflow_handle(ref.workflow_id).describe()
+    assert second.run_id != first.run_id
+    assert second.status is WorkflowExecutionStatus.RUNNING
+
+
+async def test_an_order_that_is_gone_is_signalled_and_never_started(temporal_env: WorkflowEnvironment) -> None:
+    client, ref = temporal_env.client, fresh()
+    signaller = TemporalSignaller(client, QUEUE)
+    assert await signaller.send_signal(ref, None) == "nobody"
+    await signaller.send_signal(ref, PLANE)
+    assert await signaller.send_signal(ref, None) == "signalled"
+    await client.get_workflow_handle(ref.workflow_id).terminate()
+    assert await signaller.send_signal(ref, None) == "nobody"
+
+
+async def test_open_runs_are_those_of_the_kind_whatever_else_runs(temporal_env: WorkflowEnvironment) -> None:
+    client, home, away, ended = temporal_env.client, fresh(), fresh("edge-1"), fresh()
+    signaller = TemporalSignaller(client, QUEUE)
+    for ref in (home, away, ended):
+        await signaller.send_signal(ref, PLANE)
+    await client.get_workflow_handle(ended.workflow_id).terminate()
+    await client.start_workflow("Other", id=f"not-an-order-{home.name}", task_queue=QUEUE)
+    seen: set[OrderRef] = set()
+
+    async def look() -> None:
+        seen.clear()
+        seen.update([ref async for ref in signaller.open_runs("KeystoneProject")])
+
+    for _ in range(50):
+        await look()
+        if {home, away} <= seen and ended not in seen:
+            break
+        await asyncio.sleep(0.1)  # visibility follows a little later
+    assert {home, away} <= seen
+    assert ended not in seen
+    assert await signaller.count_open_runs("KeystoneProject") == len(seen)
+
+
+async def test_a_server_that_does_not_take_it_says_whether_it_would_take_any(temporal_env: WorkflowEnvironment) -> None:
+    where = temporal_env.client.service_client.config.target_host
+    nowhere = await Client.connect(where, namespace="no-such-namespace")
+    with pytest.raises(NotTaken, match="NOT_FOUND"):
+        await TemporalSignaller(nowhere, QUEUE).send_signal(fresh(), PLANE)
+    with pytest.raises(NotTaken, match="NOT_FOUND"):
+        await TemporalSignaller(nowhere, QUEUE).send_signal(fresh(), None)
+
+
+async def test_temporal_is_never_asked_for_an_id_that_a_database_cannot_store(
+    temporal_env: WorkflowEnvironment,
+) -> None:
+    signaller = TemporalSignaller(temporal_env.client, QUEUE)
+    ref = fresh().model_copy(update={"name": "x" * 250})
+    for plane in (PLANE, None):
+        with pytest.raises(NotTaken, match="order under a shorter name") as caught:
+            await signaller.send_signal(ref, plane)
+        assert not caught.value.everybody
+    with pytest.raises(RPCError):
+        await temporal_env.client.get_workflow_handle(ref.workflow_id).describe()
+
+
+async def test_each_cancelled_or_terminated_run_is_returned_once(temporal_env: WorkflowEnvironment) -> None:
+    world = World("stopped-by-a-person")
+    config = temporal_env.client.config()
+    config["data_converter"] = pydantic_data_converter
+    async with serving(WorkflowEnvironment.from_client(Client(**config)), world) as flow:
+        signaller = TemporalSignaller(flow.env.client, flow.queue)
+
+        async def returned() -> bool:
+            return world.ref in await signaller.stopped_runs()
+
+        for runs, stop in enumerate((flow.handle.cancel, flow.handle.terminate), 1):
+            await signaller.send_signal(world.ref, PLANE)
+            await flow.idle(runs)
+            assert not await returned()
+            await stop()
+            await until(returned)
+            assert not await returned()
+
+
+async def test_tasks_that_no_worker_takes_are_counted(temporal_env: WorkflowEnvironment) -> None:
+    signaller = TemporalSignaller(temporal_env.client, "one-slow-worker")
+    for _ in range(5):
+        await signaller.send_signal(fresh(), PLANE)
+    # The server lists a poller for some minutes after its last request.
+    queue = TaskQueue(name="one-slow-worker")
+    poll = PollWorkflowTaskQueueRequest(namespace=temporal_env.client.namespace, task_queue=queue, identity="slow")
+    await temporal_env.client.workflow_service.poll_workflow_task_queue(poll)
+
+    async def counted() -> bool:
+        return await signaller.queued_tasks() >= 4
+
+    await until(counted, 30)

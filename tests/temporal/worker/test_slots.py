@@ -1,0 +1,203 @@
+"""The limits on a worker's slots: a share for each backend, and the window of steps that write."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import time
+import uuid
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import ExitStack, asynccontextmanager
+from datetime import timedelta
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from temporalio import activity, workflow
+from temporalio.client import Client
+from temporalio.common import Priority
+from temporalio.runtime import Runtime, TelemetryConfig
+from temporalio.testing import WorkflowEnvironment
+
+from activities import slots
+from activities.errors import ClusterError, OpenBaoError
+from activities.openbao import OpenBao
+from activities.window import Window
+from tests.support.fakes.openbao import LOGIN, serving
+from tests.support.fakes.scripted_apiserver import client
+from tests.unit.activities.test_silence import mute
+from worker import assembly
+from worker.core_metrics import CoreMetrics
+from worker.settings import WorkerSettings
+from workflows.api.kinds import KEYSTONE_PROJECT
+from workflows.reconcile.steps import FINISHING
+
+SLOTS, SHARE, ORDERS = 8, 2, 12
+
+
+@workflow.defn
+class Crowd:
+    """Runs one activity per order."""
+
+    @workflow.run
+    async def run(self) -> None:
+        limit = timedelta(minutes=2)
+        await asyncio.gather(*(workflow.execute_activity("use", start_to_close_timeout=limit) for _ in range(ORDERS)))
+
+
+@workflow.defn
+class Single:
+    """Runs one activity."""
+
+    @workflow.run
+    async def run(self, name: str, key: int | None) -> None:
+        await workflow.execute_activity(name, start_to_close_timeout=timedelta(minutes=2), priority=Priority(key))
+
+
+@asynccontextmanager
+async def crowd(
+    env: WorkflowEnvironment, use: Callable[[], Awaitable[object]], count: int
+) -> AsyncIterator[list[object]]:
+    """Runs `use` for every order on one worker, and yields the first `count` results."""
+    results, running = asyncio.Queue[object](), list[asyncio.Future[object]]()
+
+    @activity.defn(name="use")
+    async def step() -> None:
+        slots.writing()
+        running.append(asyncio.ensure_future(use()))
+        (result,) = await asyncio.gather(running[-1], return_exceptions=True)
+        results.put_nowait(result)
+
+    queue = uuid.uuid4().hex
+    settings = WorkerSettings(task_queue=queue, max_concurrent_activities=SLOTS)
+    async with assembly.build(env.client, settings, [Crowd], [step]):
+        await env.client.start_workflow(Crowd.run, id=queue, task_queue=queue)
+        try:
+            yield [await asyncio.wait_for(results.get(), 60) for _ in range(count)]
+        finally:
+            for each in running:
+                each.cancel()
+
+
+async def test_a_silent_cluster_occupies_only_its_share(temporal_env: WorkflowEnvironment) -> None:
+    async with mute() as (server, url):
+        cluster = client(url, "edge-1")
+
+        async def two_requests() -> object:
+            return await asyncio.gather(*(cluster.get(KEYSTONE_PROJECT, "team-a", name) for name in "ab"))
+
+        async with crowd(temporal_env, two_requests, ORDERS - SHARE) as results:
+            assert server.asked == 2 * SHARE
+            assert all(isinstance(each, ClusterError) and each.passing for each in results)
+        await cluster.close()
+
+
+@pytest.mark.parametrize("delay", [0, 10], ids=["healthy", "slow"])
+async def test_openbao_turns_orders_away_only_while_it_is_slow(
+    temporal_env: WorkflowEnvironment, tmp_path: Path, delay: int
+) -> None:
+    (tmp_path / "token").write_text("jwt")
+    openbao = OpenBao(tmp_path / "token")
+    with serving(tmp_path) as server:
+        server.delay = delay
+
+        async def log_in() -> None:
+            async with openbao.session(server.bao, server.pair, time.monotonic() + 60):
+                pass
+
+        async with crowd(temporal_env, log_in, ORDERS - SHARE if delay else ORDERS) as results:
+            assert server.calls.count(f"POST {LOGIN}") == (SHARE if delay else ORDERS)
+            assert {isinstance(each, OpenBaoError) and each.passing for each in results} == {bool(delay)}
+            server.delay = 0
+
+
+async def test_few_activities_wait_for_a_controller_that_keeps_timing_out(temporal_env: WorkflowEnvironment) -> None:
+    async def wait() -> bool:
+        for _ in range(SHARE):
+            await slots.wait_for("K-ORC", asyncio.Event(), 0)
+        return await slots.wait_for("K-ORC", asyncio.Event(), 3600)
+
+    async with crowd(temporal_env, wait, ORDERS - SHARE) as results:
+        assert set(results) == {False}
+
+
+async def test_steps_that_wait_for_silent_controllers_leave_the_window(temporal_env: WorkflowEnvironment) -> None:
+    stuck = iter(range(SLOTS - 1))
+
+    async def wait() -> bool:
+        plane = next(stuck, None)
+        return plane is None or await slots.wait_for(f"K-ORC in {plane}", asyncio.Event(), 3600)
+
+    async with crowd(temporal_env, wait, ORDERS - SLOTS + 1) as results:
+        assert set(results) == {True}
+
+
+async def test_a_burst_of_steps_stays_within_the_window(temporal_env: WorkflowEnvironment) -> None:
+    running, full = 0, asyncio.Event()
+
+    async def work() -> int:
+        nonlocal running
+        running += 1
+        if running == SLOTS // 2:
+            full.set()
+        await full.wait()
+        await asyncio.sleep(0.3)
+        running -= 1
+        return running + 1
+
+    async with crowd(temporal_env, work, ORDERS) as results:
+        assert set(results) <= set(range(1, SLOTS // 2 + 1))
+
+
+async def test_only_admissions_and_finishing_activities_pass_a_full_window(temporal_env: WorkflowEnvironment) -> None:
+    begun, go_on = asyncio.Queue[None](), asyncio.Event()
+
+    @activity.defn(name="use")
+    async def step() -> None:
+        slots.writing()
+        begun.put_nowait(None)
+        await go_on.wait()
+
+    @activity.defn(name="admit")
+    async def admit() -> None: ...
+
+    @activity.defn(name="short")
+    async def short() -> None: ...
+
+    queue, temporal = uuid.uuid4().hex, temporal_env.client
+    settings = WorkerSettings(task_queue=queue, max_concurrent_activities=SLOTS)
+    async with assembly.build(temporal, settings, [Crowd, Single], [step, admit, short]):
+        await temporal.start_workflow(Crowd.run, id=queue, task_queue=queue)
+        for _ in range(SLOTS // 2):
+            await begun.get()
+        first = await temporal.start_workflow(Single.run, args=["short", None], id=f"{queue}-first", task_queue=queue)
+        for args in (["admit", None], ["short", FINISHING]):
+            await temporal.execute_workflow(Single.run, args=args, id=f"{queue}-{args[0]}", task_queue=queue)
+        assert (await first.describe()).close_time is None
+        assert begun.empty()
+        go_on.set()
+        await first.result()
+
+
+async def test_the_window_follows_the_speed_of_the_controller(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("activities.window.time", SimpleNamespace(monotonic=lambda: 0.0))
+    window, sizes = Window(16, lambda _: None), []
+    for seconds_per_step in (0.1, 1.25, 10, 0.75):
+        for _ in range(5):
+            size = window.size
+            with ExitStack() as stack:
+                for _ in range(size):
+                    step = stack.enter_context(window.running())
+                    step.weight, step.last_event = 1, size * seconds_per_step
+        sizes.append(window.size)
+    assert sizes == [16, 6, 4, 10]
+
+
+async def test_the_free_slots_are_reported_beside_those_of_workflows(temporal_env: WorkflowEnvironment) -> None:
+    metrics = CoreMetrics()
+    runtime = Runtime(telemetry=TelemetryConfig(metrics=metrics.config))
+    measured = await Client.connect(temporal_env.client.service_client.config.target_host, runtime=runtime)
+    async with crowd(WorkflowEnvironment.from_client(measured), lambda: asyncio.sleep(0), ORDERS):
+        page = (await asyncio.to_thread(metrics.text)).decode()
+    found = re.findall(r'^temporal_worker_task_slots_available{.*worker_type="(\w+)"', page, re.MULTILINE)
+    assert {"ActivityWorker", "WorkflowWorker"} <= set(found)

@@ -1,0 +1,89 @@
+"""The billable actions of one order in a day, by the Temporal server's own counter. `-s` prints them."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import AsyncIterator
+
+import aiohttp
+import pytest
+import pytest_asyncio
+from prometheus_client.parser import text_string_to_metric_families
+from temporalio.testing import WorkflowEnvironment
+
+from activities.errors import ClusterError, OpenBaoError
+from tests.support.flows.databases import DatabaseWorld
+from tests.support.flows.flow import until
+from tests.support.flows.server import clock_server, serving
+from tests.support.flows.world import World, waiting
+from workflows.api.controlplane import PAUSED
+from workflows.reconcile.verdict import Act, Write
+
+pytestmark = [pytest.mark.prove, pytest.mark.timeout(900)]
+
+Metered = tuple[WorkflowEnvironment, int]
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="session")
+async def metered() -> AsyncIterator[Metered]:
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    async with clock_server("--metrics-port", str(port)) as env:
+        yield env, port
+
+
+async def actions(port: int) -> int:
+    """Leaves out the updates of a workflow's options, by which the test skips time."""
+    await asyncio.sleep(2)  # the server publishes its counters once a second
+    async with aiohttp.request("GET", f"http://127.0.0.1:{port}/metrics") as answer:
+        lines = [line for line in (await answer.text()).splitlines() if line.startswith("action{")]
+    samples = [each for family in text_string_to_metric_families("\n".join(lines)) for each in family.samples]
+    ours = [each for each in samples if each.labels["namespace"] == "default"]
+    assert ours
+    return int(sum(each.value for each in ours if "Options" not in each.labels["operation"]))
+
+
+def world_in(state: str) -> World:
+    if state == "openbao-sealed":
+        database = DatabaseWorld(state)
+        database.database = OpenBaoError("sealed", 503)
+        return database
+    world = World(state, cluster="edge-1" if state.endswith("on-target") else "")
+    if state == "no-plane":
+        world.order(plane="typo")
+    if state == "paused":
+        world.order(annotations={PAUSED: "true"})
+    if state == "waits-on-target":
+        world.find = waiting("K-ORC")
+    if state == "collides":
+        probe = Write(act=Act.CREATE, kind="Project", name="probe")
+        world.find = waiting("taken", reason="ProjectCollision").model_copy(update={"do": (probe,)})
+    if state == "refused":
+        world.find = ClusterError("applying Project", 422, "Invalid", "the name is too long")
+    if state in ("fails", "deletion-fails"):
+        world.find = world.remove = ClusterError("writing Project", 500, "InternalError", "a webhook is down")
+    if state == "deletion-fails":
+        world.delete()
+    return world
+
+
+@pytest.mark.parametrize(
+    ("state", "most"),
+    [("ready", 0), ("ready-on-target", 150), ("no-plane", 500), ("paused", 500), ("waits-on-target", 500),
+     ("openbao-sealed", 500), ("collides", 500), ("refused", 500), ("fails", 500), ("deletion-fails", 500)],
+)  # fmt: skip
+async def test_actions_in_the_day_after_the_first_status(metered: Metered, state: str, most: int) -> None:
+    (env, port), world = metered, world_in(state)
+    async with serving(env, world) as flow:
+        await flow.send_signal()
+        await until(lambda: world.condition("Ready"))
+        await (flow.settled() if most else flow.idle(1))
+        before = await actions(port)
+        for _ in range(24):
+            await flow.pass_time(hours=1)
+        spent = await actions(port) - before
+        await flow.stop()
+    print(f"\n{state}: {spent} actions")
+    least = 200 if state in ("openbao-sealed", "collides") else most / 2
+    assert least <= spent <= most

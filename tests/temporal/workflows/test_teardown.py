@@ -1,0 +1,506 @@
+"""Deletion: another workflow type under the same id, and back, with no late write between the two."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from datetime import timedelta
+
+import pytest
+from temporalio.api.enums.v1 import EventType
+from temporalio.common import RetryPolicy
+
+from activities import guard as pens
+from activities.cluster import Cluster
+from activities.errors import ClusterError, StepExpired
+from activities.guard import WriteGuard
+from tests.support.flows.flow import Flow, until
+from tests.support.flows.server import Serve
+from tests.support.flows.world import Stop, World
+from tests.support.upgrades.releases import UnguardedTeardown
+from workflows.api.controlplane import PAUSED
+from workflows.api.kinds import KEYSTONE_PROJECT
+from workflows.keystoneproject import reasons
+from workflows.keystoneproject.kind import KIND
+from workflows.keystoneproject.workflow import KeystoneProject
+from workflows.reconcile import membership, search, steps
+from workflows.reconcile.run_state import RunState
+from workflows.reconcile.steps import Removal, StepInput
+from workflows.reconcile.verdict import Outcome, Verdict
+
+LEFT = "Project openstack/x to be gone"
+
+
+async def type_of(flow: Flow) -> str:
+    return (await flow.handle.describe()).workflow_type
+
+
+async def test_a_deletion_goes_on_under_the_same_id_and_ends_with_the_finalizer(serve: Serve) -> None:
+    world = World("deleted")
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.idle(1)
+        world.remove = World.left(LEFT)
+        world.delete()
+        await flow.send_signal()
+        look = await flow.settled()
+        assert await type_of(flow) == "KeystoneProjectTeardown"
+        assert look.last_failure.message == f"{LEFT} (next look in 10 s)"
+        assert world.condition("Ready")["message"] == f"Deletion waits for {LEFT}"
+        assert world.condition("ProjectReady")["status"] == "True", "what no step says is kept"
+        attributes = (await flow.handle.describe()).typed_search_attributes
+        assert (attributes.get(search.READY), attributes.get(search.REASON)) == ("False", "Deleting")
+        assert attributes.get(search.NAMESPACE) == "team-a"
+        assert f"- waits for {LEFT}" in await flow.details()
+        events = len(await flow.events())
+        await flow.pass_time(minutes=1)
+        assert len(await flow.events()) == events, "waiting for a deletion costs no history either"
+
+        world.remove = Removal()
+        await flow.pass_time(seconds=35)
+        await flow.ended()
+        assert world.live is None
+        assert world.calls[-1] == "release"
+        assert world.count("provision_project") == 1
+
+
+async def test_an_order_that_went_while_its_finalizer_was_written_leaves_nothing(serve: Serve) -> None:
+    """The API server deletes an object that had no finalizer when the request began, even if one was added since."""
+    world = World("raced")
+    world.order(finalized=False)
+
+    async def provision(_: StepInput) -> Outcome:
+        world.vanish()
+        return world.provisioned().outcome
+
+    seen: list[StepInput] = []
+
+    async def take_down(inputs: StepInput) -> Removal:
+        seen.append(inputs)
+        return World.left(LEFT) if len(seen) == 1 else Removal()
+
+    world.provision, world.take_down = provision, take_down
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await until(lambda: bool(seen))
+        look = await flow.settled()
+        assert await type_of(flow) == "KeystoneProjectTeardown"
+        assert look.last_failure.message == f"{LEFT} (next look in 10 s)"
+        await flow.pass_time(seconds=15)
+        await flow.ended()
+        assert [(inputs.gone, inputs.order.uid) for inputs in seen] == [(True, "uid-1")] * 2
+        assert "release" not in world.calls
+
+
+async def test_an_order_that_was_reported_on_and_lost_its_finalizer_is_let_go(serve: Serve) -> None:
+    """Removing a finalizer by hand is deliberate."""
+    world = World("let-go")
+    world.order(finalized=False)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.idle(1)
+        assert world.condition("Ready")["status"] == "True"
+        world.vanish()
+        await flow.send_signal()
+        await flow.ended()
+        assert world.count("remove_project") == 0
+
+
+async def test_one_that_comes_after_an_order_that_went_so_keeps_its_children(serve: Serve) -> None:
+    world = World("raced-and-replaced")
+    world.order(finalized=False)
+
+    async def provision(_: StepInput) -> Outcome:
+        if world.count("admit") == 1:
+            world.vanish()
+        return world.provisioned().outcome
+
+    async def take_down(_: StepInput) -> Removal:
+        world.order(uid="uid-2")
+        return World.left(LEFT)
+
+    world.provision, world.take_down = provision, take_down
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await until(lambda: world.count("remove_project") == 1)
+        await flow.pass_time(seconds=15)
+        await flow.idle(1)
+        assert await type_of(flow) == "KeystoneProject"
+        assert world.condition("Ready")["status"] == "True"
+        world.vanish()  # the finalizer was observed, so its removal is deliberate
+        await flow.send_signal()
+        await flow.ended()
+        assert world.count("remove_project") == 1
+
+
+async def test_other_finalizers_stay_and_the_teardown_is_not_done_twice(serve: Serve) -> None:
+    world = World("held-by-others")
+    world.touch(finalizers=["example.org/hold", KIND.finalizer, "example.org/other"])
+    async with serve(world) as flow:
+        world.delete()
+        await flow.send_signal(run_state=RunState())
+        await flow.ended()
+        assert world.live is not None
+        assert world.live["metadata"]["finalizers"] == ["example.org/hold", "example.org/other"]
+        await flow.send_signal()
+        await flow.ended()
+        assert world.count("remove_project") == 1
+        assert world.live["metadata"]["finalizers"] == ["example.org/hold", "example.org/other"]
+
+
+async def test_what_refers_to_the_order_holds_its_deletion_and_is_checked_every_three_minutes(serve: Serve) -> None:
+    world = World("referred-to")
+    reason = membership.REFERENCED_BY_ASSIGNMENTS
+    held = Verdict(
+        type=reasons.PROJECT_READY, status=False, reason=reason, message="Deletion waits: 'a'", requeue_after=60
+    )
+    world.remove = Removal(held=(held,))
+    async with serve(world) as flow:
+        world.delete()
+        await flow.send_signal(run_state=RunState())
+        await flow.settled()
+        assert world.condition("ProjectReady")["reason"] == "ReferencedByRoleAssignments"
+        await flow.pass_time(minutes=9, seconds=10)
+        assert world.looks == 3
+        assert world.count("remove_project") == 1
+        world.remove = Removal()
+        await flow.pass_time(seconds=190)
+        await flow.ended()
+        assert world.live is None
+
+
+@pytest.mark.parametrize("what", ["order", "plane"])
+async def test_the_deletion_of_a_paused_order_waits_and_says_so(serve: Serve, what: str) -> None:
+    world = World(f"paused-{what}")
+    if what == "order":
+        world.touch(annotations={PAUSED: "true"})
+    else:
+        world.plane(annotations={PAUSED: "true"})
+    async with serve(world) as flow:
+        world.delete()
+        await flow.send_signal(run_state=RunState())
+        await flow.settled()
+        assert world.condition("Ready")["message"].startswith("Deletion waits: ")
+        assert PAUSED in world.condition("Ready")["message"]
+        await flow.pass_time(minutes=4)
+        assert world.count("remove_project") == 0
+        world.touch(annotations={})
+        world.plane()
+        await flow.pass_time(seconds=190)
+        await flow.ended()
+        assert world.live is None
+
+
+async def test_an_order_that_was_never_ours_is_gone_without_a_step(serve: Serve) -> None:
+    world = World("never-ours")
+    world.order(finalized=False)
+    async with serve(world) as flow:
+        world.delete()
+        await flow.send_signal()
+        await flow.ended()
+        assert world.calls == ["admit"]
+
+
+async def test_trouble_holds_the_finalizer_and_is_told(serve: Serve) -> None:
+    world = World("troubled-deletion")
+    world.remove = ClusterError("deleting Project", 403, "Forbidden", "no right to delete it")
+    async with serve(world) as flow:
+        world.delete()
+        await flow.send_signal(run_state=RunState())
+        await flow.settled()
+        assert "no right to delete it" in world.condition("Ready")["message"]
+        assert world.live is not None
+        assert KIND.finalizer in world.live["metadata"]["finalizers"]
+        world.remove = Removal()
+        await flow.pass_time(seconds=15)
+        await flow.ended()
+        assert world.live is None
+
+
+async def test_an_unreadable_plane_is_not_a_gone_one(serve: Serve) -> None:
+    world = World("unreadable-plane-deletion")
+    world.management.refuse["get controlplanes"] = ClusterError("reading", 403, "Forbidden", "no")
+    async with serve(world) as flow:
+        world.delete()
+        await flow.send_signal(run_state=RunState())
+        await flow.settled()
+        assert world.count("remove_project") == 0
+        assert world.count("release") == 0
+
+
+async def test_a_re_created_order_is_served_by_the_same_id(serve: Serve) -> None:
+    world = World("re-created")
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.idle(1)
+        world.delete()
+        await flow.send_signal()
+        await flow.ended()
+        world.order(uid="uid-2", finalized=False)
+        await flow.send_signal()
+        await until(lambda: world.condition("Ready").get("status") == "True")
+        assert await type_of(flow) == "KeystoneProject"
+        assert world.live is not None
+        assert world.live["metadata"]["uid"] == "uid-2"
+
+
+async def test_a_run_goes_on_with_an_order_that_was_replaced_unseen(serve: Serve) -> None:
+    world = World("replaced")
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.idle(1)
+        first = (await flow.handle.describe()).run_id
+        world.order(uid="uid-2", finalized=False)
+        await flow.send_signal()
+        await flow.idle(2)
+        assert world.condition("Ready")["status"] == "True"
+        assert (await flow.handle.describe()).run_id == first
+
+
+async def test_a_teardown_re_enters_provisioning_for_a_re_created_order(serve: Serve) -> None:
+    world = World("replaced-in-teardown")
+    world.remove = World.left(LEFT)
+    async with serve(world) as flow:
+        world.delete()
+        await flow.send_signal(run_state=RunState())
+        await flow.settled()
+        assert await type_of(flow) == "KeystoneProjectTeardown"
+        world.order(uid="uid-2", finalized=False)
+        await flow.pass_time(seconds=15)
+        await until(lambda: world.condition("Ready").get("status") == "True")
+        assert await type_of(flow) == "KeystoneProject"
+        assert world.count("release") == 0
+
+
+START_TO_CLOSE, DEADLINE = 2.0, 10.0
+
+
+@pytest.fixture
+def quick_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Makes a step time out before it stops writing, like a stalled worker."""
+    monkeypatch.setattr(steps, "START_TO_CLOSE", timedelta(seconds=START_TO_CLOSE))
+    monkeypatch.setattr(steps, "STEP_DEADLINE", timedelta(seconds=DEADLINE))
+    monkeypatch.setattr(steps, "RETRY", RetryPolicy(maximum_attempts=1))
+    monkeypatch.setattr(pens, "STEP_DEADLINE", timedelta(seconds=DEADLINE))
+
+
+class Late:
+    """A provisioning step that stalls between reading the order and writing a child."""
+
+    def __init__(self, world: World) -> None:
+        self.world = world
+        self.stalled = Stop()
+        self.children: set[str] = set()
+        self.wrote = False
+        self.expired = False
+        world.provision, world.take_down = self.provision, self.take_down
+
+    async def provision(self, inputs: StepInput) -> Outcome:
+        home: Cluster = self.world.home  # type: ignore[assignment]
+        uid = inputs.order.uid
+        guard = WriteGuard(home, KEYSTONE_PROJECT, inputs.ref, uid, deleting=False, begun=time.monotonic())
+        await guard.check()
+        await _through_cancellation(self.stalled)
+        try:
+            await guard.check()
+        except StepExpired:
+            self.expired = True
+            raise
+        self.children.add("project")
+        self.wrote = True
+        return self.world.provisioned().outcome
+
+    async def take_down(self, inputs: StepInput) -> Removal:
+        self.children.clear()
+        return Removal()
+
+
+async def _through_cancellation(stalled: Stop) -> None:
+    """A stalled process does not notice the cancellation of its step either."""
+    waiting = asyncio.ensure_future(stalled())
+    while not waiting.done():
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.shield(waiting)
+
+
+@pytest.mark.row("T14")
+async def test_teardown_outwaits_a_step_that_may_still_write(serve: Serve, quick_limits: None) -> None:
+    world = World("late-write")
+    late = Late(world)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await late.stalled.reached()
+        begun = time.monotonic()
+        world.delete()
+        await flow.send_signal()
+        await until_timed_out(flow)
+        assert time.monotonic() - begun < DEADLINE - 1, "too slow a machine to write late and yet in time"
+        late.stalled.go_on()
+        await until(lambda: late.wrote)
+        assert world.count("remove_project") == 0, "the last look is still to come"
+        await flow.ended()
+        assert late.children == set()
+        assert world.live is None
+        timers = [event.user_metadata for event in await flow.events() if event.event_type == _TIMER]
+        assert len(timers) == 1
+        assert b"timed out" in timers[0].summary.data
+
+
+_TIMER = EventType.EVENT_TYPE_TIMER_STARTED
+
+
+async def until_timed_out(flow: Flow) -> None:
+    """Waits until the step times out on the server. The run may be in its teardown by then."""
+
+    async def timed_out() -> bool:
+        histories = await flow.runs()
+        kinds = [event.event_type for events in histories for event in events]
+        return EventType.EVENT_TYPE_ACTIVITY_TASK_TIMED_OUT in kinds
+
+    await until(timed_out)
+
+
+@pytest.mark.row("T14")
+async def test_a_step_that_wakes_after_its_deadline_writes_nothing(serve: Serve, quick_limits: None) -> None:
+    world = World("too-late-write")
+    late = Late(world)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await late.stalled.reached()
+        world.delete()
+        await flow.send_signal()
+        await flow.ended()
+        assert world.live is None
+        late.stalled.go_on()
+        await until(lambda: late.expired)
+        assert not late.wrote
+        assert late.children == set()
+
+
+async def waits_for_late_writes(flow: Flow) -> None:
+    """Returns when the teardown is in its initial wait, before any read."""
+
+    async def waits() -> bool:
+        kinds = [event.event_type for event in await flow.events()]
+        return await type_of(flow) == "KeystoneProjectTeardown" and _TIMER in kinds
+
+    await until(waits)
+
+
+@pytest.mark.row("T14")
+@pytest.mark.parametrize("how", ["terminated", "cancelled"])
+async def test_a_teardown_outwaits_the_step_of_a_run_that_somebody_ended(serve: Serve, how: str) -> None:
+    """The server has abandoned the step, but it still runs and may just have checked its write guard.
+
+    A run that is cancelled during a step continues without that step.
+    """
+    world = World(f"ended-{how}")
+    late = Late(world)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await late.stalled.reached()
+        await (flow.handle.terminate() if how == "terminated" else flow.handle.cancel())
+        world.delete()
+        await flow.send_signal()
+        await waits_for_late_writes(flow)
+        late.stalled.go_on()
+        await until(lambda: late.wrote)
+        await flow.pass_time(seconds=steps.START_TO_CLOSE.total_seconds() - 5)
+        assert world.count("remove_project") == 0, "its last write may last as long as that"
+        await flow.pass_time(seconds=10)
+        await flow.ended()
+        assert late.children == set()
+        assert world.live is None
+
+
+@pytest.mark.row("T14")
+async def test_a_teardown_outwaits_such_a_step_also_after_a_reconciliation_of_the_next_run(serve: Serve) -> None:
+    world = World("ended-and-served")
+    late = Late(world)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await late.stalled.reached()
+        await flow.handle.terminate()
+        world.provision = None
+        await flow.send_signal()
+        await flow.idle(1)
+        world.delete()
+        await flow.send_signal()
+        await waits_for_late_writes(flow)
+        late.stalled.go_on()
+        await until(lambda: late.wrote)
+        assert world.count("remove_project") == 0
+        await flow.pass_time(seconds=30)
+        await flow.ended()
+        assert late.children == set()
+
+
+@pytest.mark.row("T06", "T14")
+async def test_a_teardown_that_comes_back_outwaits_its_own_steps(serve: Serve) -> None:
+    """The run failed on a replay mismatch, which its running steps do not notice."""
+    world = World("reborn-in-teardown")
+    world.remove = World.left(LEFT)
+    async with serve(world, workflows=(KeystoneProject, UnguardedTeardown)) as flow:
+        world.delete()
+        await flow.send_signal(run_state=RunState())
+        await flow.settled()
+    removals = world.count("remove_project")
+    async with serve(world, after=flow) as flow:
+        world.remove = Removal()
+        await flow.send_signal()
+        await waits_for_late_writes(flow)
+        assert (await flow.events())[0].workflow_execution_started_event_attributes.attempt == 2
+        await asyncio.sleep(1)
+        assert world.count("remove_project") == removals
+        await flow.pass_time(seconds=30)
+        await flow.ended()
+        assert world.live is None
+
+
+async def test_no_step_that_timed_out_is_no_wait(serve: Serve) -> None:
+    world = World("no-wait")
+    world.order(finalized=False)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.idle(1)
+        world.delete()
+        await flow.send_signal()
+        await asyncio.wait_for(flow.ended(), 30)
+        assert not [event for event in await flow.events() if event.event_type == _TIMER]
+
+
+async def test_the_finalizer_waits_for_what_was_made_under_every_name_of_the_cluster(serve: Serve) -> None:
+    world = World("twice-named", cluster="edge-1")
+    world.names = ("edge-1", "renamed")
+    seen: list[str] = []
+
+    async def take_down(inputs: StepInput) -> Removal:
+        seen.append(inputs.ref.labelled_cluster)
+        assert world.live is not None
+        return World.left(LEFT) if seen == ["edge-1", "renamed"] else Removal()
+
+    world.take_down = take_down
+    world.delete()
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        assert world.condition("Ready")["message"] == f"Deletion waits for {LEFT}"
+        await flow.send_signal()
+        await flow.ended()
+    assert seen == ["edge-1", "renamed"] * 2
+    assert world.live is None
+
+
+async def test_a_younger_name_of_the_cluster_serves_and_releases_nothing(serve: Serve) -> None:
+    world = World("younger-name", cluster="renamed")
+    world.names = ("edge-1", "renamed")
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.ended()
+        world.delete()
+        await flow.send_signal()
+        await flow.ended()
+    assert world.live is not None
+    assert world.home.writes == []
+    assert not {"provision_project", "remove_project", "release"}.intersection(world.calls)

@@ -1,0 +1,87 @@
+"""The dates and the update `rotate` of users and application credentials."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from temporalio.client import WorkflowUpdateFailedError
+
+from tests.support.flows.flow import Flow, until
+from tests.support.flows.server import Serve
+from tests.support.flows.tenants import CredentialWorld, TenantWorld, UserWorld
+from workflows.reconcile.run_state import Rotated
+
+both = pytest.mark.parametrize("made", [UserWorld, CredentialWorld])
+
+
+def in_hours(hours: float) -> datetime:
+    return datetime.now(UTC) + timedelta(hours=hours)
+
+
+async def reconciles_after(flow: Flow, hours: float) -> None:
+    """Checks that the next reconciliation comes by itself, within half an hour of that time."""
+    before = flow.world.count("admit")
+    await flow.pass_time(hours=hours - 0.5)
+    assert flow.world.count("admit") == before
+    await flow.pass_time(hours=1)
+    await flow.idle(before + 1)
+    assert flow.world.count("admit") == before + 1
+
+
+@pytest.mark.row("U12", "AC17")
+@both
+async def test_each_date_is_kept_across_restarts(serve: Serve, made: type[TenantWorld]) -> None:
+    world = made("dated")
+    world.date, world.at_rest = in_hours(10), True
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.idle(1)
+    async with serve(world, after=flow) as flow:
+        for hours, following in ((10, in_hours(12.5)), (2, in_hours(20)), (7, None)):
+            world.date = following
+            await reconciles_after(flow, hours)
+        await flow.pass_time(days=60)
+        assert world.count("admit") == 4
+
+
+@pytest.mark.row("U12")
+async def test_a_clock_that_was_set_is_noticed_within_a_day(serve: Serve) -> None:
+    world = UserWorld("clock")
+    world.date = in_hours(720)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.idle(1)
+        world.date = in_hours(30.5)
+        await reconciles_after(flow, 24)
+        world.date = None
+        await reconciles_after(flow, 6)
+
+
+@pytest.mark.row("U12")
+async def test_an_order_on_a_target_cluster_is_checked_within_ten_minutes(serve: Serve) -> None:
+    world = UserWorld("far", cluster="edge-1")
+    world.date = in_hours(720)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        world.plane(assigned=False)
+        await flow.pass_time(minutes=10, seconds=5)
+        await until(lambda: world.reasons == ("NamespaceNotAssigned",) * 2, 30)
+
+
+@both
+async def test_rotate_answers_with_the_generation_and_its_obstacle(serve: Serve, made: type[TenantWorld]) -> None:
+    world = made("rotated")
+    world.faults = {0: "Waiting"}
+    async with serve(world) as flow:
+        await flow.send_signal()
+        with pytest.raises(WorkflowUpdateFailedError) as refused:
+            await flow.handle.execute_update("rotate")
+        assert "has no credential yet" in str(refused.value.cause)
+        world.faults = {}
+        await flow.resync_now()
+        assert await flow.handle.execute_update("rotate", result_type=Rotated) == Rotated(generation=2, delivered=True)
+        world.faults = {1: "BackupNotSynced"}
+        answer = await flow.handle.execute_update("rotate", result_type=Rotated)
+        assert answer == Rotated(generation=3, delivered=False, waits_on="BackupNotSynced: It waits.")

@@ -1,0 +1,324 @@
+"""Waiting adds no history, reports its cause, polls at set intervals and backs off after errors."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from temporalio.exceptions import ApplicationError
+
+from activities.errors import ClusterError, Conflict
+from tests.support.flows.flow import Flow, until
+from tests.support.flows.server import Serve
+from tests.support.flows.world import World, waiting
+from tests.unit.workflows import things
+from workflows.api.kinds import CONTROL_PLANE
+from workflows.keystoneproject.decide import decide
+from workflows.reconcile import steps
+from workflows.reconcile.child import Seen
+from workflows.reconcile.run_state import RunState
+from workflows.reconcile.verdict import Decision
+
+PLANES = CONTROL_PLANE.plural
+FORBIDDEN = ClusterError("applying Project", 403, "Forbidden", "no right to patch projects")
+
+
+@pytest.mark.row("T05")
+async def test_an_hour_of_waiting_adds_no_history_and_says_what_it_waits_for(serve: Serve) -> None:
+    world = World("waits-an-hour")
+    world.plane(assigned=False)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        events, admits = len(await flow.events()), world.count("admit")
+        await flow.pass_time(hours=1)
+        assert len(await flow.events()) == events
+        assert world.count("admit") == admits
+
+        look = await flow.settled()
+        assert 20 <= look.attempt <= 23
+        told = look.last_failure.message
+        assert told.startswith(
+            "NamespaceNotAssigned: No entry of spec.namespaceAssignments on ControlPlane openstack/cp"
+        )
+        assert told.endswith("(next look in 180 s)")
+        next_look = look.next_attempt_schedule_time.ToDatetime() - look.last_attempt_complete_time.ToDatetime()
+        assert 175 < next_look.total_seconds() < 185
+        assert (await flow.describe()).next_look_seconds == 180
+
+
+@pytest.mark.row("T05")
+async def test_a_wait_ends_with_the_look_that_finds_something_else(serve: Serve) -> None:
+    world = World("waits-for-korc")
+    world.find = waiting("K-ORC: creating")
+    async with serve(world) as flow:
+        await flow.send_signal()
+        look = await flow.settled()
+        assert look.last_failure.message == "WaitingForProject: K-ORC: creating (next look in 10 s)"
+        await flow.pass_time(minutes=2)
+        assert 6 <= world.looks <= 9
+        assert world.count("admit") == 1
+        world.find = world.provisioned()
+        await flow.pass_time(seconds=55)
+        await flow.idle(2)
+        assert world.condition("Ready")["status"] == "True"
+
+
+@pytest.mark.row("T05")
+async def test_a_signal_ends_a_wait_at_once(serve: Serve) -> None:
+    world = World("rung-while-waiting")
+    world.find = waiting("it", requeue_after=600)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        world.find = world.provisioned()
+        await flow.send_signal()
+        await flow.idle(2)
+        assert world.condition("Ready")["status"] == "True"
+        assert world.looks == 0
+
+
+async def interval(flow: Flow) -> float:
+    """Seconds between the last poll and the next, as scheduled by the server. Independent of machine load."""
+    look = await flow.settled()
+    return look.current_retry_interval.ToTimedelta().total_seconds()
+
+
+@pytest.mark.row("P15")
+async def test_an_order_on_a_target_cluster_is_checked_every_ten_minutes(serve: Serve) -> None:
+    world = World("refreshed", cluster="edge-1")
+    async with serve(world) as flow:
+        await flow.send_signal()
+        for checks in (0, 1, 2):
+            await until(lambda checks=checks: world.looks == checks)  # type: ignore[misc]
+            assert await interval(flow) == pytest.approx(600, abs=5)
+            assert world.home.reads["keystoneprojects"] == checks + 1, "nothing is read between two checks"
+            await flow.pass_time(minutes=10)
+        assert world.count("admit") == world.count("report") == 1
+        world.find = world.provisioned().model_copy(update={"fields": {"projectID": "id-2"}})
+        await flow.pass_time(minutes=10)
+        await until(lambda: world.live and world.live["status"]["projectID"] == "id-2")
+
+
+@pytest.mark.row("P15")
+@pytest.mark.parametrize("cluster", ["", "edge-1"])
+async def test_a_steps_wait_slows_down_to_three_minutes(serve: Serve, cluster: str) -> None:
+    world = World("slows-down", cluster=cluster)
+    world.find = waiting("it")
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        await flow.pass_time(minutes=11)
+        assert await interval(flow) == pytest.approx(180, abs=1)
+        assert world.count("admit") == 1
+
+
+async def test_the_polls_of_a_ready_order_slow_down_too(serve: Serve) -> None:
+    world = World("successor")
+    world.find = Decision(verdict=world.provisioned().verdict.model_copy(update={"requeue_after": 10}))
+    async with serve(world) as flow:
+        await flow.send_signal()
+        assert await interval(flow) == pytest.approx(10, abs=1)
+        await flow.pass_time(minutes=5)
+        assert await interval(flow) == pytest.approx(180, abs=1)
+
+
+@pytest.mark.parametrize(("cluster", "ready"), [("", False), ("edge-1", False), ("edge-1", True)])
+async def test_a_date_interrupts_the_poll(serve: Serve, cluster: str, ready: bool) -> None:
+    world, date = World(f"dated-{ready}".lower(), cluster=cluster), datetime.now(UTC) + timedelta(minutes=15)
+    verdict = (world.provisioned() if ready else waiting("it", requeue_after=600)).verdict
+    world.find = Decision(verdict=verdict.model_copy(update={"until": date}))
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        await flow.pass_time(minutes=13)
+        assert world.count("admit") == 1
+        await flow.pass_time(minutes=2)
+        await until(lambda: world.count("admit") > 1)  # no poll causes that, because the verdict is the same
+
+
+async def test_a_distant_date_is_checked_daily(serve: Serve) -> None:
+    world, date = World("distant"), datetime.now(UTC) + timedelta(days=90)
+    world.find = Decision(verdict=world.provisioned().verdict.model_copy(update={"until": date}))
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.idle(1)
+        await flow.pass_time(hours=49)
+        assert world.count("admit") == 3
+
+
+@pytest.mark.parametrize("end", ["resync", "edit", "progress"])
+async def test_an_old_collision_is_checked_every_two_hours(serve: Serve, end: str) -> None:
+    world = World("collides")
+    world.find = waiting("taken", reason="ProjectCollision")
+    state = RunState(verdicts=(world.find.verdict,), stuck_since=datetime.now(UTC) - timedelta(days=1))
+    async with serve(world) as flow:
+        await flow.send_signal(run_state=state)
+        assert await interval(flow) == pytest.approx(7200, abs=1)
+        if end == "edit":
+            world.touch(generation=2)
+        if end == "progress":
+            world.find = waiting("K-ORC")
+        await (flow.resync() if end == "resync" else flow.send_signal())
+        await until(lambda: world.count("settle") == 2)
+        assert (await flow.describe()).next_look_seconds == 10
+
+
+async def test_an_old_error_is_tried_once_every_half_hour_until_the_order_is_edited(
+    serve: Serve, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world = World("old-error")
+    world.find = ClusterError("applying Project", 500, "InternalError", "a webhook is down")
+    monkeypatch.setattr(steps, "RETRY", replace(steps.RETRY, maximum_attempts=2))
+    async with serve(world) as flow:
+        await flow.send_signal(run_state=RunState(troubles=9, stuck_since=datetime.now(UTC) - timedelta(days=1)))
+        assert await interval(flow) == pytest.approx(1800, abs=1)
+        assert world.count("provision_project") == 2, "after a signal the step is retried"
+        await flow.pass_time(minutes=31)
+        await until(lambda: world.count("settle") == 3)
+        assert world.count("provision_project") == 3
+        world.touch(generation=2)
+        await flow.send_signal()
+        await until(lambda: world.count("settle") == 4)
+        assert (await flow.describe()).next_look_seconds == 60
+
+
+@pytest.mark.row("P15")
+@pytest.mark.parametrize("cluster", ["", "edge-1"])
+async def test_a_reserved_name_is_looked_at_every_ten_minutes(serve: Serve, cluster: str) -> None:
+    world = World("reserved", cluster=cluster)
+    world.find = decide(world.ref, "service-Nova", things.plane(), Seen(now=things.NOW))
+    async with serve(world) as flow:
+        await flow.send_signal()
+        for times in (1, 2, 3):
+            await until(lambda times=times: world.management.reads.get(PLANES) == times)  # type: ignore[misc]
+            assert await interval(flow) == pytest.approx(600, abs=5)
+            await flow.pass_time(minutes=10)
+        assert world.condition("ProjectReady")["reason"] == "ProjectCollision"
+
+
+@pytest.mark.row("P15")
+@pytest.mark.parametrize("cluster", ["", "edge-1"])
+async def test_a_frozen_order_is_checked_every_three_minutes(serve: Serve, cluster: str) -> None:
+    world = World("frozen", cluster=cluster)
+    world.plane(assigned=False)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        for times in (1, 2, 3, 4):
+            await until(lambda times=times: world.management.reads.get(PLANES, 0) >= times)  # type: ignore[misc]
+            assert await interval(flow) == pytest.approx(180, abs=1)
+            await flow.pass_time(minutes=3)
+        assert world.count("admit") == 1
+        assert world.condition("ProjectReady")["reason"] == "NamespaceNotAssigned"
+        world.plane()
+        await flow.pass_time(minutes=3)
+        await until(lambda: world.condition("Ready")["status"] == "True")
+
+
+@pytest.mark.row("P15")
+async def test_an_order_on_a_cluster_whose_name_is_too_long_is_never_looked_at(serve: Serve) -> None:
+    world = World("too-long", cluster="c" * 64)
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.idle(1)
+        assert world.condition("ProjectReady")["reason"] == "ClusterNameTooLong"
+        events = len(await flow.events())
+        await flow.pass_time(hours=5)
+        assert len(await flow.events()) == events
+        assert world.count("settle") == 0
+        assert world.management.reads == {}, "nothing is read but the order"
+        await flow.send_signal()
+        await flow.idle(2)
+
+
+async def test_trouble_pauses_longer_each_time_and_a_resync_clears_that(serve: Serve) -> None:
+    world = World("troubled")
+    world.find = FORBIDDEN
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        await flow.pass_time(minutes=5, seconds=40)
+        waits = await flow.waits()
+        assert [wait.every for wait in waits] == [10, 20, 40, 60, 60, 60, 60, 60]
+        assert all(wait.blind for wait in waits)
+        assert world.count("provision_project") == 8, "a pass after each pause and none in between"
+        assert world.count("report") == 1, "the same trouble is not written again"
+
+        await flow.resync()
+        await until(lambda: world.count("provision_project") == 9)
+        await flow.settled()
+        assert [wait.every for wait in await flow.waits()][-1] == 10
+
+        world.find = world.provisioned()
+        await flow.pass_time(seconds=15)
+        await until(lambda: world.condition("Ready")["status"] == "True")
+        world.find = FORBIDDEN
+        world.touch(generation=2)
+        await flow.send_signal()
+        await until(lambda: world.condition("Ready")["status"] == "False")
+        await flow.settled()
+        assert [wait.every for wait in await flow.waits()][-1] == 10, "a pass without trouble forgets it"
+
+
+async def test_trouble_of_many_days_goes_on_as_it_was(serve: Serve) -> None:
+    """Regression test: the backoff overflowed a float after 3.5 days, and no reconciliation completed."""
+    world = World("troubled-for-days")
+    world.find = FORBIDDEN
+    async with serve(world) as flow:
+        await flow.send_signal(run_state=RunState(troubles=5000))
+        await flow.settled()
+        assert [wait.every for wait in await flow.waits()] == [60]
+        world.find = world.provisioned()
+        await flow.resync()
+        await until(lambda: world.condition("Ready").get("status") == "True")
+
+
+async def test_trouble_at_the_first_step_pauses_longer_each_time(serve: Serve) -> None:
+    world = World("unreadable")
+    world.home.refuse["get keystoneprojects"] = ClusterError("reading", 403, "Forbidden", "no right to read it")
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        await flow.pass_time(minutes=3, seconds=40)
+        assert [wait.every for wait in await flow.waits()] == [10, 20, 40, 60, 60, 60]
+        assert "no right to read it" in (await flow.describe()).note
+        assert "no right to read it" in (await flow.settled()).last_failure.message
+        assert world.home.writes == []
+        world.home.refuse.clear()
+        await flow.resync()
+        await until(lambda: world.condition("Ready").get("status") == "True")
+
+
+async def test_an_order_that_somebody_writes_without_end_is_not_read_without_end(serve: Serve) -> None:
+    world = World("moves")
+    world.home.refuse["patch keystoneprojects"] = Conflict("patch", 409, "Conflict", "it has changed")
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        await flow.pass_time(seconds=60)
+        assert 6 <= world.count("admit") <= 16
+        pauses = [wait.every for wait in await flow.waits()]
+        assert pauses[:6] == [0.4, 0.8, 1.6, 3.2, 6.4, 10]
+        assert max(pauses) == 10
+        world.home.refuse.clear()
+        await flow.pass_time(seconds=15)
+        await until(lambda: world.condition("Ready").get("status") == "True")
+
+
+async def test_looks_that_fail_for_good_do_not_make_it_reconciliation_at_full_speed(serve: Serve) -> None:
+    world = World("no-looks")
+    world.find = waiting("it")
+
+    async def fail() -> None:
+        raise ApplicationError("the look cannot be made", non_retryable=True)
+
+    world.hold = {"settle": fail}
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await until(lambda: world.count("settle") == 1)
+        await flow.pass_time(seconds=60)
+        assert 5 <= world.count("admit") <= 12
+        world.find = world.provisioned()
+        await flow.send_signal()
+        await until(lambda: world.condition("Ready").get("status") == "True")

@@ -1,1 +1,0 @@
-"""Users, role assignments and application credentials on real API servers, with fake controllers."""

@@ -1,0 +1,148 @@
+"""When the write guard starts and what ends it. These tests need no server."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from functools import partial
+from types import SimpleNamespace
+from typing import Any, cast
+from unittest.mock import AsyncMock
+
+import pytest
+from temporalio.testing import ActivityEnvironment
+
+from activities.cluster import Cluster
+from activities.clusters import Clusters
+from activities.errors import Moved
+from activities.guard import WriteGuard
+from activities.openbao import OpenBao
+from tests.support.runner import Runner
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, Kind
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.steps import STEP_DEADLINE, OrderSeen, StepInput
+
+SLOW = 0.3
+
+PLANE = ControlPlane.model_validate({"metadata": {"name": "cp", "namespace": "openstack", "uid": "p"}, "spec": {}})
+
+
+class SlowCluster:
+    async def get(self, *_: Any) -> None:
+        await asyncio.sleep(SLOW)
+
+
+class SlowClusters:
+    """A target cluster whose registration takes a while to be read."""
+
+    management = SlowCluster()
+
+    async def get(self, name: str) -> SlowCluster:
+        await asyncio.sleep(SLOW)
+        return self.management
+
+
+def inputs(kind: str) -> StepInput:
+    ref = OrderRef(kind=kind, cluster="" if kind == "KeystoneService" else "edge", namespace="team-a", name="o")
+    order = OrderSeen(uid="u", generation=1, plane_key="openstack/cp", spec={"account": {"userName": "u"}})
+    return StepInput(ref=ref, order=order, plane=PLANE)
+
+
+class OrderAndPlane:
+    """One order and its current plane."""
+
+    def __init__(self, plane: dict[str, Any] | None, *, deleting: bool) -> None:
+        self._plane = plane
+        self._order = {"metadata": {"uid": "u", **({"deletionTimestamp": "now"} if deleting else {})}}
+
+    async def get(self, kind: Kind, *_: Any) -> dict[str, Any] | None:
+        return self._plane if kind is CONTROL_PLANE else self._order
+
+
+class Lent(Exception):
+    """Ends the step once it has its write guard."""
+
+
+_CLUSTERS = cast(Clusters, SlowClusters())
+_DATABASES = Runner(_CLUSTERS, cast(OpenBao, SimpleNamespace()))
+_PROJECTS = Runner(_CLUSTERS)
+
+
+@pytest.mark.row("T14")
+@pytest.mark.parametrize(
+    ("kind", "step"),
+    [
+        ("MariaDBDatabase", _DATABASES.provision_database),
+        ("MariaDBDatabase", _DATABASES.deliver_database),
+        ("MariaDBDatabase", _DATABASES.remove_database),
+        ("KeystoneProject", _PROJECTS.provision_project),
+        ("KeystoneProject", _PROJECTS.remove_project),
+    ],
+    ids=lambda each: getattr(each, "__name__", each),
+)
+async def test_a_guard_is_lent_when_the_step_begins_however_long_it_reads_first(
+    monkeypatch: pytest.MonkeyPatch, kind: str, step: Callable[[StepInput], Awaitable[Any]]
+) -> None:
+    """Temporal's timeout counts from the step's start, and the last write must end before it."""
+    left: list[float] = []
+
+    def guard(*given: Any, **how: Any) -> WriteGuard:
+        left.append(WriteGuard(*given, **how).left)
+        raise Lent
+
+    monkeypatch.setattr("activities.runner.WriteGuard", guard)
+    with pytest.raises(Lent):
+        await ActivityEnvironment().run(step, inputs(kind))
+    assert left[0] < STEP_DEADLINE.total_seconds() - SLOW / 2
+
+
+def plane_with(**spec: Any) -> dict[str, Any]:
+    return {"metadata": {"name": "cp", "namespace": "openstack", "uid": "p"}, "spec": spec}
+
+
+_ASSIGNED = plane_with(namespaceAssignments=[{"namespace": "team-a", "targetClusterRef": {"name": "edge"}}])
+_ALLOWED = plane_with(korc={"serviceRegistrations": {"allowedNamespaces": ["team-a"]}})
+
+
+async def lifted(made: str, plane: dict[str, Any] | None, *, deleting: bool = False) -> None:
+    """Uses a step's second attempt, because a removal's first attempt does not read the plane."""
+    cluster = cast(Cluster, OrderAndPlane(plane, deleting=deleting))
+    clusters = SimpleNamespace(management=cluster, get=AsyncMock(return_value=cluster))
+    environment = ActivityEnvironment()
+    environment.info = replace(environment.info, attempt=2)
+
+    async def step() -> None:
+        guard = (await Runner(cast(Clusters, clusters))._writing(inputs(made), deleting=deleting)).guard
+        assert guard is not None
+        await guard.check()
+
+    await environment.run(step)
+
+
+@pytest.mark.row("S07", "M03")
+@pytest.mark.parametrize(
+    ("made", "consents"), [("KeystoneService", _ALLOWED), ("MariaDBDatabase", _ASSIGNED)], ids=["service", "other"]
+)
+@pytest.mark.parametrize("now", [plane_with(), None], ids=["consents no more", "is gone"])
+async def test_a_guard_writes_nothing_once_the_plane_consents_no_more_but_for_a_removal(
+    made: str, consents: dict[str, Any], now: dict[str, Any] | None
+) -> None:
+    """A retry may run minutes after the reconciliation was admitted."""
+    await lifted(made, consents)
+    with pytest.raises(Moved, match="not served any more"):
+        await lifted(made, now)
+    await lifted(made, now, deleting=True)
+
+
+async def test_nothing_is_written_for_a_spec_that_was_edited_while_the_step_waited() -> None:
+    cluster = OrderAndPlane(None, deleting=False)
+    cast(Any, cluster._order["metadata"])["generation"] = 2
+    guard = partial(
+        WriteGuard, cast(Cluster, cluster), KEYSTONE_SERVICE, inputs("KeystoneService").ref, "u", deleting=False
+    )
+    await guard(generation=2, begun=time.monotonic()).check()
+    with pytest.raises(Moved, match="has changed"):
+        await guard(generation=1, begun=time.monotonic()).check()

@@ -1,0 +1,517 @@
+"""The OpenBao client against a scripted server: requests, error messages and identity.
+
+These tests cover responses that a real OpenBao would not give. tests/e2e uses the real one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import os
+import socket
+import ssl
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+from opentelemetry import trace
+from prometheus_client.parser import text_string_to_metric_families
+
+from activities.errors import OpenBaoError, UsersStay
+from activities.openbao import OpenBao
+from activities.openbao_connection import tls
+from deploy.local.authority import authority
+from tests.support.encodings import SAVED
+from tests.support.fakes.openbao import LOGIN, NAME, REVOKE_SELF, ROLE, TOKEN, Server, expired, serving
+from tests.support.telemetry import Told
+from workflows.api.mariadbdatabase import Bao
+from workflows.mariadbdatabase.schema import claiming, role
+
+JWT = "eyJhbGciOi.the-jwt.signature"
+
+
+@pytest.fixture
+def server(tmp_path: Path) -> Iterator[Server]:
+    with serving(tmp_path) as made:
+        yield made
+
+
+@pytest.fixture
+def client(tmp_path: Path) -> OpenBao:
+    file = tmp_path / "token"
+    file.write_text(JWT + "\n")
+    return OpenBao(file)
+
+
+def soon(seconds: float = 20) -> float:
+    return time.monotonic() + seconds
+
+
+async def refusal(client: OpenBao, server: Server, **other: Any) -> OpenBaoError:
+    """The error of reading a role."""
+    with pytest.raises(OpenBaoError) as caught:
+        async with client.session(other.get("bao", server.bao), other.get("pair", server.pair), other.get("until") or soon()) as session:  # noqa: E501  # fmt: skip
+            await session.read_role(NAME)
+    text = str(caught.value)
+    assert JWT not in text
+    assert TOKEN not in text
+    return caught.value
+
+
+async def test_requests_are_counted_by_method_and_answer(server: Server, client: OpenBao, told: Told) -> None:
+    def counted() -> Counter[tuple[str, str]]:
+        families = text_string_to_metric_families(told.text())
+        samples = [each for family in families for each in family.samples]
+        name = "c5c3_openbao_request_duration_seconds_count"
+        return Counter({(s.labels["method"], s.labels["code"]): int(s.value) for s in samples if s.name == name})
+
+    before = counted()
+    server.says(f"GET {ROLE}", 503, {"errors": ["Vault is sealed"]})
+    await refusal(client, server)
+    await refusal(client, server, bao=Bao(server="https://127.0.0.1:9"))
+    assert counted() - before == Counter(
+        {("POST", "200"): 1, ("GET", "503"): 1, ("POST", "204"): 1, ("POST", "none"): 1}
+    )
+
+
+@pytest.mark.row("O04")
+async def test_requests_are_part_of_the_steps_trace(server: Server, client: OpenBao, told: Told) -> None:
+    with trace.get_tracer("test").start_as_current_span("step") as step:
+        async with client.session(server.bao, server.pair, soon()) as session:
+            await session.read_role(NAME)
+    spans = [span for span in told.exporter.get_finished_spans() if span.name != "step"]
+    assert [span.name for span in spans] == ["POST auth", "GET database", "POST auth"]
+    assert all(span.parent == step.get_span_context() for span in spans)
+
+
+async def test_a_session_logs_in_carries_its_token_and_gives_it_back(server: Server, client: OpenBao) -> None:
+    wanted = role("a", "openstack")
+    server.says(f"GET {ROLE}", 200, {"data": {**wanted, "default_ttl": 172800}})
+    server.says(f"POST {ROLE}", 204, b"")
+    async with client.session(server.bao, server.pair, soon()) as session:
+        assert await session.read_role(NAME) == wanted
+        await session.write_role(NAME, wanted)
+    assert server.calls == [f"POST {LOGIN}", f"GET {ROLE}", f"POST {ROLE}", f"POST {REVOKE_SELF}"]
+    login, read, write, _ = server.asked
+    assert login.body == {"role": "c5c3-operator", "jwt": JWT}
+    assert "X-Vault-Token" not in login.headers
+    assert read.headers["X-Vault-Token"] == write.headers["X-Vault-Token"] == TOKEN
+    assert read.headers["X-Vault-Request"] == "true"
+    assert "X-Vault-Namespace" not in read.headers
+    assert write.body == wanted
+
+
+@pytest.mark.parametrize("mount", ["k", "k/", "/k"])
+async def test_mount_and_namespace_are_the_stores(server: Server, client: OpenBao, mount: str) -> None:
+    server.says("POST /v1/auth/k/login", 200, {"auth": {"client_token": TOKEN}})
+    store = {"mount": mount, "namespace": "ns", "server": f"{server.bao.server}/"}
+    async with client.session(server.bao.model_copy(update=store), server.pair, soon()):
+        pass
+    assert [one.headers["X-Vault-Namespace"] for one in server.asked] == ["ns", "ns"]
+
+
+@pytest.mark.parametrize("login", ["admin", ""])
+async def test_the_login_may_have_another_namespace(server: Server, client: OpenBao, login: str) -> None:
+    bao = server.bao.model_copy(update={"namespace": "ns", "auth_namespace": login})
+    async with client.session(bao, server.pair, soon()) as session:
+        await session.read_role(NAME)
+    assert [one.headers.get("X-Vault-Namespace") for one in server.asked] == [login or None, "ns", login or None]
+
+
+async def test_token_and_certificates_as_saved(server: Server, client: OpenBao, tmp_path: Path) -> None:
+    for save in SAVED.values():
+        (tmp_path / "token").write_bytes(save(JWT + "\n"))
+        async with client.session(server.bao, {key: save(pem.decode()) for key, pem in server.pair.items()}, soon()):
+            assert server.asked[-1].body["jwt"] == JWT
+
+
+async def test_a_refused_login_names_role_and_audience(server: Server, client: OpenBao, tmp_path: Path) -> None:
+    claims = base64.urlsafe_b64encode(b'{"sub": "system:serviceaccount:a:b", "aud": ["vault"]}').decode().rstrip("=")
+    (tmp_path / "token").write_text(f"head.{claims}.signature")
+    server.says(f"POST {LOGIN}", 403, {"errors": ["permission denied"]})
+    text = str(await refusal(client, server))
+    assert "c5c3-operator must accept the worker's token (subject system:serviceaccount:a:b, audience vault)" in text
+
+
+async def test_revocation_waits_and_absence_is_done(server: Server, client: OpenBao) -> None:
+    async with client.session(server.bao, server.pair, soon()) as session:
+        assert await session.read_role(NAME) is None
+        await session.revoke(NAME)
+        await session.delete_role(NAME)
+    revoked = server.asked[2]
+    assert (revoked.method, revoked.path) == ("POST", f"/v1/sys/leases/revoke-prefix/database/mariadb/creds/{NAME}")
+    assert revoked.body == {"sync": True}
+
+
+CREDS = f"/v1/database/mariadb/creds/{NAME}"
+
+
+@pytest.mark.row("M09")
+@pytest.mark.parametrize("words", ["Error 1242 (21000): Subquery returns more than 1 row", "Error 1242: Subquery"])
+async def test_whose_a_schema_is_comes_back_as_the_servers_error(server: Server, client: OpenBao, words: str) -> None:
+    asking = claiming("a", "key", "openstack")
+    for method in ("POST", "DELETE"):
+        server.says(f"{method} {ROLE}", 204, b"")
+    async with client.session(server.bao, server.pair, soon()) as session:
+        server.says(f"GET {CREDS}", 200, {"data": {"username": "v-none", "password": "none"}})
+        assert await session.run(NAME, asking)
+        server.says(f"GET {CREDS}", 500, {"errors": [f"1 error occurred:\n\t* {words}\n\n"]})
+        assert not await session.run(NAME, asking)
+    assert server.calls[1:-1] == [f"POST {ROLE}", f"GET {CREDS}", f"DELETE {ROLE}"] * 2
+    assert server.asked[1].body == asking
+
+
+@pytest.mark.row("M09")
+@pytest.mark.parametrize(
+    ("status", "words", "said", "passing"),
+    [
+        (500, "dial tcp 10.0.0.1:3306: connect: connection refused", "connection refused", True),
+        (500, "Error 1290 (HY000): The MariaDB server is running with the --read-only option", "read-only", True),
+        (403, "permission denied", "python -m deploy.openbao setup-policies", False),
+        (500, '"order.openstack.x" is not an allowed role', "python -m deploy.openbao setup-database-tenant", True),
+    ],
+)
+async def test_any_other_answer_does_not_tell_whose_a_schema_is(
+    server: Server, client: OpenBao, status: int, words: str, said: str, passing: bool
+) -> None:
+    for method in ("POST", "DELETE"):
+        server.says(f"{method} {ROLE}", 204, b"")
+    server.says(f"GET {CREDS}", status, {"errors": [words]})
+    async with client.session(server.bao, server.pair, soon()) as session:
+        with pytest.raises(OpenBaoError, match=said) as caught:
+            await session.run(NAME, claiming("a", "key", "openstack"))
+    assert caught.value.passing == passing
+    assert server.calls[-2] == f"DELETE {ROLE}"
+
+
+@pytest.mark.row("M25")
+async def test_users_that_cannot_be_dropped_now_may_be_later(server: Server, client: OpenBao) -> None:
+    path = f"/v1/sys/leases/revoke-prefix/database/mariadb/creds/{NAME}"
+    server.says(f"POST {path}", 400, {"errors": ["failed to revoke: dial tcp: connect: connection refused"]})
+    async with client.session(server.bao, server.pair, soon()) as session:
+        with pytest.raises(UsersStay, match="connection refused") as caught:
+            await session.revoke(NAME)
+    assert caught.value.passing
+
+
+@pytest.mark.row("B02")
+async def test_a_404_of_a_path_that_nobody_serves_is_an_error(server: Server, client: OpenBao) -> None:
+    server.says(f"GET {ROLE}", 404, {"errors": ["no handler for route 'database/mariadb/roles/x'"]})
+    error = await refusal(client, server)
+    assert error.status == 404
+    assert not error.passing
+    assert "no handler for route" in str(error)
+
+
+@pytest.mark.row("B02")
+@pytest.mark.parametrize(
+    ("status", "body", "words", "passing"),
+    [
+        (500, {"errors": ["one", "1 error occurred:\n\t* two\n"]}, "one; 1 error occurred: * two", True),
+        (503, {"errors": ["Vault is sealed"]}, "Vault is sealed", True),
+        (400, {"errors": ["no"]}, "no", False),
+        (502, b"<html>bad gateway</html>", "<html>bad gateway</html>", True),
+        (500, b"", "(an empty answer)", True),
+        (429, {"errors": ["rate limit quota exceeded"]}, "rate limit quota exceeded", True),
+        (472, {"errors": ["disaster recovery mode"]}, "disaster recovery mode", True),
+        (473, b"", "(an empty answer)", True),
+        (307, b"", "(an empty answer)", True),
+    ],
+)
+async def test_an_error_says_status_method_path_and_what_openbao_said(
+    server: Server, client: OpenBao, status: int, body: Any, words: str, passing: bool
+) -> None:
+    server.says(f"GET {ROLE}", status, body)
+    error = await refusal(client, server)
+    assert str(error) == f"OpenBao answered {status} to GET database/mariadb/roles/{NAME}: {words}"
+    assert (error.status, error.passing) == (status, passing)
+    assert server.calls[-1] == f"POST {REVOKE_SELF}", "the token is given back after a failure"
+
+
+@pytest.mark.row("B01")
+@pytest.mark.parametrize("status", [307, 308])
+async def test_a_standby_sends_us_to_the_active_node_and_we_go(
+    server: Server, client: OpenBao, tmp_path: Path, status: int
+) -> None:
+    """One redirect is followed, with the same method, body, token, CA and certificate, and only over TLS."""
+    with serving(tmp_path) as active:  # of the same authority, which is in the folder
+        server.says(f"POST {ROLE}", status, location=f"{active.bao.server}{ROLE}")
+        active.says(f"POST {ROLE}", 204, b"")
+        active.says(f"POST {REVOKE_SELF}", 204, b"")
+        async with client.session(server.bao, server.pair, soon()) as session:
+            await session.write_role(NAME, role("a", "openstack"))
+        assert active.calls == [f"POST {ROLE}", f"POST {REVOKE_SELF}"], "and whoever answered is asked on"
+        asked = active.asked[0]
+        assert (asked.method, asked.body) == ("POST", role("a", "openstack"))
+        assert asked.headers["X-Vault-Token"] == TOKEN
+        active.says(f"GET {ROLE}", status, location=f"{server.bao.server}{ROLE}")
+        server.says(f"GET {ROLE}", status, location=f"{active.bao.server}{ROLE}")
+        error = await refusal(client, server)
+        assert (error.status, error.passing) == (status, True)
+        assert active.calls.count(f"GET {ROLE}") == 1
+    for elsewhere in (f"http://127.0.0.1:{server.port}{ROLE}", "ftp://x", "https://[", "//", ""):
+        server.says(f"GET {ROLE}", status, location=elsewhere)
+        assert (await refusal(client, server)).passing
+    other = authority(tmp_path / "other", "ca")
+    with serving(tmp_path / "other") as stranger:
+        assert stranger.ca == other
+        server.says(f"GET {ROLE}", status, location=f"{stranger.bao.server}{ROLE}")
+        assert "certificate verify failed" in str(await refusal(client, server))
+        assert stranger.asked == []
+
+
+@pytest.mark.row("B02")
+@pytest.mark.parametrize("status", [301, 302, 303])
+async def test_a_redirect_that_would_turn_a_write_into_a_read_is_not_followed(
+    server: Server, client: OpenBao, status: int
+) -> None:
+    server.says(f"POST {ROLE}", status, location=f"{server.bao.server}{ROLE}")
+    async with client.session(server.bao, server.pair, soon()) as session:
+        with pytest.raises(OpenBaoError, match=f"answered {status} to POST"):
+            await session.write_role(NAME, role("a", "openstack"))
+    assert f"GET {ROLE}" not in server.calls
+
+
+@pytest.mark.row("B02")
+async def test_a_403_names_the_scripts_and_an_echo_of_ours_is_cut_out(server: Server, client: OpenBao) -> None:
+    server.says(f"POST {LOGIN}", 403, {"errors": [f"permission denied for {JWT}"]})
+    error = await refusal(client, server)
+    assert error.passing, "OpenBao answers so, too, while it cannot reach the API server"
+    text = str(error)
+    for word in (
+        "reviewer's token",
+        "setup-auth.sh",
+        "setup-policies.sh",
+        "setup-database-tenant.sh",
+        "403",
+        "permission denied for …",
+    ):
+        assert word in text
+    assert server.calls == [f"POST {LOGIN}"], "there was no token to give back"
+    server.says(f"POST {LOGIN}", 400, {"errors": ['invalid role name "c5c3-operator"']})
+    assert "setup-auth.sh" in str(await refusal(client, server)), "so OpenBao says that the role is missing"
+    server.says(f"POST {LOGIN}", 404, {"errors": ["no handler for route 'auth/kubernetes/management/login'"]})
+    assert "setup-auth.sh" in str(await refusal(client, server)), "and so, that the mount is"
+    server.says(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
+    server.says(f"GET {ROLE}", 500, f"the token {TOKEN} is odd".encode())
+    assert "the token … is odd" in str(await refusal(client, server))
+
+
+@pytest.mark.row("B02")
+@pytest.mark.parametrize("answer", [{"auth": {}}, {"auth": None}, {}, [], b"not json"])
+async def test_a_login_without_a_token_is_an_error(server: Server, client: OpenBao, answer: Any) -> None:
+    server.says(f"POST {LOGIN}", 200, answer)
+    assert "without a token" in str(await refusal(client, server))
+
+
+async def test_a_token_that_is_not_taken_back_is_only_logged(
+    server: Server, client: OpenBao, caplog: pytest.LogCaptureFixture
+) -> None:
+    server.says(f"POST {REVOKE_SELF}", 500, {"errors": ["busy"]})
+    async with client.session(server.bao, server.pair, soon()):
+        pass
+    assert "could not be revoked" in caplog.text
+    assert TOKEN not in caplog.text
+
+
+@pytest.mark.row("B03")
+@pytest.mark.parametrize("lacking", ["ca.crt", "tls.crt", "tls.key"])
+async def test_all_three_parts_of_the_certificate_or_nothing(server: Server, client: OpenBao, lacking: str) -> None:
+    for pair in ({k: v for k, v in server.pair.items() if k != lacking}, {**server.pair, lacking: b""}):
+        assert lacking in str(await refusal(client, server, pair=pair))
+    assert "cannot be used" in str(await refusal(client, server, pair={**server.pair, lacking: b"rubbish"}))
+    assert server.asked == []
+
+
+@pytest.mark.row("B03")
+async def test_another_authority_is_not_trusted_and_plain_http_not_spoken(
+    server: Server, client: OpenBao, tmp_path: Path
+) -> None:
+    other = authority(tmp_path / "other", "ca")
+    error = await refusal(client, server, pair={**server.pair, "ca.crt": other.certificate.read_bytes()})
+    assert "certificate verify failed" in str(error)
+    assert error.untrusted
+    assert "0x" not in str(error)
+    with serving(tmp_path, "elsewhere.example.org") as other_host:
+        error = await refusal(client, other_host)
+        assert "certificate verify failed" in str(error)
+        assert not error.untrusted, "another certificate of the authority's would not help"
+        assert other_host.asked == []
+    error = await refusal(client, server, bao=Bao(server=f"http://127.0.0.1:{server.port}"))
+    assert "not https://" in str(error)
+    assert server.asked == []
+
+
+@pytest.mark.row("B03")
+async def test_an_authority_that_was_renewed_under_its_name_is_another_one(
+    server: Server, client: OpenBao, tmp_path: Path
+) -> None:
+    renewed = authority(tmp_path / "renewed", "ca")
+    assert (await refusal(client, server, pair={**server.pair, "ca.crt": renewed.certificate.read_bytes()})).untrusted
+
+
+@pytest.mark.row("B03")
+async def test_a_companys_intermediate_authority_is_enough(client: OpenBao, tmp_path: Path) -> None:
+    """cert-manager writes the authority that has signed into ca.crt, with or without the root above it."""
+    with serving(tmp_path, intermediate=True) as server:
+        async with client.session(server.bao, server.pair, soon()):
+            pass
+    assert server.calls == [f"POST {LOGIN}", f"POST {REVOKE_SELF}"]
+
+
+@pytest.mark.row("B03")
+async def test_nobody_there_and_a_silent_server_are_errors_in_time(server: Server, client: OpenBao) -> None:
+    with socket.socket() as free:
+        free.bind(("127.0.0.1", 0))
+        nobody = Bao(server=f"https://127.0.0.1:{free.getsockname()[1]}")
+    error = await refusal(client, server, bao=nobody)
+    assert "Connection refused" in str(error)
+    assert error.passing
+    server.delay = 5
+    began = time.monotonic()
+    error = await refusal(client, server, until=soon(0.7))
+    assert time.monotonic() - began < 3
+    assert error.passing
+    assert "gave no answer" in str(error)
+    assert "no time left" in str(await refusal(client, server, until=soon(-1)))
+
+
+@pytest.mark.row("B03")
+async def test_an_answer_that_only_drips_is_given_up_in_time(server: Server, client: OpenBao) -> None:
+    """Each byte arrives within the socket timeout, but the whole response is too slow."""
+    server.says(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
+    server.drip = 0.3
+    began = time.monotonic()
+    error = await refusal(client, server, until=soon(1))
+    assert time.monotonic() - began < 3
+    assert error.passing
+    assert "gave no answer" in str(error)
+
+
+@pytest.mark.row("B03")
+async def test_a_certificate_that_has_expired_is_said_to_be(server: Server, client: OpenBao, tmp_path: Path) -> None:
+    ended = expired(server.ca)
+    error = await refusal(client, server, pair={**server.pair, "tls.crt": ended[0], "tls.key": ended[1]})
+    assert "client certificate that has expired" in str(error) or "certificate expired" in str(error)
+    assert error.passing, "cert-manager makes a new one, and each login reads it anew"
+    assert server.asked == []
+
+
+@pytest.mark.row("B03")
+async def test_an_endless_answer_is_cut_off(server: Server, client: OpenBao) -> None:
+    server.says(f"GET {ROLE}", 200, b"x" * (2 << 20))
+    assert "longer than 1 MiB" in str(await refusal(client, server))
+
+
+@pytest.mark.row("B03")
+async def test_nothing_around_us_changes_who_we_are(
+    server: Server, client: OpenBao, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """Environment, home folder, proxies and trust stores could redirect a request or change its identity."""
+    home = tmp_path / "home"
+    home.mkdir()
+    (home / ".vault-token").write_text("s.of-the-home")
+    (home / ".netrc").write_text("machine 127.0.0.1 login netrc password netrc\n")
+    bad = str(tmp_path / "nothing-here")
+    surroundings = {
+        "HOME": str(home),
+        "NETRC": str(home / ".netrc"),
+        "SSLKEYLOGFILE": str(tmp_path / "keys"),
+        **dict.fromkeys(("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "https_proxy", "all_proxy"), "http://127.0.0.1:1"),
+        **dict.fromkeys(("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", "SSL_CERT_FILE", "VAULT_CACERT", "BAO_CACERT"), bad),
+        **dict.fromkeys(("VAULT_ADDR", "BAO_ADDR"), "https://127.0.0.1:1"),
+        **dict.fromkeys(("VAULT_TOKEN", "BAO_TOKEN"), "s.of-the-environment"),
+        **dict.fromkeys(("VAULT_CLIENT_CERT", "VAULT_CLIENT_KEY", "VAULT_NAMESPACE", "VAULT_SKIP_VERIFY"), "1"),
+    }
+    for name, value in surroundings.items():
+        monkeypatch.setenv(name, value)
+    async with client.session(server.bao, server.pair, soon()) as session:
+        assert await session.read_role(NAME) is None
+    assert len(server.asked) == 3
+    for one in server.asked:
+        assert one.headers.get("X-Vault-Token", TOKEN) == TOKEN
+        assert "Authorization" not in one.headers
+        assert "X-Vault-Namespace" not in one.headers
+    assert not (tmp_path / "keys").exists()
+
+
+@pytest.mark.row("B03")
+def test_the_key_is_a_file_without_a_name_and_only_while_it_is_read(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The file never has a name, so a killed process leaves nothing behind."""
+    seen: list[tuple[str, int, int]] = []
+    real = ssl.SSLContext.load_cert_chain
+
+    def watched(self: ssl.SSLContext, certfile: str, *rest: Any) -> None:
+        found = os.stat(certfile)
+        seen.append((os.readlink(certfile), found.st_nlink, found.st_uid))
+        real(self, certfile, *rest)
+
+    monkeypatch.setattr(ssl.SSLContext, "load_cert_chain", watched)
+    before = set(os.listdir("/proc/self/fd"))
+    context = tls(server.pair)
+    assert context.minimum_version >= ssl.TLSVersion.TLSv1_2
+    ((link, names, owner),) = seen
+    assert link.startswith("/memfd:")
+    assert names == 0
+    assert owner == os.getuid()
+    assert link not in [os.path.realpath(each) for each in Path("/proc/self/fd").iterdir()], "it is closed"
+    assert set(os.listdir("/proc/self/fd")) <= before
+    with pytest.raises(OpenBaoError):
+        tls({**server.pair, "tls.key": b"rubbish"})
+    assert link not in [os.path.realpath(each) for each in Path("/proc/self/fd").iterdir()], "it is closed"
+    assert set(os.listdir("/proc/self/fd")) <= before
+
+
+@pytest.mark.row("B02")
+@pytest.mark.parametrize("content", [None, b"", b"\n", b"\xff\xfe"])
+async def test_a_token_that_cannot_be_read_is_an_error(server: Server, tmp_path: Path, content: bytes | None) -> None:
+    file = tmp_path / "jwt"
+    if content is not None:
+        file.write_bytes(content)
+    error = await refusal(OpenBao(file), server)
+    assert str(file) in str(error)
+    assert not error.passing
+    assert server.asked == []
+
+
+async def test_the_token_is_read_for_each_login(server: Server, tmp_path: Path) -> None:
+    file = tmp_path / "jwt"
+    client = OpenBao(file)
+    for each in ("one", "two"):
+        file.write_text(each)
+        async with client.session(server.bao, server.pair, soon()):
+            pass
+    assert [one.body["jwt"] for one in server.asked if one.path == LOGIN] == ["one", "two"]
+
+
+@pytest.mark.parametrize("where", ["login", "read"])
+async def test_a_cancelled_session_gives_its_token_back_all_the_same(
+    server: Server, client: OpenBao, where: str
+) -> None:
+    server.delay = 0.4
+
+    async def work() -> None:
+        async with client.session(server.bao, server.pair, soon()) as session:
+            await session.read_role(NAME)
+
+    task = asyncio.create_task(work())
+    await _until(lambda: len(server.asked) == (1 if where == "login" else 2))
+    task.cancel()
+    with suppress(asyncio.CancelledError):
+        await task
+    await _until(lambda: server.calls[-1] == f"POST {REVOKE_SELF}")
+    assert server.calls.count(f"POST {REVOKE_SELF}") == 1
+    assert server.asked[-1].at - server.asked[-2].at >= server.delay, "not while a request that carries it goes on"
+
+
+async def _until(holds: Callable[[], bool]) -> None:
+    end = time.monotonic() + 10
+    while not holds():
+        assert time.monotonic() < end
+        await asyncio.sleep(0.02)

@@ -1,0 +1,59 @@
+"""A shared read is never older than the moment that its caller names."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+from temporalio.testing import ActivityEnvironment
+
+from activities import reads
+from activities.cluster import Object
+from activities.errors import ClusterError
+from tests.support.fakes.apiserver import Server
+from workflows.api.kinds import CONTROL_PLANE, Kind
+
+PLANE = (CONTROL_PLANE, "openstack", "cp")
+
+
+class Counting(Server):
+    """Answers each read with its number."""
+
+    count = 0
+    down = False
+
+    async def get(self, kind: Kind, namespace: str | None, name: str) -> Object:
+        self.count += 1
+        await asyncio.sleep(0)
+        if self.down:
+            raise ClusterError("reading", 503, "Unavailable", "")
+        return {"read": self.count}
+
+
+async def test_only_a_read_sent_after_the_moment_is_shared() -> None:
+    server, begun = Counting(), time.monotonic()
+    first, second = (asyncio.create_task(reads.after(begun, server, *PLANE)) for _ in range(2))
+    await asyncio.sleep(0)
+    first.cancel()
+    assert await second == await reads.after(begun, server, *PLANE) == {"read": 1}
+    assert await reads.after(time.monotonic(), server, *PLANE) == {"read": 2}
+
+
+async def test_a_failure_is_not_kept() -> None:
+    server, begun = Counting(), time.monotonic()
+    server.down = True
+    with pytest.raises(ClusterError):
+        await reads.after(begun, server, *PLANE)
+    server.down = False
+    assert await reads.after(begun, server, *PLANE) == {"read": 2}
+
+
+@pytest.mark.parametrize(("queued", "read"), [(0, 2), (60, 1)])
+async def test_an_activity_uses_a_read_made_while_it_was_queued(queued: int, read: int) -> None:
+    server, env = Counting(), ActivityEnvironment()
+    env.info = replace(env.info, started_time=env.info.started_time + timedelta(seconds=queued))
+    await reads.since_scheduled(server, *PLANE)
+    assert await env.run(reads.since_scheduled, server, *PLANE) == {"read": read}

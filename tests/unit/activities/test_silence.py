@@ -1,0 +1,136 @@
+"""API servers that accept a request and do not answer, or not to the end."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestServer
+from temporalio.exceptions import ApplicationError
+
+from activities import cluster as requests
+from activities.clusters import connect_management
+from activities.errors import ClusterError, at_boundary
+from tests.support.fakes.scripted_apiserver import client
+from workflows.api.kinds import KEYSTONE_PROJECT
+
+
+class Mute:
+    """Accepts connections, but does not respond until the test allows it."""
+
+    def __init__(self) -> None:
+        self.asked = 0
+        self.answers = False
+
+    async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        while await reader.readline():
+            while (await reader.readline()).strip():
+                pass
+            self.asked += 1
+            if self.answers:
+                body = json.dumps({"metadata": {"name": "reporting"}}).encode()
+                writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+        writer.close()
+
+
+@asynccontextmanager
+async def mute() -> AsyncIterator[tuple[Mute, str]]:
+    server = Mute()
+    listening = await asyncio.start_server(server.serve, "127.0.0.1", 0)
+    try:
+        yield server, f"http://127.0.0.1:{listening.sockets[0].getsockname()[1]}"
+    finally:
+        listening.close()
+
+
+async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Two hundred orders on that cluster do not delay others, and one request detects its recovery."""
+    monkeypatch.setattr(requests, "REQUEST_SECONDS", 0.3)
+    monkeypatch.setattr(requests, "SILENT_SECONDS", 600.0)
+    async with mute() as (server, url):
+        cluster = client(url, "edge-1")
+
+        async def asked() -> object:
+            try:
+                return await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
+            except ClusterError as error:
+                return None if error.passing else error
+
+        for _ in range(requests.SILENCES):
+            assert await asked() is None
+        assert server.asked == requests.SILENCES
+        assert await asked() is None
+        await asyncio.gather(*(asked() for _ in range(200)))
+        assert server.asked == requests.SILENCES + 1
+        server.answers = True
+        cluster._silent_until -= requests.SILENT_SECONDS
+        assert await asked()
+        assert all(await asyncio.gather(*(asked() for _ in range(5))))
+        await cluster.close()
+
+
+async def test_the_management_cluster_is_always_asked(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(requests, "REQUEST_SECONDS", 0.1)
+    async with mute() as (server, url):
+        cluster = client(url)
+        for _ in range(requests.SILENCES + 3):
+            with pytest.raises(ClusterError):
+                await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
+        assert server.asked == requests.SILENCES + 3
+        await cluster.close()
+
+
+async def test_a_login_that_has_ended_is_read_anew(tmp_path: Path) -> None:
+    """A replaced token in the kubeconfig is picked up, and a refusal is recorded."""
+    valid, path = "first", tmp_path / "kubeconfig"
+
+    def write(url: str, token: str) -> None:
+        path.write_text(
+            json.dumps({
+                "current-context": "x", "contexts": [{"name": "x", "context": {"cluster": "x", "user": "x"}}],
+                "clusters": [{"name": "x", "cluster": {"server": url}}],
+                "users": [{"name": "x", "user": {"token": token}}],
+            })
+        )  # fmt: skip
+
+    async def answer(request: web.Request) -> web.Response:
+        if request.headers.get("Authorization") != f"Bearer {valid}":
+            return web.json_response({"kind": "Status", "code": 401, "reason": "Unauthorized"}, status=401)
+        return web.json_response({"metadata": {"name": "reporting"}})
+
+    app = web.Application()
+    app.router.add_route("*", "/{path:.*}", answer)
+    async with TestServer(app) as server:
+        write(str(server.make_url("")).rstrip("/"), valid)
+        cluster = await connect_management(path)
+        assert await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
+        valid = "second"
+        write(str(server.make_url("")).rstrip("/"), valid)
+        assert await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
+        assert cluster.refused == ""
+        valid = "third"
+        with pytest.raises(ClusterError):
+            await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
+        assert "does not accept our login" in cluster.refused
+        await cluster.close()
+
+
+async def test_an_activity_is_not_retried_during_a_long_silence(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(requests, "REQUEST_SECONDS", 0.05)
+    async with mute() as (_, url):
+        cluster = client(url, "edge-1")
+
+        async def retried() -> bool:
+            with pytest.raises(ApplicationError) as failed, at_boundary():
+                await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
+            return not failed.value.non_retryable
+
+        assert all([await retried() for _ in range(requests.SILENCES + 2)])
+        monkeypatch.setattr(requests, "SILENT_SECONDS", 0.01)
+        assert not await retried()
+        await cluster.close()

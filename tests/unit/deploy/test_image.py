@@ -1,0 +1,52 @@
+"""The image installs the locked dependencies, and copies only the source that it runs."""
+
+from __future__ import annotations
+
+import importlib.metadata
+import re
+import tomllib
+from pathlib import Path
+
+from packaging.requirements import Requirement
+
+from tests import ROOT
+from tests.support.deploy.image import LOCK, instructions
+
+
+def pins(lock: Path) -> dict[str, tuple[str, frozenset[str]]]:
+    """Version and hashes by name."""
+    found = re.findall(r"^([\w.-]+)==(\S+)((?: \\\n +--hash=\S+)+)", lock.read_text(), re.MULTILINE)
+    return {name: (version, frozenset(re.findall(r"sha256:\w+", hashes))) for name, version, hashes in found}
+
+
+def test_the_image_installs_what_the_product_needs_and_is_tested_with() -> None:
+    """The closure of the product's own dependencies, each at the version and hash of the lock that tests run on."""
+    locked, all_ = pins(LOCK), pins(ROOT / "requirements.lock")
+    assert {name: all_.get(name) for name in locked} == locked
+    wanted: set[str] = set()
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    asked = [(Requirement(each), "") for each in project["dependencies"]]
+    while asked:
+        one, extra = asked.pop()
+        name = one.name.lower().replace("_", "-").replace(".", "-")
+        if name in wanted or (one.marker and not one.marker.evaluate({"extra": extra})):
+            continue
+        wanted.add(name)
+        needs = [Requirement(each) for each in importlib.metadata.requires(one.name) or ()]
+        asked += [(need, extra) for need in needs for extra in ("", *one.extras)]
+    assert wanted == {name.lower().replace("_", "-").replace(".", "-") for name in locked}
+
+
+def test_the_image_holds_no_more_of_us_than_what_is_run() -> None:
+    """Packages are copied by name. Other files are not even in the build context."""
+    copied = [rest.split()[0] for word, rest in instructions() if word == "COPY" and not rest.startswith("--from")]
+    linked = [
+        str(link.resolve().relative_to(ROOT)) for link in sorted((ROOT / "worker").rglob("*")) if link.is_symlink()
+    ]
+    assert [each for each in linked if not each.startswith(("docs/reasons.md", "deploy/rbac/"))] == []
+    packages = ["workflows", "activities", "worker", "watcher"]
+    assert copied == ["deploy/image/requirements.lock", *packages, "docs/reasons.md", "deploy/rbac", "pyproject.toml"]
+    sent = (ROOT / "deploy" / "image" / "Dockerfile.dockerignore").read_text().split()
+    assert [f"!{each}" for each in copied] == [each for each in sent if each.startswith("!")]
+    users = [rest for word, rest in instructions() if word == "USER"]
+    assert users == ["65532:65532"]

@@ -1,0 +1,189 @@
+"""docs/reasons.md lists exactly the reasons that the code can write, with their conditions.
+
+The reasons are extracted from the source. A reason belongs to the condition named in the smallest enclosing call,
+dictionary entry, function or module. If none names a condition, it belongs to all conditions of the kind. Shared
+code adds its reasons where the kind uses it.
+"""
+
+from __future__ import annotations
+
+import ast
+import importlib
+import re
+from collections.abc import Iterator
+from functools import cache
+from itertools import product
+from types import ModuleType
+
+from tests import ROOT
+from tests.support.pages import rows
+from worker.cli.remedies import remedy
+from workflows.reconcile import backup, clouds, conditions, gates, korc, membership, steps
+from workflows.registry import REGISTRY
+
+KINDS = {kind.name.lower(): kind.name for kind in REGISTRY}
+NEVER = {("KeystoneService", "ClusterNameTooLong"), ("KeystoneRoleAssignment", "TransportErrorRetryFailed")}
+"""Shared reasons that a kind cannot report.
+
+The management cluster has no name, and a role assignment reports that failure as `RoleAssignmentError`.
+"""
+
+Reasons = set[tuple[str, str, str]]
+"""(kind, condition, reason)"""
+
+
+def sources(kind: str) -> Iterator[ast.Module]:
+    """The modules that are about one kind, with every node's parent on it."""
+    for file in sorted([*(ROOT / "workflows" / kind).glob("*.py"), *(ROOT / "activities").glob("*.py")]):
+        tree = ast.parse(file.read_text())
+        imported = {node.module or "" for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
+        if file.parent.name == "activities" and not any(f"workflows.{kind}" in module for module in imported):
+            continue
+        for node in ast.walk(tree):
+            for child in ast.iter_child_nodes(node):
+                child.parent = node  # type: ignore[attr-defined]
+        yield tree
+
+
+def constants(module: ModuleType) -> dict[str, str]:
+    return {name: value for name, value in vars(module).items() if name.isupper() and isinstance(value, str)}
+
+
+def around(node: ast.AST, of_the_kind: dict[str, str]) -> set[str]:
+    """The conditions that the code at `node` belongs to."""
+    here: ast.AST | None = node
+    while here is not None:
+        parent = getattr(here, "parent", None)
+        if isinstance(parent, ast.Dict) and here in parent.values:
+            beside = parent.keys[parent.values.index(here)]
+            found = _named(beside, of_the_kind) if beside is not None else set()
+            if found:
+                return found
+        found = _named(here, of_the_kind)
+        if found:
+            return found
+        here = parent
+    return set(of_the_kind.values())
+
+
+def _named(node: ast.AST, of_the_kind: dict[str, str]) -> set[str]:
+    return {
+        of_the_kind[each.attr]
+        for each in ast.walk(node)
+        if isinstance(each, ast.Attribute) and each.attr in of_the_kind
+    }
+
+
+@cache
+def written() -> Reasons:
+    found = {(name, *each) for name in KINDS.values() for each in (*_declared(name), *_in_source(name))}
+    return {each for each in found if (each[0], each[2]) not in NEVER}
+
+
+def _declared(name: str) -> Iterator[tuple[str, str]]:
+    """The conditions and reasons of `Ready`, the shared gates and the holds."""
+    kind = REGISTRY[name]
+    yield from product([conditions.READY], set(constants(conditions).values()) - {conditions.READY})
+    for gate in (gates.cluster_name, kind.consent, *kind.gates):
+        yield from product(kind.condition_types, _gates().get(gate.__name__, ()))
+    holds = (each.hold for each in REGISTRY.references if each.target.kind == name and each.hold)
+    yield from product(kind.condition_types[:1], holds)
+
+
+def _in_source(name: str) -> Iterator[tuple[str, str]]:
+    """The conditions and reasons in the kind's own modules."""
+    kind = REGISTRY[name]
+    own = constants(kind.reasons)
+    types = {key: value for key, value in own.items() if value in kind.condition_types}
+    of_korc = {steps.TRANSPORT_RETRY_FAILED, *(reason for _, reason in korc._CLASSES)}
+    known = {f"reasons.{key}": {value} for key, value in own.items() if key not in types} | {
+        "blocked": of_korc,
+        "Reporting": of_korc,
+        "backup.NOT_PUBLISHED": {backup.NOT_PUBLISHED},
+        "membership.refusal": set(constants(membership).values()) - {each.hold for each in REGISTRY.references},
+    }
+    for node in (node for tree in sources(name.lower()) for node in ast.walk(tree)):
+        text = ast.unparse(node) if isinstance(node, ast.Name | ast.Attribute) else ""
+        if text in known:
+            yield from product(around(node, types), known[text])
+        elif text.startswith("gates."):
+            yield from product(kind.condition_types, _gates().get(text.removeprefix("gates."), ()))
+        elif isinstance(node, ast.Call) and ast.unparse(node.func) == "Layout":
+            (waiting,) = (known[ast.unparse(each.value)] for each in node.keywords if each.arg == "waiting")
+            shared = set(constants(backup).values()) - {backup.DELIVERY_READY, clouds.DOCUMENT}
+            yield from product([backup.DELIVERY_READY], shared | waiting)
+
+
+@cache
+def _gates() -> dict[str, set[str]]:
+    """The reasons that each function of the shared gates may answer with."""
+    names, found = constants(gates), dict[str, set[str]]()
+    for function in ast.parse((ROOT / "workflows" / "reconcile" / "gates.py").read_text()).body:
+        if not isinstance(function, ast.FunctionDef):
+            continue
+        used = [node.id for node in ast.walk(function) if isinstance(node, ast.Name)]
+        found[function.name] = {names[each] for each in used if each in names}
+        found[function.name] |= {reason for each in used for reason in found.get(each, ())}
+    return found
+
+
+def documented() -> dict[tuple[str, str, str], list[str]]:
+    """The rows of docs/reasons.md. A heading that names no kind, or no condition, covers all."""
+    found: dict[tuple[str, str, str], list[str]] = {}
+    for chapter in (ROOT / "docs" / "reasons.md").read_text().split("\n## ")[1:]:
+        title = re.findall(r"\w+", chapter.partition("\n")[0])
+        kinds = [kind for kind in REGISTRY if kind.name in title] or list(REGISTRY)
+        for section in chapter.split("\n### ")[1:]:
+            named = set(re.findall(r"`(\w+)`", section.partition("\n")[0]))
+            covered = [
+                (kind.name, each)
+                for kind in kinds
+                for each in (conditions.READY, *kind.condition_types)
+                if each in (named or kind.condition_types)
+            ]
+            assert named <= {each for _, each in covered}, f"{title} lacks one of {named}"
+            for (name, condition), row in product(covered, list(rows(section))[2:]):
+                key = (name, condition, row[0].strip("`"))
+                assert key not in found, f"{key} has two rows"
+                found[key] = row
+    return found
+
+
+def test_every_reason_that_the_code_can_write_is_documented_and_no_other() -> None:
+    said, told = written(), set(documented())
+    assert sorted(said - told) == [], "in the code, and not in docs/reasons.md"
+    assert sorted(told - said) == [], "in docs/reasons.md, and not in the code"
+
+
+def test_explain_finds_the_row_of_each_kind_and_condition() -> None:
+    for key, (_, meaning, _, advice, _) in documented().items():
+        found = remedy(*key)
+        assert found is not None, key
+        assert found.meaning == meaning, key
+        assert found.help.startswith(advice.partition("[")[0]), key  # links are rewritten
+
+
+def test_every_constant_of_a_kind_is_used() -> None:
+    """An unused constant could otherwise stay in the page unnoticed."""
+    said = {(kind, reason) for kind, _, reason in written()}
+    for kind, name in KINDS.items():
+        module = importlib.import_module(f"workflows.{kind}.reasons")
+        unused = {
+            each
+            for each in constants(module).values()
+            if each not in REGISTRY[name].condition_types and (name, each) not in said
+        }
+        assert unused == set()
+
+
+def test_every_row_says_what_it_means_and_every_trouble_who_can_mend_it() -> None:
+    true = {"AllReady", "ProjectProvisioned", "CatalogRegistered", "CatalogNotDeclared", "AccountProvisioned",
+            "AccountNotDeclared", "DatabaseProvisioned", "Delivered", "UserProvisioned", "RoleAssigned",
+            "CredentialMinted"}  # fmt: skip
+    for (_, _, reason), (_, meaning, who, advice, again) in documented().items():
+        assert meaning
+        assert meaning.startswith("True: ") == (reason in true)
+        if reason not in true | {"NotAllReady"}:
+            assert who in ("owner", "plane", "operator")
+            assert advice
+            assert again

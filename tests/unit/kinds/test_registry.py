@@ -1,0 +1,69 @@
+"""Definitions, rights, charts, pages and samples are written by hand. These tests compare them with the registry."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from activities.registry import FUNCTIONS
+from deploy.local.parts.crds import load
+from tests import ROOT
+from workflows.api.kinds import Kind
+from workflows.reconcile.kind import Beside, Call, OrderKind
+from workflows.registry import REGISTRY
+
+each_kind = pytest.mark.parametrize("kind", list(REGISTRY), ids=lambda kind: kind.name)
+
+
+def verbs(cluster: str, resource: Kind, sub: str = "") -> set[str]:
+    roles = load(ROOT / f"deploy/rbac/{cluster}.yaml")
+    rules = (rule for role in roles for rule in role.get("rules", ()) if resource.group in rule["apiGroups"])
+    return {verb for rule in rules if resource.plural + sub in rule["resources"] for verb in rule["verbs"]}
+
+
+@each_kind
+def test_the_definition_has_the_fields_of_the_model(kind: OrderKind) -> None:
+    (crd,) = load(ROOT / f"deploy/crds/{kind.resource.plural}.yaml")
+    definition = crd["spec"]
+    assert definition["names"]["kind"] == kind.name
+    fields = definition["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
+    assert set(fields) == {each.alias for each in kind.spec.model_fields.values()}
+
+
+@each_kind
+def test_the_rights_cover_orders_and_children(kind: OrderKind) -> None:
+    for cluster in ("management", "target") if kind.on_targets else ("management",):
+        assert verbs(cluster, kind.resource) >= {"get", "list", "watch", "update"}
+        assert "patch" in verbs(cluster, kind.resource, "/status")
+        for each in kind.children:
+            if cluster == "management" or each.beside is not Beside.PLANE:
+                assert verbs(cluster, each.resource) >= {"list", "watch", "delete"}, (cluster, each.resource)
+
+
+def test_the_chart_for_target_clusters_has_their_definitions() -> None:
+    files = {file.stem for file in (ROOT / "deploy/target-cluster-access/files/crds").iterdir()}
+    assert files == {each.plural for each in REGISTRY.definitions(on_target=True)}
+
+
+@each_kind
+def test_it_has_a_sample_a_page_and_documented_reasons(kind: OrderKind) -> None:
+    assert f"kind: {kind.name}" in (ROOT / f"deploy/samples/{kind.name.lower()}.yaml").read_text()
+    page = (ROOT / f"docs/kinds/{kind.name.lower()}.md").read_text()
+    words = set(re.findall(r"\w+", page + (ROOT / "docs/reasons.md").read_text()))
+    assert {value for name, value in vars(kind.reasons).items() if name.isupper() and isinstance(value, str)} <= words
+
+
+@each_kind
+def test_it_has_both_workflows_and_every_condition_gets_a_verdict(kind: OrderKind) -> None:
+    assert {each.__name__ for each in REGISTRY.workflows if each.kind is kind} == {kind.name, f"{kind.name}Teardown"}
+    for step in kind.steps:
+        if step.after:
+            assert step.after in kind.steps
+            assert step.skipped or step.after.condition is step.condition
+
+
+def test_the_functions_are_exactly_those_that_declarations_name() -> None:
+    steps = {step.name for kind in REGISTRY for step in kind.steps if step.decide is None}
+    stages = {stage.function for kind in REGISTRY for stage in kind.stages if isinstance(stage, Call)}
+    assert set(FUNCTIONS) == steps | stages | {kind.rotation for kind in REGISTRY if kind.rotation}

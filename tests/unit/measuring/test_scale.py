@@ -1,0 +1,31 @@
+"""The report of `make scale`, and a rehearsal of its measurements."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.scale.report import Figure, report
+from tests.scale.site import specs
+from workflows.registry import REGISTRY
+
+
+def test_a_set_has_an_order_of_every_kind() -> None:
+    assert specs("any").keys() == REGISTRY.resources.keys()
+
+
+def test_growth_is_fitted() -> None:
+    table, kept = report({n: [Figure("flat", 5), Figure("linear", n / 10), Figure("none", 0)] for n in (10, 100, 1000)})
+    assert kept
+    assert [line.split() for line in table.splitlines()[1:]] == [
+        ["flat", "5", "5", "5", "0", "n^0.00"],
+        ["linear", "1", "10", "100", "100", "n^1.00"],
+        ["none", "0", "0", "0"],
+    ]
+
+
+@pytest.mark.parametrize(
+    ("limit", "growth", "kept"), [(13, None, True), (0, None, False), (None, 1.4, True), (None, 1.2, False)]
+)
+def test_a_limit_holds_at_every_size(limit: float | None, growth: float | None, kept: bool) -> None:
+    table, found = report({n: [Figure("cost", value, limit, growth)] for n, value in ((1, 10), (2, 13), (3, 10))})
+    assert (found, "MISSED" not in table) == (kept, kept)

@@ -1,0 +1,39 @@
+"""Random stories: no foreign resource is lost, and no order leaves anything behind.
+
+A failing story is printed line by line. Add its lines to `KNOWN` as a regression test.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support import clock
+from tests.support.fakes.rules import VERSIONS
+from tests.support.stories.known import KINDS, KNOWN, stories, undisturbed
+from tests.support.stories.services import Services
+from tests.support.stories.story import Story
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize("kind", [*KINDS, Services])
+def test_an_order_that_nobody_disturbs_is_served(kind: type[Story], version: str) -> None:
+    """Otherwise the stories would prove nothing."""
+    clock.run(undisturbed(kind(version)))
+
+
+@pytest.mark.parametrize("name", KNOWN)
+def test_what_was_taken_once_stays(name: str) -> None:
+    kind, korc, lines = KNOWN[name]
+    clock.run(kind(korc).play([line.strip() for line in lines.splitlines()]))
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_any_story(kind: type[Story]) -> None:
+    stories(kind, KINDS[kind], derandomize=True)
+
+
+@pytest.mark.prove
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("kind", KINDS)
+def test_many_stories(kind: type[Story]) -> None:
+    stories(kind, 50 * KINDS[kind], derandomize=False)

@@ -1,0 +1,107 @@
+"""An order that waits for a dependency is signalled when an event or a probe finds it available."""
+
+from __future__ import annotations
+
+from base64 import b64encode
+from itertools import pairwise
+from pathlib import Path
+
+from tests.support.fakes import openbao as bao_by_hand
+from tests.support.fakes.scripted_apiserver import serving
+from tests.support.watcher.objects import Object, order, part, ready, says, secret
+from tests.unit.watcher.test_handler import House
+from tests.unit.watcher.test_planes import whole
+from watcher.probes import Probes
+from workflows.api.kinds import (
+    CONTROL_PLANE,
+    KEYSTONE_PROJECT,
+    KEYSTONE_SERVICE,
+    MARIADB_DATABASE,
+    SECRET,
+    SECRET_STORE,
+    Kind,
+)
+from workflows.mariadbdatabase.manifests import CLIENT
+
+STORE = "openbao-tenant-store"
+HEALTH = "GET /v1/sys/health"
+
+
+def waiting(kind: Kind, reason: str) -> House:
+    """Orders a, b and c wait for this reason, and one more order is Ready."""
+    house = House()
+    status: Object = {"conditions": [{"type": "Some", "status": "False", "reason": reason}]}
+    house.handler(CONTROL_PLANE).listed([whole(1)])
+    house.handler(kind).listed([ready(order("done")), *({**order(name), "status": status} for name in "abc")])
+    return house
+
+
+def signalled(house: House) -> str:
+    return " ".join(sorted(ref.name for ref in house.changed()))
+
+
+def test_a_store_that_becomes_ready() -> None:
+    house = waiting(KEYSTONE_SERVICE, "SecretStoreNotReady")
+    for namespace, status, expected in (("team-a", "False", ""), ("team-b", "True", ""), ("team-a", "True", "a b c")):
+        house.handler(SECRET_STORE).on_event("MODIFIED", says(part(STORE, namespace=namespace), "Ready", status))
+        assert signalled(house) == expected
+
+
+def test_a_client_certificate_that_is_issued() -> None:
+    house = waiting(MARIADB_DATABASE, "WaitingForClientCertificate")
+    for namespace, expected in (("team-a", ""), ("openstack", "a b c")):
+        house.handler(SECRET).on_event("ADDED", secret(CLIENT, namespace=namespace))
+        assert signalled(house) == expected
+
+
+def test_a_name_that_another_order_releases() -> None:
+    house = waiting(KEYSTONE_PROJECT, "ProjectCollision")
+    house.handler(KEYSTONE_PROJECT).on_event("DELETED", order("done"))
+    assert signalled(house) == "a b c done"
+
+
+async def test_one_probe_of_the_mariadb_serves_all_orders() -> None:
+    house = waiting(MARIADB_DATABASE, "ClusterNotReady")
+    async with serving() as (server, cluster):
+        probes = Probes(house.index, {"": cluster}, house._enqueue)
+        for status, expected in (("False", ""), ("True", "a b c")):
+            server.of("mariadbs").objects = [says(part("mariadb"), "Ready", status)]
+            await probes.round()
+            assert signalled(house) == expected
+        house.handler(MARIADB_DATABASE).listed([])
+        await probes.round()
+        assert len(server.of("mariadbs").requests) == 2
+
+
+async def test_openbao_is_sealed_then_refuses_then_recovers(tmp_path: Path) -> None:
+    house = waiting(MARIADB_DATABASE, "OpenBaoError")
+    async with serving() as (server, cluster):
+        with bao_by_hand.serving(tmp_path) as bao:
+            vault = {"provider": {"vault": {"server": bao.bao.server}}}
+            server.of("secretstores").objects = [{**part(STORE), "spec": vault}]
+            pair = {key: b64encode(value).decode() for key, value in bao.pair.items()}
+            server.of("secrets").objects = [{**part(CLIENT), "data": pair}]
+            probes = Probes(house.index, {"": cluster}, house._enqueue)
+            for status, expected in ((503, ""), (503, ""), (429, "a b c"), (200, ""), (200, "b")):
+                bao.says(HEALTH, status, {})
+                await probes.round()
+                assert signalled(house) == expected
+            house.handler(MARIADB_DATABASE).on_event("MODIFIED", ready(order("b")))
+            await probes.round()
+            assert signalled(house) == "a c"
+            assert bao.calls == [HEALTH] * 6
+
+
+async def test_the_trials_of_a_dependency_that_keeps_refusing_become_rare() -> None:
+    house = waiting(MARIADB_DATABASE, "OpenBaoError")
+    probes = Probes(house.index, {}, house._enqueue)  # without a cluster, OpenBao counts as available
+    await probes.round()
+    assert signalled(house) == "a b c"
+    trials = {}
+    for number in range(1, 24 * 120 + 1):
+        await probes.round()
+        if name := signalled(house):
+            trials[number / 2] = name
+    assert list(trials.items())[:4] == [(1, "b"), (2, "c"), (3, "a"), (4, "b")]
+    assert max(later - earlier for earlier, later in pairwise(trials)) == 30
+    assert len(trials) < 70

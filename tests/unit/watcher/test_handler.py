@@ -1,0 +1,318 @@
+"""Which orders an event signals, depending on its cluster and on earlier events."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Sequence
+
+import pytest
+
+from tests.support.watcher.objects import Object, child, naming, order, plane, ready, ref, says
+from watcher.handler import EventHandler
+from watcher.index import Index
+from watcher.sources import sources_of
+from workflows.api.kinds import (
+    CONTROL_PLANE,
+    KEYSTONE_APPLICATION_CREDENTIAL,
+    KEYSTONE_PROJECT,
+    KEYSTONE_ROLE_ASSIGNMENT,
+    KORC_PROJECT,
+    Kind,
+)
+from workflows.reconcile.order import OrderRef, finalizer
+from workflows.registry import REGISTRY
+
+DELETING = "2026-11-30T00:00:00Z"
+FINALIZER = "c5c3.io/keystoneproject-teardown"
+
+
+class House:
+    """Event handlers of several kinds and clusters with one index, as in a running watcher."""
+
+    def __init__(self) -> None:
+        self.index = Index(REGISTRY)
+        self.signalled: list[OrderRef] = []
+        self.irrelevant_when_ready: list[bool] = []
+        self.cold: tuple[Sequence[OrderRef], Sequence[OrderRef]] | None = None
+        self._handlers: dict[tuple[str, str], EventHandler] = {}
+
+    def handler(self, kind: Kind, cluster: str = "") -> EventHandler:
+        source = next(source for source in sources_of(REGISTRY) if source.kind == kind)
+        if (kind.kind, cluster) not in self._handlers:
+            self._handlers[kind.kind, cluster] = EventHandler(source, cluster, self.index, self._enqueue, self._cold)
+        return self._handlers[kind.kind, cluster]
+
+    def changed(self) -> set[OrderRef]:
+        signalled, self.signalled = set(self.signalled), []
+        return signalled
+
+    def _enqueue(
+        self, orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, of: Hashable | None = None
+    ) -> None:
+        self.signalled += orders
+        self.irrelevant_when_ready.append(irrelevant_when_ready)
+
+    def _cold(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
+        self.cold = (unconverged, converged)
+
+
+@pytest.fixture
+def house() -> House:
+    """Three indexed orders: one on the management cluster, its namesake on a target, and one of another plane."""
+    house = House()
+    house.handler(KEYSTONE_PROJECT).listed([order(), order("other", plane="cp-ext")])
+    house.handler(KEYSTONE_PROJECT, "edge-1").listed([order()])
+    for kind in (CONTROL_PLANE, KORC_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL):
+        house.handler(kind).listed([])
+    house.changed()
+    return house
+
+
+def test_an_order_is_its_own_event_on_its_own_cluster(house: House) -> None:
+    house.handler(KEYSTONE_PROJECT, "edge-1").on_event("MODIFIED", order(generation=2))
+    assert house.changed() == {ref(cluster="edge-1")}
+
+
+def test_a_child_signals_the_order_its_labels_name(house: House) -> None:
+    handler = house.handler(KORC_PROJECT)
+    handler.on_event("ADDED", child("a", status="False"))
+    assert house.changed() == {ref()}
+    handler.on_event("ADDED", child("b", of=ref(cluster="edge-1"), status="False"))
+    assert house.changed() == {ref(cluster="edge-1")}
+    handler.on_event("DELETED", child("b", of=ref(cluster="edge-1"), status="False"))
+    assert house.changed() == {ref(cluster="edge-1")}
+
+
+@pytest.mark.parametrize(
+    "labels",
+    [
+        {},
+        {"c5c3.io/keystoneproject-name": "reporting", "c5c3.io/keystoneproject-namespace": "team-a"},
+        {"c5c3.io/keystoneproject-name": "", "c5c3.io/keystoneproject-namespace": "team-a",
+         "c5c3.io/keystoneproject-cluster": ""},
+        {"c5c3.io/keystoneproject-name": "reporting", "c5c3.io/keystoneproject-namespace": "",
+         "c5c3.io/keystoneproject-cluster": ""},
+        None,
+    ],
+)  # fmt: skip
+def test_a_child_without_all_three_labels_is_nobodys(house: House, labels: dict[str, str] | None) -> None:
+    house.handler(KORC_PROJECT).on_event("ADDED", child(status="True", labels=labels))
+    assert house.changed() == set()
+
+
+def test_a_child_that_changes_its_labels_signals_both_orders(house: House) -> None:
+    handler = house.handler(KORC_PROJECT)
+    handler.on_event("ADDED", child(status="True"))
+    house.changed()
+    handler.on_event("MODIFIED", child(of=ref("other"), status="True"))
+    assert house.changed() == {ref(), ref("other")}
+
+
+def test_our_own_creation_of_a_child_is_no_event_and_what_follows_is(house: House) -> None:
+    handler = house.handler(KORC_PROJECT)
+    handler.on_event("ADDED", child())
+    assert house.changed() == set()
+    handler.on_event("MODIFIED", child(status="False"))
+    assert house.changed() == {ref()}
+    handler.on_event("MODIFIED", child(status="False", resourceVersion="8", annotations={"a": "b"}))
+    assert house.changed() == set()
+
+
+@pytest.mark.parametrize("kind", [KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_APPLICATION_CREDENTIAL])
+def test_what_names_a_project_signals_it_in_its_own_namespace_and_cluster(house: House, kind: Kind) -> None:
+    source = OrderRef(kind=kind.kind, cluster="", namespace="team-a", name="on-reporting")
+    house.handler(kind).on_event("ADDED", naming("reporting"))
+    assert house.changed() == {source, ref()}
+    house.handler(kind).on_event("ADDED", naming("reporting", "team-b"))
+    assert {each.kind for each in house.changed()} == {kind.kind}
+    house.handler(KEYSTONE_PROJECT).on_event("MODIFIED", ready(order()))
+    assert house.changed() == {source}, "a new status of the project"
+    house.handler(kind).on_event("MODIFIED", ready(naming("reporting")))
+    assert house.changed() == set()
+    house.handler(kind).on_event(
+        "MODIFIED", naming("reporting", deletionTimestamp=DELETING, finalizers=[finalizer(kind.kind)])
+    )
+    assert house.changed() == {source}
+    house.handler(kind).on_event("DELETED", naming("reporting"))
+    assert house.changed() == {source, ref()}
+
+
+def test_a_plane_signals_its_orders_on_every_cluster_and_no_others(house: House) -> None:
+    handler = house.handler(CONTROL_PLANE)
+    handler.on_event("ADDED", plane())
+    assert house.changed() == {ref(), ref(cluster="edge-1")}
+    handler.on_event("MODIFIED", plane(credential="False"))
+    assert house.changed() == {ref(), ref(cluster="edge-1")}
+    handler.on_event("MODIFIED", plane(credential="False", resourceVersion="99"))
+    assert house.changed() == set()
+    handler.on_event("DELETED", plane(credential="False"))
+    assert house.changed() == {ref(), ref(cluster="edge-1")}
+
+
+def test_an_order_without_a_planes_namespace_means_its_own(house: House) -> None:
+    near = order("near")
+    del near["spec"]["controlPlaneRef"]["namespace"]
+    house.handler(KEYSTONE_PROJECT).on_event("ADDED", near)
+    house.changed()
+    house.handler(CONTROL_PLANE).on_event("ADDED", plane(namespace="team-a"))
+    assert house.changed() == {ref("near")}
+
+
+def test_a_plane_signals_the_orders_of_the_moment(house: House) -> None:
+    handler = house.handler(CONTROL_PLANE)
+    handler.on_event("ADDED", plane())
+    house.handler(KEYSTONE_PROJECT).on_event("DELETED", order())
+    house.handler(KEYSTONE_PROJECT).on_event("ADDED", order("later"))
+    house.changed()
+    handler.on_event("MODIFIED", plane(annotations={"c5c3.io/paused": "true"}))
+    assert house.changed() == {ref("later"), ref(cluster="edge-1")}
+
+
+def test_status_and_finalizer_writes_of_our_own_are_no_event(house: House) -> None:
+    handler = house.handler(KEYSTONE_PROJECT)
+    handler.on_event("MODIFIED", order(finalizers=[FINALIZER]))
+    handler.on_event("MODIFIED", ready(order(finalizers=[FINALIZER], resourceVersion="6")))
+    assert house.changed() == set()
+
+
+def test_an_order_that_lost_our_finalizer_or_its_status_is_an_event_once(house: House) -> None:
+    """`kubectl replace` with the order's own file takes the finalizer off, and changes nothing that people write."""
+    handler, whole = house.handler(KEYSTONE_PROJECT), ready(order(finalizers=[FINALIZER]))
+    handler.on_event("MODIFIED", whole)
+    house.changed()
+    for lost_ours in (ready(order()), order(finalizers=[FINALIZER])):
+        handler.on_event("MODIFIED", lost_ours)
+        assert house.changed() == {ref()}
+        handler.on_event("MODIFIED", lost_ours)
+        handler.on_event("MODIFIED", whole)
+        assert house.changed() == set()
+
+
+def test_an_order_that_is_let_go_is_no_event_for_it(house: House) -> None:
+    handler = house.handler(KEYSTONE_PROJECT)
+    handler.on_event("MODIFIED", order(finalizers=[FINALIZER, "example.org/theirs"], deletionTimestamp=DELETING))
+    house.changed()
+    handler.on_event("MODIFIED", order(finalizers=["example.org/theirs"], deletionTimestamp=DELETING))
+    assert house.changed() == set()
+
+
+def test_a_new_list_says_what_vanished_and_what_came_and_what_changed(house: House) -> None:
+    house.handler(KEYSTONE_PROJECT).listed([order("other", plane="cp-ext", generation=2), order("new")])
+    assert house.changed() == {ref(), ref("other"), ref("new")}
+    assert ref() not in house.index
+    assert ref("new") in house.index
+
+
+def test_a_new_list_that_says_nothing_new_signals_nobody(house: House) -> None:
+    house.handler(KEYSTONE_PROJECT).listed([order(), ready(order("other", plane="cp-ext"))])
+    house.handler(CONTROL_PLANE).listed([])
+    assert house.changed() == set()
+
+
+def test_a_plane_that_vanished_while_nobody_listened_signals_its_orders(house: House) -> None:
+    handler = house.handler(CONTROL_PLANE)
+    handler.on_event("ADDED", plane())
+    house.changed()
+    handler.listed([])
+    assert house.changed() == {ref(), ref(cluster="edge-1")}
+
+
+def test_a_cold_start_names_the_unconverged_first() -> None:
+    house = House()
+    leaving = order("leaving", deletionTimestamp=DELETING, finalizers=[FINALIZER])
+    house.handler(KEYSTONE_PROJECT).listed(
+        [ready(order("done")), order("young"), ready(leaving), ready(order("bad"), "False")]
+    )
+    assert house.cold == ([ref("bad"), ref("leaving"), ref("young")], [ref("done")])
+    assert house.changed() == set(), "a cold start goes its own, gentle way"
+    house.handler(KORC_PROJECT).listed([child(status="True")])
+    house.handler(CONTROL_PLANE).listed([plane()])
+    assert ref("leaving") in house.index
+
+
+def test_an_order_on_its_way_out_without_our_finalizer_is_never_started(house: House) -> None:
+    handler = house.handler(KEYSTONE_PROJECT)
+    handler.on_event("MODIFIED", order(deletionTimestamp=DELETING, finalizers=["somebody/else"]))
+    assert house.changed() == {ref()}, "a run that is open looks again"
+    assert ref() not in house.index, "none is started"
+
+
+@pytest.mark.parametrize(
+    "broken", [{}, {"metadata": {}}, {"metadata": {"name": "x", "labels": "y"}}, {"metadata": None}]
+)
+def test_an_object_that_cannot_be_read_concerns_nobody_and_stops_nothing(house: House, broken: Object) -> None:
+    for kind in (KORC_PROJECT, CONTROL_PLANE, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_PROJECT):
+        house.handler(kind).on_event("ADDED", broken)
+        house.handler(kind).on_event("DELETED", broken)
+    house.handler(KORC_PROJECT).on_event("ADDED", child(status="True"))
+    assert ref() in house.changed()
+
+
+def test_what_is_nothing_to_an_order_that_is_ready(house: House) -> None:
+    """Only probe events and events of an Available child without foreign writes are irrelevant."""
+    handler = house.handler(KORC_PROJECT)
+    managed, probe = child(), {**child("project-probe"), "spec": {"managementPolicy": "unmanaged"}}
+    told = [
+        ("ADDED", managed, False),
+        ("MODIFIED", child(status="False"), False),
+        ("MODIFIED", child(status="True"), True),
+        ("MODIFIED", child(status="True", labels={}), False),
+        ("MODIFIED", child(status="True"), False),
+        ("MODIFIED", child(status="True", generation=2), False),
+        ("MODIFIED", says(child(generation=2), "Available", "False"), False),
+        ("MODIFIED", says(child(generation=2), "Available", "True"), True),
+        ("MODIFIED", says(child(generation=2, uid="uid-d"), "Available", "True"), False),
+        ("MODIFIED", child(status="True", deletionTimestamp="2026-11-30T00:00:00Z"), False),
+        ("DELETED", child(status="True"), False),
+        ("ADDED", child("b", status="True"), False),
+        ("ADDED", probe, True),
+        ("MODIFIED", {**probe, "status": child(status="False")["status"]}, True),
+        (
+            "MODIFIED",
+            {**probe, "metadata": {**probe["metadata"], "generation": 2, "deletionTimestamp": DELETING}},
+            True,
+        ),
+        ("DELETED", probe, True),
+        ("MODIFIED", probe, False),
+    ]
+    for type_, found, irrelevant_when_ready in told:
+        handler.on_event(type_, found)
+        assert house.irrelevant_when_ready[-1] is irrelevant_when_ready, (type_, found)
+
+
+def test_the_index_knows_which_orders_are_ready(house: House) -> None:
+    handler = house.handler(KEYSTONE_PROJECT)
+    handler.on_event("MODIFIED", ready(order()))
+    assert house.index.is_ready(ref())
+    handler.on_event("MODIFIED", order(generation=2))
+    assert not house.index.is_ready(ref())
+    handler.on_event("MODIFIED", ready(order()))
+    handler.on_event("DELETED", ready(order()))
+    assert not house.index.is_ready(ref())
+
+
+def test_something_was_said_of_an_order_only_at_its_generation(house: House) -> None:
+    handler = house.handler(KEYSTONE_PROJECT)
+    told = ready(order(), "False")
+    edited = {**told, "metadata": {**told["metadata"], "generation": 2}}
+    leaving = {**edited, "metadata": {**edited["metadata"], "deletionTimestamp": DELETING, "finalizers": [FINALIZER]}}
+    for found, unreported in ((order(), True), (told, False), (edited, True), (leaving, True)):
+        handler.on_event("MODIFIED", found)
+        assert house.index.is_unreported(ref()) is unreported, found
+
+
+def test_a_list_in_pages_is_one_list() -> None:
+    """Changes in the pages of an interrupted list still count when a later list completes."""
+    house = House()
+    handler = house.handler(KEYSTONE_PROJECT)
+    handler.listed([order("a"), ready(order("b"))], ends=False)
+    assert house.cold is None
+    handler.listed([order("a")], ends=False)
+    handler.listed([ready(order("c"))], begins=False)
+    assert house.cold == ([ref("a")], [ref("b"), ref("c")])
+    assert ref("b") not in house.index, "the list that ended has it no more"
+    house.changed()
+    handler.listed([order("a", generation=2)], ends=False)
+    handler.listed([order("a", generation=2)], ends=False)
+    assert house.changed() == set()
+    handler.listed([ready(order("d"))], begins=False)
+    assert house.changed() == {ref("a"), ref("c"), ref("d")}

@@ -1,0 +1,400 @@
+"""Events that signal KeystoneServices: how a child's order is identified, and which events are irrelevant."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.watcher.objects import Object, child, order, owned, part, plane, ready, ref, says, secret, service
+from tests.unit.watcher.test_handler import DELETING, House
+from watcher.sources import sources_of
+from workflows.api.kinds import (
+    CONTROL_PLANE,
+    EXTERNAL_SECRET,
+    KEYSTONE_PROJECT,
+    KEYSTONE_SERVICE,
+    KORC_DOMAIN,
+    KORC_ENDPOINT,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_ROLE_ASSIGNMENT,
+    KORC_SERVICE,
+    KORC_USER,
+    PUSH_SECRET,
+    SECRET,
+    Kind,
+)
+from workflows.keystoneservice import delivery
+from workflows.keystoneservice.kind import KIND
+from workflows.keystoneservice.manifests import prefix, role_slug
+from workflows.reconcile.passwords import GENERATION
+from workflows.registry import REGISTRY
+
+KORC = (
+    KORC_SERVICE, KORC_ENDPOINT, KORC_USER, KORC_DOMAIN, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT,
+)  # fmt: skip
+DELIVERY = (PUSH_SECRET, EXTERNAL_SECRET)
+NAME, NAMESPACE = "c5c3.io/keystoneservice-name", "c5c3.io/keystoneservice-namespace"
+CONSUMER = "images-credentials"
+
+
+@pytest.fixture
+def house() -> House:
+    """Three registrations, one of them in another namespace, and a project of the first one's name; all known."""
+    house = House()
+    house.handler(KEYSTONE_SERVICE).listed([order("images"), order("volumes"), order("images", "team-b")])
+    house.handler(KEYSTONE_PROJECT).listed([order("images")])
+    for kind in (*KORC, *DELIVERY, SECRET, CONTROL_PLANE):
+        house.handler(kind).listed([])
+    house.changed()
+    return house
+
+
+def said(kind: Kind, found: Object, status: str) -> Object:
+    """The object with its controller's status. A Secret has no status and is only written."""
+    if kind == SECRET:
+        return {**found, "metadata": {**found["metadata"], "resourceVersion": status}}
+    return says(found, "Available" if kind in KORC else "Ready", status)
+
+
+# -- the table ----------------------------------------------------------------------------------------------------
+
+
+def test_each_kind_is_one_stream_and_each_kind_of_order_is_heard() -> None:
+    kinds = [source.kind for source in sources_of(REGISTRY)]
+    assert len(kinds) == len(set(kinds))
+    assert {source.kind for source in sources_of(REGISTRY) if source.is_order} == set(REGISTRY.resources.values())
+    children = {each.resource.kind for each in KIND.children}
+    assert children <= {kind.kind for kind in kinds}
+
+
+def test_no_registration_and_nothing_of_one_is_looked_for_on_target_clusters(house: House) -> None:
+    away = {source.kind for source in sources_of(REGISTRY) if source.on_targets}
+    assert not away & {KEYSTONE_SERVICE, *KORC, *DELIVERY}
+    # Secrets are watched there, because of database deliveries. A registration's labels on them are untrusted.
+    house.handler(SECRET, "edge-1").on_event("ADDED", part("made", of=service()))
+    house.handler(SECRET, "edge-1").on_event("MODIFIED", said(SECRET, part("made", of=service()), "8"))
+    assert house.changed() == set()
+
+
+def test_of_secrets_only_the_metadata_is_heard() -> None:
+    assert [source.kind for source in sources_of(REGISTRY) if source.metadata_only] == [SECRET]
+
+
+# -- ownership ----------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.row("S21")
+def test_a_registration_is_its_own_event(house: House) -> None:
+    house.handler(KEYSTONE_SERVICE).on_event("MODIFIED", order("images", generation=2))
+    assert house.changed() == {service()}
+    house.handler(KEYSTONE_SERVICE).on_event(
+        "MODIFIED", ready(order("images", generation=2, finalizers=[KIND.finalizer]))
+    )
+    assert house.changed() == set()
+    assert not house.index.is_ready(service()), "it was Ready before the edit"
+    house.handler(KEYSTONE_SERVICE).on_event(
+        "MODIFIED", order("images", deletionTimestamp=DELETING, finalizers=[KIND.finalizer])
+    )
+    assert service() in house.index, "its teardown is started if need be"
+
+
+@pytest.mark.row("S21")
+@pytest.mark.parametrize("kind", [*KORC, *DELIVERY, SECRET], ids=lambda kind: kind.kind)
+def test_what_it_made_signals_the_registration_that_both_labels_name(house: House, kind: Kind) -> None:
+    handler, made = house.handler(kind), part("made", of=service())
+    handler.on_event("ADDED", made)
+    assert house.changed() == set(), "who made it knows of it"
+    handler.on_event("MODIFIED", said(kind, made, "False"))
+    assert house.changed() == {service()}
+    handler.on_event("MODIFIED", said(kind, {**made, "metadata": {**made["metadata"], "finalizers": ["f"]}}, "False"))
+    assert house.changed() == set()
+    handler.on_event("MODIFIED", said(kind, part("made", of=service(namespace="team-b")), "True"))
+    assert house.changed() == {service(), service(namespace="team-b")}
+    handler.on_event("DELETED", said(kind, part("made", of=service(namespace="team-b")), "True"))
+    assert house.changed() == {service(namespace="team-b")}
+
+
+@pytest.mark.row("S21")
+@pytest.mark.parametrize("kind", [*KORC, *DELIVERY, SECRET], ids=lambda kind: kind.kind)
+@pytest.mark.parametrize(
+    "labels",
+    [
+        {},
+        None,
+        {NAME: "images"},
+        {NAMESPACE: "team-a"},
+        {NAME: "", NAMESPACE: "team-a"},
+        {NAME: "images", NAMESPACE: ""},
+        {"c5c3.io/keystoneproject-name": "images", "c5c3.io/keystoneproject-namespace": "team-a"},
+    ],
+)
+def test_half_a_name_is_nobodys(house: House, kind: Kind, labels: dict[str, str] | None) -> None:
+    handler, made = house.handler(kind), part("made", labels=labels)
+    for type_, found in (("ADDED", made), ("MODIFIED", said(kind, made, "True")), ("DELETED", made)):
+        handler.on_event(type_, found)
+    assert house.changed() == set()
+
+
+@pytest.mark.row("S21")
+def test_a_project_of_k_orcs_is_a_project_orders_or_a_registrations(house: House) -> None:
+    house.handler(KORC_PROJECT).on_event("ADDED", child("a", of=ref("images"), status="False"))
+    assert house.changed() == {ref("images")}
+    house.handler(KORC_PROJECT).on_event("ADDED", says(part("b", of=service()), "Available", "False"))
+    assert house.changed() == {service()}
+
+
+@pytest.mark.row("S21")
+@pytest.mark.parametrize("kind", DELIVERY, ids=lambda kind: kind.kind)
+def test_a_delivery_object_signals_its_controller_in_its_own_namespace(house: House, kind: Kind) -> None:
+    handler = house.handler(kind)
+    handler.on_event("ADDED", said(kind, owned("backup"), "True"))
+    assert house.changed() == {service()}
+    handler.on_event("MODIFIED", said(kind, owned("backup", apiVersion="c5c3.io/v1"), "True"))
+    assert house.changed() == {service()}, "of whatever version it is"
+    handler.on_event("MODIFIED", said(kind, owned("backup", "volumes"), "True"))
+    assert house.changed() == {service(), service("volumes")}
+    handler.listed([])
+    assert house.changed() == {service("volumes")}
+    for other in ({"controller": False}, {"kind": "KeystoneProject"}, {"apiVersion": "example.com/v1"},
+                  {"apiVersion": "c5c3.io"}):  # fmt: skip
+        handler.on_event("ADDED", said(kind, owned(f"b-{len(str(other))}", **other), "True"))
+        assert house.changed() == set(), other
+    handler.on_event("ADDED", {"metadata": {"name": "odd", "ownerReferences": ["x"]}})
+    assert house.changed() == set()
+
+
+@pytest.mark.row("S21")
+def test_the_consumer_secret_signals_the_registration_that_its_name_speaks_of_if_there_is_one(house: House) -> None:
+    assert delivery.consumer_name(service()) == CONSUMER
+    handler = house.handler(SECRET)
+    handler.on_event("ADDED", secret(CONSUMER))
+    assert house.changed() == {service()}
+    handler.on_event("MODIFIED", secret(CONSUMER, version="8"))
+    assert house.changed() == {service()}
+    handler.on_event("MODIFIED", secret(CONSUMER, version="8"))
+    assert house.changed() == set()
+    handler.on_event("DELETED", secret(CONSUMER, version="9"))
+    assert house.changed() == {service()}
+    for name, namespace in (("absent-credentials", "team-a"), (CONSUMER, "team-c"), ("images-credentials-x", "team-a"),
+                            ("-credentials", "team-a"), ("images", "team-a")):  # fmt: skip
+        handler.on_event("ADDED", secret(name, namespace=namespace))
+        handler.on_event("DELETED", secret(name, namespace=namespace))
+        assert house.changed() == set(), name
+    house.handler(KEYSTONE_SERVICE).on_event("DELETED", order("images"))
+    house.changed()
+    handler.on_event("ADDED", secret(CONSUMER))
+    assert house.changed() == set(), "it was anybody's all along"
+
+
+@pytest.mark.row("S21", "A20")
+def test_a_consumer_secret_is_missed_though_it_was_there_before_its_registration_was_known() -> None:
+    house = House()
+    house.handler(SECRET).listed([secret(CONSUMER), secret("volumes-credentials")])
+    house.handler(KEYSTONE_SERVICE).listed([order("images")])
+    house.handler(SECRET).listed([secret("volumes-credentials")])
+    assert house.changed() == {service()}
+
+
+@pytest.mark.row("S21")
+def test_a_secret_of_nobodys_is_not_even_remembered(house: House) -> None:
+    handler = house.handler(SECRET)
+    for version in range(3):
+        handler.on_event("MODIFIED", secret("theirs", version=str(version)))
+    handler.listed([secret("theirs", version="4")])
+    assert handler.remembered == 0
+    handler.on_event("MODIFIED", secret("theirs", of=service(), version="5"))
+    handler.on_event("MODIFIED", secret("theirs", version="6"))
+    assert house.changed() == {service()}, "it is no more what it was made as"
+    assert handler.remembered == 0
+
+
+@pytest.mark.row("S21")
+def test_a_plane_signals_the_registrations_of_every_namespace(house: House) -> None:
+    handler = house.handler(CONTROL_PLANE)
+    everyone = {service(), service("volumes"), service(namespace="team-b"), ref("images")}
+    house.handler(KEYSTONE_SERVICE).on_event("ADDED", order("elsewhere", plane="cp-ext"))
+    house.changed()
+    handler.on_event("ADDED", plane(credential="False"))
+    assert house.changed() == everyone
+    handler.on_event("MODIFIED", plane(credential="True"))
+    assert house.changed() == everyone - {service(namespace="team-b")}, "the gate opened for those with consent"
+    edited = plane(generation=2)
+    edited["spec"]["korc"]["serviceRegistrations"]["allowedNamespaces"] = ["team-b"]
+    handler.on_event("MODIFIED", edited)
+    assert house.changed() == everyone - {ref("images")}, "one namespace is allowed, and the other no longer"
+    handler.on_event("MODIFIED", plane(credential="True", generation=2, resourceVersion="9"))
+    handler.on_event("MODIFIED", plane("cp", credential="True", namespace="team-a"))
+    assert house.changed() == set(), "a plane of the same name elsewhere"
+
+
+# -- events that are irrelevant to a Ready order --------------------------------------------------------------------
+
+
+def irrelevant_when_ready(house: House, kind: Kind, type_: str, found: Object) -> bool:
+    house.handler(kind).on_event(type_, found)
+    assert house.changed(), "it is news"
+    return house.irrelevant_when_ready[-1]
+
+
+@pytest.mark.parametrize("kind", [*KORC, *DELIVERY], ids=lambda kind: kind.kind)
+def test_that_all_is_well_is_nothing_new_until_somebody_writes(house: House, kind: Kind) -> None:
+    made = part("made", of=service(), annotations={"a": "b"})
+    house.handler(kind).on_event("ADDED", made)
+    assert not irrelevant_when_ready(house, kind, "MODIFIED", said(kind, made, "False"))
+    assert irrelevant_when_ready(house, kind, "MODIFIED", said(kind, made, "True"))
+    edited = {**made, "metadata": {**made["metadata"], "generation": 2}}
+    assert not irrelevant_when_ready(house, kind, "MODIFIED", said(kind, edited, "True")), "an edit"
+    assert not irrelevant_when_ready(house, kind, "MODIFIED", said(kind, edited, "Unknown"))
+    assert irrelevant_when_ready(house, kind, "MODIFIED", said(kind, edited, "True")), (
+        "its controller is done with the edit"
+    )
+    leaving = {**edited, "metadata": {**edited["metadata"], "deletionTimestamp": DELETING}}
+    assert not irrelevant_when_ready(house, kind, "MODIFIED", said(kind, leaving, "True"))
+    assert not irrelevant_when_ready(house, kind, "DELETED", said(kind, edited, "True")), "by force"
+
+
+@pytest.mark.parametrize("kind", KORC, ids=lambda kind: kind.kind)
+@pytest.mark.parametrize("field", ["id", "roleID", "userID", "projectID", "serviceID"])
+def test_what_was_made_anew_in_keystone_is_never_nothing(house: House, kind: Kind, field: str) -> None:
+    """The child is healthy, but its dependents are stale and produce no event."""
+
+    def known(id_: str) -> Object:
+        more = {"id": id_} if field == "id" else {"id": "a", "resource": {field: id_}}
+        return says(part("made", of=service()), "Available", "True", **more)
+
+    house.handler(kind).on_event("ADDED", part("made", of=service()))
+    assert irrelevant_when_ready(house, kind, "MODIFIED", known("1")), "the first that is known"
+    assert not irrelevant_when_ready(house, kind, "MODIFIED", known("2"))
+    assert not irrelevant_when_ready(house, kind, "MODIFIED", known("")), "what vanished, and is not made anew yet"
+    house.handler(kind).on_event("MODIFIED", known("2"))
+    house.changed()
+    house.handler(kind).listed([known("3")])
+    assert house.changed() == {service()}
+    assert not house.irrelevant_when_ready[-1], "while nobody listened"
+
+
+@pytest.mark.row("S13", "S21")
+@pytest.mark.parametrize("kind", [*KORC, PUSH_SECRET, SECRET], ids=lambda kind: kind.kind)
+def test_a_child_that_comes_back_undeclared_signals_at_once_and_one_that_is_declared_does_not(
+    house: House, kind: Kind
+) -> None:
+    """A restored child has no status at first and soon becomes healthy. It must still be removed."""
+    handler, start = house.handler(kind), prefix(service())
+    declared = order("images")
+    declared["spec"] |= {
+        "catalog": {"serviceType": "image"},
+        "account": {"project": {"name": "p"}, "roles": ["reader"]},
+    }
+    house.handler(KEYSTONE_SERVICE).on_event("MODIFIED", ready(declared))
+    house.changed()
+    for known in ("service", "user", "password-v7", "source", "backup", f"role-{role_slug('reader')}"):
+        handler.on_event("ADDED", part(f"{start}{known}", of=service()))
+        assert house.changed() == set(), known
+    stray = part(f"{start}role-{role_slug('member')}", of=service())
+    handler.on_event("ADDED", stray)
+    assert house.changed() == {service()}
+    assert not house.irrelevant_when_ready[-1]
+    assert not irrelevant_when_ready(house, kind, "MODIFIED", said(kind, stray, "True")), (
+        "it is well, and nobody wants it"
+    )
+    leaving = {**stray, "metadata": {**stray["metadata"], "deletionTimestamp": DELETING, "resourceVersion": "9"}}
+    house.handler(kind).on_event("MODIFIED", leaving)
+    house.changed()
+    # A block that is taken out takes its children's names with it.
+    del declared["spec"]["account"]
+    house.handler(KEYSTONE_SERVICE).on_event("MODIFIED", ready(declared))
+    house.changed()
+    handler.on_event("DELETED", part(f"{start}user", of=service()))
+    house.changed()
+    handler.on_event("ADDED", part(f"{start}user", of=service()))
+    assert house.changed() == {service()}
+    # An order that is not indexed cannot be checked. It is signalled when its own event arrives.
+    handler.on_event("ADDED", part(f"{prefix(service('new'))}user", of=service("new")))
+    assert house.changed() == set()
+
+
+@pytest.mark.parametrize("kind", [KORC_ROLE, KORC_PROJECT, KORC_DOMAIN], ids=lambda kind: kind.kind)
+def test_an_import_that_goes_is_missed_and_a_probe_is_not(house: House, kind: Kind) -> None:
+    for name, expected in (("images-1-registration-role-x", False), ("images-1-registration-project-probe", True)):
+        found = says({**part(name, of=service()), "spec": {"managementPolicy": "unmanaged"}}, "Available", "True")
+        house.handler(kind).on_event("ADDED", found)
+        assert irrelevant_when_ready(house, kind, "DELETED", found) is expected
+    house.handler(kind).listed([says({**part("import", of=service())}, "Available", "True")])
+    house.changed()
+    house.handler(kind).listed([])
+    assert house.changed() == {service()}
+    assert not house.irrelevant_when_ready[-1], "what vanished unheard"
+
+
+@pytest.mark.row("S21")
+def test_a_nudge_is_heard_of_and_what_k_orc_says_of_a_rotated_user_is_nothing(house: House) -> None:
+    def user(mark: str, applied: str, generation: int = 1) -> Object:
+        made = part("user", of=service(), annotations={GENERATION: mark}, generation=generation)
+        return says(made, "Available", "True", resource={"appliedPasswordRef": f"password-v{applied}"})
+
+    house.handler(KORC_USER).on_event("ADDED", part("user", of=service(), annotations={GENERATION: "1"}))
+    assert irrelevant_when_ready(house, KORC_USER, "MODIFIED", user("1", "1"))
+    assert not irrelevant_when_ready(house, KORC_USER, "MODIFIED", user("", "1")), "somebody wants a new password"
+    assert not irrelevant_when_ready(house, KORC_USER, "MODIFIED", user("2", "1", 2)), "the step that gives one"
+    assert irrelevant_when_ready(house, KORC_USER, "MODIFIED", user("2", "2", 2))
+    house.handler(KORC_USER).on_event("MODIFIED", user("7", "2", 2))
+    assert house.changed() == set(), "the number in the mark is nobody's business"
+
+
+@pytest.mark.parametrize("kind", DELIVERY, ids=lambda kind: kind.kind)
+def test_marks_on_a_delivery_object_are_writes(house: House, kind: Kind) -> None:
+    made = says(part("made", of=service(), annotations={"a": "b"}), "Ready", "True", syncedResourceVersion="1-a")
+    house.handler(kind).on_event("ADDED", made)
+    house.changed()
+    marked = {**made, "metadata": {**made["metadata"], "annotations": {"a": "c"}}}
+    assert not irrelevant_when_ready(house, kind, "MODIFIED", marked)
+    synced = {**marked, "status": {**marked["status"], "syncedResourceVersion": "1-b"}}
+    assert irrelevant_when_ready(house, kind, "MODIFIED", synced)
+
+
+@pytest.mark.parametrize("kind", DELIVERY, ids=lambda kind: kind.kind)
+def test_an_interval_in_other_words_is_no_write(house: House, kind: Kind) -> None:
+    """External Secrets writes a PushSecret back whole when it puts its finalizer on."""
+    made = part("made", of=service())
+    house.handler(kind).on_event("ADDED", {**made, "spec": {"refreshInterval": "1h", "data": [1]}})
+    house.changed()
+    again = {**says(made, "Ready", "True"), "metadata": {**made["metadata"], "generation": 2}}
+    assert irrelevant_when_ready(house, kind, "MODIFIED", {**again, "spec": {"refreshInterval": "1h0m0s", "data": [1]}})
+    assert not irrelevant_when_ready(
+        house, kind, "MODIFIED", {**again, "spec": {"refreshInterval": "2h0m0s", "data": [1]}}
+    )
+    assert not irrelevant_when_ready(
+        house, kind, "MODIFIED", {**again, "spec": {"refreshInterval": "2h0m0s", "data": [2]}}
+    )
+
+
+@pytest.mark.row("S21", "A20")
+def test_a_secret_that_is_written_or_deleted_is_never_nothing(house: House) -> None:
+    password, source = secret("password-v1", of=service(), namespace="openstack"), secret("source", of=service())
+    for made in (password, source):
+        house.handler(SECRET).on_event("ADDED", made)
+        assert house.changed() == set(), "who made it knows of it"
+        assert not irrelevant_when_ready(house, SECRET, "MODIFIED", said(SECRET, made, "8"))
+        assert not irrelevant_when_ready(house, SECRET, "DELETED", said(SECRET, made, "9"))
+    assert irrelevant_when_ready(house, SECRET, "ADDED", secret(CONSUMER)), "an order that is Ready has read it"
+    assert not irrelevant_when_ready(house, SECRET, "MODIFIED", secret(CONSUMER, version="8"))
+    assert not irrelevant_when_ready(
+        house, SECRET, "MODIFIED", secret(CONSUMER, version="9", deletionTimestamp=DELETING)
+    )
+    assert not irrelevant_when_ready(house, SECRET, "DELETED", secret(CONSUMER, version="9"))
+    assert not irrelevant_when_ready(house, SECRET, "MODIFIED", secret(CONSUMER, version="10")), (
+        "its creation was not heard"
+    )
+
+
+@pytest.mark.parametrize(
+    "spec", [{"refreshInterval": "0" * 5000 + "1h"}, {"refreshInterval": "1" * 5000}, {"refreshInterval": {"a": [1]}}]
+)
+@pytest.mark.parametrize("kind", DELIVERY, ids=lambda kind: kind.kind)
+def test_one_object_that_is_odd_takes_no_others_event_along(house: House, kind: Kind, spec: Object) -> None:
+    """A duration may have any number of leading zeros."""
+    odd = {**part("odd", of=service("nobody"), namespace="team-a"), "spec": spec}
+    mine = part("mine", of=service(), namespace="team-a")
+    house.handler(kind).listed([odd, says(mine, "Ready", "False")])
+    assert service() in house.changed()
+    house.handler(kind).on_event("MODIFIED", says(odd, "Ready", "False"))

@@ -1,0 +1,69 @@
+"""An edit of a plane signals exactly the orders that it changes."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from tests.support.watcher.objects import Object, order, plane
+from tests.unit.watcher.test_handler import House
+from workflows.api.kinds import (
+    CONTROL_PLANE,
+    KEYSTONE_PROJECT,
+    KEYSTONE_ROLE_ASSIGNMENT,
+    KEYSTONE_SERVICE,
+    KEYSTONE_USER,
+    MARIADB_DATABASE,
+)
+
+SERVED = "project service database far role user"
+
+
+def whole(generation: int) -> Object:
+    found = plane(generation=generation)
+    found["spec"]["infrastructure"] = {"database": {"clusterRef": {"name": "mariadb"}}}
+    found["spec"]["namespaceAssignments"].append({"namespace": "empty"})
+    found["status"]["conditions"].append({"type": "DBCredentialsReady", "status": "True"})
+    return found
+
+
+@pytest.mark.parametrize(
+    ("path", "value", "signalled"),
+    [
+        ("metadata.annotations", {"example.org/heartbeat": "1"}, ""),
+        ("metadata.annotations", {"c5c3.io/paused": "true"}, f"{SERVED} frozen unlisted"),
+        ("spec.openStackRelease", "2027.1", ""),
+        ("spec.namespaceAssignments.2.namespace", "team-b", "frozen"),
+        ("spec.namespaceAssignments.1.namespace", "team-c", "far user"),
+        ("spec.namespaceAssignments.0.allowedRoles", ["member"], "role"),
+        ("spec.korc.serviceRegistrations.allowedNamespaces", ["team-b", "team-a"], "unlisted"),
+        ("spec.services", {"glance": {"namespace": {"name": "team-b"}}}, "unlisted"),
+        ("spec.services", {"keystone": {"publicEndpoint": "https://keystone.example.org/v3"}}, "user"),
+        ("spec.services", {"keystone": {"mode": "External"}}, SERVED),
+        ("spec.region", "Two", "project service role user"),
+        ("spec.secretStoreRef", {"name": "other"}, "service database far user"),
+        ("spec.infrastructure.publishedDatabaseEndpoint", "db.example.org:3306", "far"),
+        ("spec.infrastructure.database.tls", {"mode": "verify-ca"}, "database far"),
+        ("status.conditions.0.status", "False", "project service role user"),
+        ("status.conditions.1.status", "False", "database far"),
+        ("spec.region", ["malformed"], f"{SERVED} frozen unlisted"),
+    ],
+)
+def test_an_edit_and_its_reversal(path: str, value: object, signalled: str) -> None:
+    house, edited = House(), whole(2)
+    house.handler(CONTROL_PLANE).listed([whole(1)])
+    house.handler(KEYSTONE_PROJECT).listed([order("project"), order("frozen", "team-b"), order("other", plane="x")])
+    house.handler(KEYSTONE_SERVICE).listed([order("service"), order("unlisted", "team-b")])
+    house.handler(MARIADB_DATABASE).listed([order("database")])
+    house.handler(MARIADB_DATABASE, "edge-1").listed([order("far")])
+    house.handler(KEYSTONE_USER, "edge-1").listed([order("user")])
+    house.handler(KEYSTONE_ROLE_ASSIGNMENT).listed([order("role")])
+    *parents, field = path.split(".")
+    inner: Any = edited
+    for each in parents:
+        inner = inner[int(each) if each.isdigit() else each]
+    inner[field] = value
+    for version in (edited, whole(3)):
+        house.handler(CONTROL_PLANE).on_event("MODIFIED", version)
+        assert {ref.name for ref in house.changed()} == set(signalled.split())

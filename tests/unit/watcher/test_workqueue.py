@@ -1,0 +1,288 @@
+"""The work queue signals promptly, coalesces, limits, and keeps a signal until Temporal accepts it."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import time
+from collections.abc import AsyncIterator
+
+import pytest
+
+from tests.support.watcher.objects import Recorder, ref, until
+from watcher.index import Index
+from watcher.signals import NotTaken
+from watcher.workqueue import Rates, WorkQueue
+from workflows.registry import REGISTRY
+
+DOWN = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
+
+
+class Tower:
+    def __init__(self, rates: Rates) -> None:
+        self.signaller = Recorder()
+        self.index = Index(REGISTRY)
+        self.queue = WorkQueue(self.signaller, self.index, rates)
+        self.inputs = asyncio.ensure_future(self.queue.run())
+
+
+@pytest.fixture
+async def tower(request: pytest.FixtureRequest) -> AsyncIterator[Tower]:
+    tower = Tower(getattr(request, "param", Rates(first_pause=0.05, longest_pause=0.2)))
+    yield tower
+    tower.inputs.cancel()
+    await asyncio.wait([tower.inputs])
+    assert tower.inputs.cancelled()
+
+
+@pytest.mark.row("T13")
+async def test_the_first_event_signals_at_once_and_a_storm_folds(tower: Tower) -> None:
+    began = time.monotonic()
+    tower.queue.enqueue([ref()])
+    await until(lambda: tower.signaller.signals)
+    assert tower.signaller.signals[0][0] - began < 0.5
+    end = time.monotonic() + 1.0
+    while time.monotonic() < end:
+        tower.queue.enqueue([ref()])
+        await asyncio.sleep(0.001)
+    await until(lambda: not tower.queue.pending)
+    times = [at for at, _, _ in tower.signaller.signals]
+    assert 3 <= len(times) <= 7, "five a second, the first and the last"
+    assert all(later - sooner >= 0.19 for sooner, later in itertools.pairwise(times))
+    assert times[-1] >= end - 0.01, "the last news is never folded into a ring that had already gone"
+
+
+@pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.4)], indirect=True)
+async def test_an_event_of_a_child_folds_for_longer_and_other_event_does_not_wait_for_it(tower: Tower) -> None:
+    began = time.monotonic()
+    tower.queue.enqueue([ref()], of_child=True)
+    await until(lambda: len(tower.signaller.signals) == 1)
+    assert tower.signaller.signals[0][0] - began < 0.1, "nobody was rung before: at once"
+    tower.queue.enqueue([ref()], of_child=True)
+    await asyncio.sleep(0.1)
+    tower.queue.enqueue([ref()], of_child=True)
+    await until(lambda: len(tower.signaller.signals) == 2)
+    assert tower.signaller.signals[1][0] - began >= 0.39
+    tower.queue.enqueue([ref()], of_child=True)
+    tower.queue.enqueue([ref()])
+    await until(lambda: len(tower.signaller.signals) == 3)
+    assert tower.signaller.signals[2][0] - tower.signaller.signals[1][0] < 0.2
+    await asyncio.sleep(0.5)
+    assert len(tower.signaller.signals) == 3, "one ring stands for both"
+    assert not tower.queue.pending
+
+
+@pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.3)], indirect=True)
+async def test_irrelevant_events_are_forgotten_if_the_order_is_ready_by_then(tower: Tower) -> None:
+    tower.queue.enqueue([ref(), ref("slow"), ref("both")])
+    await until(lambda: len(tower.signaller.signals) == 3)
+    tower.queue.enqueue([ref(), ref("slow"), ref("both")], of_child=True, irrelevant_when_ready=True)
+    tower.queue.enqueue([ref("both")], of_child=True)
+    for name, is_ready in (("reporting", True), ("slow", False), ("both", True)):
+        tower.index.put(ref(name), ("openstack", "cp"), ready=is_ready)
+    await until(lambda: not tower.queue.pending)
+    assert [signalled for _, signalled, _ in tower.signaller.signals[3:]] == [ref("slow"), ref("both")]
+
+
+@pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.3)], indirect=True)
+async def test_what_is_well_by_then_is_nothing_to_an_order_that_is_ready(tower: Tower) -> None:
+    tower.queue.enqueue([ref(), ref("slow")])
+    await until(lambda: len(tower.signaller.signals) == 2)
+    for name in ("reporting", "slow"):
+        tower.index.put(ref(name), ("openstack", "cp"), ready=True)
+        tower.queue.enqueue([ref(name)], of_child=True, of=name)
+    tower.queue.enqueue([ref()], of_child=True, irrelevant_when_ready=True, of="reporting")
+    await until(lambda: not tower.queue.pending)
+    assert [signalled for _, signalled, _ in tower.signaller.signals[2:]] == [ref("slow")]
+
+
+@pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.05, hold=2.0)], indirect=True)
+async def test_events_of_children_wait_until_something_was_said_of_their_order(tower: Tower) -> None:
+    """The running reconciliation already watches the children. A signal would force a second one."""
+    plane, began = ("openstack", "cp"), time.monotonic()
+    names = ("reporting", "waits", "silent", "edited")
+    for name in names:
+        tower.index.put(ref(name), plane, unreported=True)
+    tower.queue.enqueue(map(ref, names), of_child=True, irrelevant_when_ready=True)
+    tower.queue.enqueue([ref("edited")])
+    await until(lambda: tower.signaller.signalled == [ref("edited")])
+    assert time.monotonic() - began < 1, "what people write does not wait"
+    await asyncio.sleep(0.5)
+    assert len(tower.signaller.signalled) == 1
+    tower.index.put(ref(), plane, ready=True)
+    tower.index.put(ref("waits"), plane)
+    await until(lambda: len(tower.signaller.signalled) == 2)
+    assert tower.signaller.signalled[1] == ref("waits")
+    await until(lambda: not tower.queue.pending)
+    assert tower.signaller.signalled[2:] == [ref("silent")], "nobody waits for ever"
+    assert time.monotonic() - began > 2
+
+
+@pytest.mark.parametrize("tower", [Rates(end=600)], indirect=True)
+async def test_the_last_signal_to_a_removed_order_waits_unless_it_is_created_again(tower: Tower) -> None:
+    tower.index.put(ref(), ("openstack", "cp"), unreported=True)
+    tower.queue.enqueue([ref()], of_child=True)
+    tower.index.drop(ref())
+    tower.queue.enqueue([ref(), ref("vanished")])
+    await until(lambda: ref("vanished") in tower.signaller.signalled)
+    assert tower.queue.unsent == {ref()}
+    tower.index.put(ref(), ("openstack", "cp"), unreported=True)
+    await until(lambda: ref() in tower.signaller.signalled)
+
+
+@pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=0.1)], indirect=True)
+async def test_an_event_while_a_minor_signal_is_refused_is_not_forgotten_with_it(tower: Tower) -> None:
+    tower.signaller.refusing, tower.signaller.slow = DOWN, 0.2
+    tower.queue.enqueue([ref()], of_child=True, irrelevant_when_ready=True)
+    await until(lambda: tower.signaller.tries == 1)
+    tower.queue.enqueue([ref()])
+    tower.index.put(ref(), ("openstack", "cp"), ready=True)
+    await asyncio.sleep(0.3)
+    tower.signaller.refusing = None
+    await until(lambda: not tower.queue.pending)
+    assert tower.signaller.signalled == [ref()]
+
+
+@pytest.mark.row("T13")
+async def test_a_signal_that_temporal_refused_is_kept_and_tried_again(tower: Tower) -> None:
+    tower.signaller.refusing = DOWN
+    tower.queue.enqueue([ref(), ref("other")])
+    await asyncio.sleep(0.6)
+    assert tower.signaller.signals == []
+    assert tower.queue.pending == 2
+    assert tower.queue.oldest > 0.5
+    assert 4 <= tower.signaller.tries <= 24, "again and again, with pauses"
+    tower.signaller.refusing = None
+    await until(lambda: not tower.queue.pending)
+    assert sorted(tower.signaller.signalled, key=str) == [ref("other"), ref()]
+    assert tower.queue.oldest == 0
+
+
+@pytest.mark.parametrize("tower", [Rates(first_pause=60, longest_pause=60)], indirect=True)
+async def test_when_temporal_is_back_nobody_waits_out_a_pause(tower: Tower) -> None:
+    tower.signaller.refusing = DOWN
+    tower.queue.enqueue([ref(f"o{n}") for n in range(20)])
+    await until(lambda: tower.signaller.tries == 20)
+    tower.signaller.refusing = None
+    tower.queue.enqueue([ref("fresh")])
+    await until(lambda: len(tower.signaller.signals) == 21)
+
+
+@pytest.mark.parametrize("tower", [Rates(first_pause=0.2, longest_pause=0.2)], indirect=True)
+async def test_one_order_that_temporal_refuses_does_not_hurry_or_hold_the_others(tower: Tower) -> None:
+    tower.signaller.poison, began = ref("poison"), time.monotonic()
+    for n in range(30):
+        tower.queue.enqueue([ref("poison"), ref(f"o{n}")])
+        await asyncio.sleep(0.01)
+    await until(lambda: len(tower.signaller.signals) == 30)
+    assert tower.signaller.tries - 30 <= max(5, 1 + (time.monotonic() - began) / 0.1), (
+        "a pause lasts half of 0.2 s at least"
+    )
+    assert tower.queue.pending == 1
+
+
+@pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=10)], indirect=True)
+@pytest.mark.parametrize("everybody", [True, False])
+async def test_an_order_that_is_refused_alone_keeps_its_growing_pause_and_says_nothing_of_temporal(
+    tower: Tower, everybody: bool
+) -> None:
+    """Temporal's database fails for one workflow id as if Temporal were down. Other signals are still accepted."""
+    tower.signaller.poison = ref("poison")
+    tower.signaller.poisoned = NotTaken("Temporal answered UNAVAILABLE", everybody=everybody)
+    tower.queue.enqueue([ref("poison")])
+    for n in range(100):
+        tower.queue.enqueue([ref(f"o{n}")])
+        await asyncio.sleep(0.02)
+    await until(lambda: len(tower.signaller.signals) == 100)
+    assert tower.signaller.tries - 100 <= 7, "at 0, 0.1, 0.2, 0.4, 0.8, 1.6 s, or half of that, and once more at once"
+    assert tower.queue.pending == 1
+    assert tower.queue.oldest == 0
+
+
+@pytest.mark.parametrize("tower", [Rates(per_second=40, concurrency=4)], indirect=True)
+@pytest.mark.row("T13")
+async def test_all_signals_together_keep_to_the_rate_and_the_concurrency(tower: Tower) -> None:
+    tower.signaller.slow = 0.02
+    began = time.monotonic()
+    tower.queue.enqueue([ref(f"o{n}") for n in range(100)])
+    await until(lambda: len(tower.signaller.signals) == 100)
+    took = time.monotonic() - began
+    assert took >= 1.4, "40 at once, 60 at 40 a second"
+    assert tower.signaller.most_at_once <= 4
+    assert len(set(tower.signaller.signalled)) == 100
+
+
+async def test_an_event_while_a_signal_is_on_its_way_makes_another(tower: Tower) -> None:
+    tower.signaller.slow = 0.3
+    tower.queue.enqueue([ref()])
+    await until(lambda: tower.signaller.tries == 1)
+    tower.queue.enqueue([ref()])
+    await until(lambda: len(tower.signaller.signals) == 2)
+    assert tower.signaller.most_at_once == 1, "never two at once for one order"
+
+
+async def test_only_an_order_that_exists_is_started(tower: Tower) -> None:
+    tower.index.put(ref(), ("openstack", "cp"))
+    tower.queue.enqueue([ref(), ref("gone")])
+    await until(lambda: len(tower.signaller.signals) == 2)
+    assert tower.signaller.started(ref())
+    assert not tower.signaller.started(ref("gone"))
+
+
+@pytest.mark.parametrize("tower", [Rates(cold=20)], indirect=True)
+async def test_a_cold_start_signals_the_unconverged_first_and_the_rest_gently(tower: Tower) -> None:
+    began = time.monotonic()
+    tower.queue.cold([ref(f"bad{n}") for n in range(15)], [ref(f"good{n}") for n in range(10)])
+    await asyncio.sleep(0.02)
+    tower.queue.enqueue([ref("news")])
+    await until(lambda: len(tower.signaller.signals) == 26)
+    assert time.monotonic() - began >= 0.45, "ten at twenty a second"
+    names = [found.name for found in tower.signaller.signalled]
+    assert names.index("news") < names.index("good0")
+    assert max(names.index(f"bad{n}") for n in range(15)) < names.index("good0")
+    assert tower.queue.backlog == 0
+
+
+@pytest.mark.parametrize("tower", [Rates(cold=20)], indirect=True)
+async def test_a_first_lists_signal_is_owed_whatever_irrelevant_events_are_forgotten_meanwhile(tower: Tower) -> None:
+    """The irrelevant event's object may be healthy, but changes made while no watcher ran are unknown."""
+    orders = [ref(f"o{n}") for n in range(4)]
+    for each in orders:
+        tower.index.put(each, ("openstack", "cp"), ready=True)
+    tower.queue.cold([], orders)
+    tower.queue.enqueue([orders[2]], of_child=True, irrelevant_when_ready=True)
+    tower.queue.enqueue([orders[3]], of_child=True, irrelevant_when_ready=True, of="its Project")
+    await until(lambda: not tower.queue.backlog and not tower.queue.pending)
+    assert sorted(tower.signaller.signalled, key=lambda each: each.name) == orders
+
+
+@pytest.mark.parametrize("tower", [Rates(cold=5)], indirect=True)
+async def test_an_event_of_an_order_of_the_backlog_signals_it_once(tower: Tower) -> None:
+    tower.queue.cold([], [ref(f"o{n}") for n in range(3)])
+    tower.queue.enqueue([ref("o2")])
+    await until(lambda: not tower.queue.backlog and not tower.queue.pending)
+    assert sorted(found.name for found in tower.signaller.signalled) == ["o0", "o1", "o2"]
+
+
+@pytest.mark.parametrize("cold", [False, True])
+async def test_planes_take_turns(tower: Tower, cold: bool) -> None:
+    many = [ref(f"o{n}") for n in range(500)]
+    for each in many:
+        tower.index.put(each, ("openstack", "cp"))
+    tower.index.put(ref("other"), ("openstack", "cp-ext"))
+    if cold:
+        tower.queue.cold([*many, ref("other")], [])
+    else:
+        tower.queue.enqueue([*many, ref("other")])
+    await until(lambda: len(tower.signaller.signals) >= 3)
+    assert tower.signaller.signalled[:3] == [many[0], ref("other"), many[1]]
+
+
+@pytest.mark.parametrize("tower", [Rates(cold=40)], indirect=True)
+async def test_a_cold_start_yields_to_busy_workers(tower: Tower) -> None:
+    tower.signaller.queued = 100
+    tower.queue.cold([], [ref(f"o{n}") for n in range(60)])
+    await asyncio.sleep(2)
+    assert tower.queue.backlog
+    tower.signaller.queued = 0
+    await until(lambda: not tower.queue.backlog)

@@ -1,0 +1,163 @@
+"""An invalid setting gives a helpful sentence that names it and contains no secret."""
+
+from __future__ import annotations
+
+import base64
+import os
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from tests import ROOT
+from tests.support.encodings import SAVED
+from watcher import __main__ as watcher
+from watcher import uninstall
+from watcher.settings import WatcherSettings
+from worker import __main__ as worker
+from worker.encryption import read_keys
+from worker.release import version
+from worker.settings import WATCHER_ONLY, BadSettings, ConnectionSettings, WorkerSettings, load
+
+
+@pytest.fixture(autouse=True)
+def _clean(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in [name for name in os.environ if name.upper().startswith("C5C3_")]:
+        monkeypatch.delenv(name)
+
+
+def test_nothing_set_is_fine() -> None:
+    settings = load(WorkerSettings)
+    assert (settings.temporal_address, settings.temporal_namespace, settings.task_queue) == (
+        "localhost:7233", "default", "c5c3-orders",
+    )  # fmt: skip
+    assert settings.otlp_endpoint is None
+    assert settings.http_bind == (None, 8080)
+    assert settings.api_key() is None
+
+
+WRONG = [
+    ({"C5C3_TEMPORAL_ADRESS": "t:7233"}, "C5C3_TEMPORAL_ADRESS is not a setting: did you mean C5C3_TEMPORAL_ADDRESS?"),
+    ({"C5C3_XYZZY": "1"}, "C5C3_XYZZY is not a setting: there are C5C3_TEMPORAL_ADDRESS,"),
+    (
+        {"C5C3_TEMPORAL_ADDRESS": "https://t:7233"},
+        "C5C3_TEMPORAL_ADDRESS 'https://t:7233' cannot be used (it is HOST:PORT, as in localhost:7233): it is the"
+        " Temporal frontend, HOST:PORT.",
+    ),
+    ({"C5C3_HTTP_ADDRESS": "8080"}, "C5C3_HTTP_ADDRESS '8080' cannot be used (it is HOST:PORT"),
+    ({"C5C3_HTTP_ADDRESS": ":99999"}, "C5C3_HTTP_ADDRESS ':99999' cannot be used (it is HOST:PORT"),
+    (
+        {"C5C3_MAX_CONCURRENT_ACTIVITIES": "many"},
+        "C5C3_MAX_CONCURRENT_ACTIVITIES 'many' cannot be used (input should be a valid integer",
+    ),
+    ({"C5C3_MAX_CONCURRENT_ACTIVITIES": "0"}, "(input should be greater than or equal to 1): it is how many steps"),
+    ({"C5C3_GRACEFUL_SHUTDOWN_SECONDS": "5"}, "C5C3_GRACEFUL_SHUTDOWN_SECONDS '5' cannot be used (input should be gr"),
+    ({"C5C3_LOG_LEVEL": "loud"}, "(input should be 'debug', 'info', 'warning' or 'error'): it is the least severe"),
+    ({"C5C3_OTLP_ENDPOINT": "collector:4318"}, "(it is an http:// or https:// address, as in http://collector:4318)"),
+    ({"C5C3_KUBECONFIG": "/nowhere/kubeconfig"}, "C5C3_KUBECONFIG '/nowhere/kubeconfig' cannot be used (path does not"),
+    ({"C5C3_TEMPORAL_TLS_CA": "/nowhere/ca"}, "C5C3_TEMPORAL_TLS_CA '/nowhere/ca' cannot be used (path does not point"),
+    ({"C5C3_TEMPORAL_TLS": "perhaps"}, "C5C3_TEMPORAL_TLS 'perhaps' cannot be used (input should be a valid boolean"),
+    ({"C5C3_TEMPORAL_TLS_CERT": __file__}, "C5C3_TEMPORAL_TLS_CERT and C5C3_TEMPORAL_TLS_KEY belong together"),
+    ({"C5C3_OPERATOR_NAMESPACE": "Team A"}, "C5C3_OPERATOR_NAMESPACE 'Team A' cannot be used (a namespace name has"),
+    ({"\ufeffC5C3_TASK_QUEUE": "q"}, r"'\ufeffC5C3_TASK_QUEUE' is not a setting: did you mean C5C3_TASK_QUEUE?"),
+    ({"C5C3_BUILD_ID": "1"}, "C5C3_DEPLOYMENT_NAME and C5C3_BUILD_ID belong together: set both or neither."),
+]
+
+
+@pytest.mark.parametrize(("environment", "sentence"), WRONG)
+def test_wrong_settings(environment: dict[str, str], sentence: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, value in environment.items():
+        monkeypatch.setenv(name, value)
+    with pytest.raises(BadSettings) as error:
+        load(WorkerSettings)
+    assert sentence in str(error.value)
+    assert "\n" not in str(error.value)
+
+
+def test_all_that_is_wrong_is_told_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("C5C3_LOG_LEVEL", "loud")
+    monkeypatch.setenv("C5C3_TASK_QEUE", "x")
+    monkeypatch.setenv("C5C3_OTLP_ENDPOINT", "x")
+    with pytest.raises(BadSettings) as error:
+        load(ConnectionSettings)
+    assert [line.split()[0] for line in str(error.value).splitlines()] == [
+        "C5C3_TASK_QEUE", "C5C3_LOG_LEVEL", "C5C3_OTLP_ENDPOINT",
+    ]  # fmt: skip
+
+
+def test_the_local_stacks_settings_are_not_ours(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("C5C3_STACK_HOME", "/somewhere")
+    load(ConnectionSettings)
+
+
+@pytest.mark.parametrize("form", ["{}", "{}\r", " {} \n", '"{}"\r', "'{}'", "\ufeff{}"])
+def test_worker_and_watcher_share_an_env_file(form: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert WatcherSettings.model_fields.keys() - WorkerSettings.model_fields.keys() == WATCHER_ONLY
+    lines = f"TASK_QUEUE=q,LOG_LEVEL=WARN,LEADER_ELECTION=false,MAX_CACHED_WORKFLOWS=7,BUILD_ID=,KUBECONFIG={__file__}"
+    for name, value in (line.split("=") for line in lines.split(",")):
+        monkeypatch.setenv(f"C5C3_{name}", form.format(value))
+    one, other = load(WorkerSettings), load(WatcherSettings)
+    assert (one.task_queue, one.log_level, one.max_cached_workflows, one.build_id) == ("q", "warning", 7, None)
+    assert (other.task_queue, other.leader_election, other.kubeconfig) == ("q", False, Path(__file__))
+
+
+def test_payload_keys_as_saved(tmp_path: Path) -> None:
+    key = b" " + bytes(range(200, 230)) + b"\r"
+    files = {name: save(base64.b64encode(key).decode() + "\n") for name, save in SAVED.items()}
+    files |= {"raw": key, "raw-lf": key + b"\n", "raw-crlf": key + b"\r\n"}
+    for name, content in files.items():
+        (tmp_path / name).write_bytes(content)
+    assert read_keys(tmp_path) == dict.fromkeys(files, key)
+
+
+@pytest.mark.parametrize(
+    ("main", "settings"),
+    [(worker.main, WorkerSettings), (watcher.main, WatcherSettings), (uninstall.main, WatcherSettings)],
+)
+def test_arguments_start_nothing(
+    main: Callable[[list[str]], object],
+    settings: type[ConnectionSettings],
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setenv("C5C3_LOG_LEVEL", "loud")
+    for argument, code, words in (
+        ("--help", 0, ["(default: localhost:7233)", *(f"C5C3_{name.upper()}" for name in settings.model_fields)]),
+        ("--version", 0, [f"c5c3-orders {version()}"]),
+        ("--task-queue=q", 2, ["unknown argument --task-queue: settings are environment variables"]),
+    ):
+        with pytest.raises(SystemExit) as ended:
+            main([argument])
+        printed = "".join(capsys.readouterr())
+        assert (ended.value.code, [each for each in words if each not in printed]) == (code, [])
+
+
+def test_slow_libraries_are_imported_on_first_use() -> None:
+    script = """import sys, worker.__main__, watcher.__main__
+print(sys.modules.keys() & {"temporalio", "aiohttp"})
+import worker.program, watcher.program
+print(sys.modules.keys() & {"kubernetes", "hvac", "requests"})"""
+    printed = subprocess.check_output([sys.executable, "-c", script], cwd=ROOT, text=True)
+    assert printed.split() == ["set()", "set()"]
+
+
+def test_an_empty_value_is_none(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("C5C3_KUBECONFIG", "")
+    assert load(WorkerSettings).kubeconfig is None
+
+
+def test_the_api_key_comes_from_a_file_and_is_in_no_sentence(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    file = tmp_path / "key"
+    file.write_text("s3cret-in-file\n")
+    monkeypatch.setenv("C5C3_TEMPORAL_API_KEY_FILE", str(file))
+    assert load(ConnectionSettings).api_key() == "s3cret-in-file"
+    monkeypatch.setenv("C5C3_TEMPORAL_API_KEY", "s3cret")
+    with pytest.raises(BadSettings, match="set one of them") as error:
+        load(ConnectionSettings)
+    assert "s3cret" not in str(error.value)
+    monkeypatch.delenv("C5C3_TEMPORAL_API_KEY_FILE")
+    settings = load(ConnectionSettings)
+    assert settings.api_key() == "s3cret"
+    assert "s3cret" not in repr(settings)

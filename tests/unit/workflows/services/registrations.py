@@ -1,0 +1,89 @@
+"""A registration's children as the API server would hold them, for pure tests of its decisions."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from tests.unit.workflows.services.test_registration import registration
+from tests.unit.workflows.things import NOW, SUCCESS, condition, korc
+from workflows.api.controlplane import ControlPlane
+from workflows.api.korc import KorcObject
+from workflows.keystoneservice.delivery import consumer_name
+from workflows.keystoneservice.manifests import Registration
+from workflows.reconcile.child import Body, ChildState, Phase, Seen, key
+from workflows.reconcile.removal import Removing
+from workflows.reconcile.verdict import Act, Decision, Write
+
+DONE = (condition("Available", "True", "Success", "OpenStack resource is available", since=NOW), SUCCESS)
+"""K-ORC has just read the resource in Keystone."""
+
+
+class Live:
+    """The existing children. `put` adds an applied child with its controller's status."""
+
+    def __init__(self, over: ControlPlane | None = None) -> None:
+        self.reg: Registration = registration(over=over)
+        self.children: dict[str, KorcObject] = {}
+        self.claims: dict[str, str] = {}
+        self.unserved: frozenset[str] = frozenset()
+        self.ids: dict[str, str] = {}
+
+    @property
+    def me(self) -> str:
+        return self.reg.order.workflow_id
+
+    def put(
+        self,
+        body: Body,
+        *conditions: dict[str, Any],
+        resource: dict[str, Any] | None = None,
+        data: dict[str, str] | None = None,
+        synced: str = "",
+        annotations: dict[str, str | None] | None = None,
+        **more: Any,
+    ) -> KorcObject:
+        """`annotations` are merged into the body's. A value of None removes one."""
+        said = {**(body["metadata"].get("annotations") or {}), **(annotations or {})}
+        whole = {"spec": {}, **body}
+        made = korc(*conditions, body=whole, annotations={k: v for k, v in said.items() if v is not None}, **more)
+        status = made.status.model_copy(update={"resource": resource or {}, "synced_resource_version": synced})
+        made = made.model_copy(update={"status": status, "data": data or {}})
+        meta = body["metadata"]
+        self.children[key(body["kind"], meta["namespace"], meta["name"])] = made
+        return made
+
+    def done(self, *bodies: Body) -> None:
+        """Children that are there and Available."""
+        for number, body in enumerate(bodies):
+            managed = body["kind"] != "RoleAssignment"
+            self.put(body, *DONE, id_=f"{body['kind'].lower()}-{number}" if managed else "")
+
+    def drop(self, body: Body) -> None:
+        self.children.pop(key(body["kind"], body["metadata"]["namespace"], body["metadata"]["name"]))
+
+    @property
+    def seen(self) -> Seen:
+        fetch = key("ExternalSecret", self.reg.order.namespace, consumer_name(self.reg.order))
+        return Seen(
+            children=dict(self.children),
+            absent=frozenset({fetch} - self.children.keys()),
+            claims=dict(self.claims),
+            unserved=self.unserved,
+            ids=self.ids,
+            now=NOW,
+        )
+
+
+NOTHING_SWEPT = Removing()
+SWEEPING = Removing(
+    do=(Write(act=Act.DELETE, kind="Role", name="old"),), left=("Role openstack/old to be gone",), stays=True
+)
+
+
+def does(decision: Decision | ChildState | Removing) -> list[tuple[Act, str, str]]:
+    return [(write.act, write.kind, write.name) for write in decision.do]
+
+
+def stands(found: ChildState, phase: Phase) -> str:
+    assert found.phase is phase, found
+    return found.message

@@ -1,0 +1,354 @@
+"""Every branch of the decision for a registration's catalog block."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, SWEEPING, Live, does
+from tests.unit.workflows.services.test_registration import P, catalog
+from tests.unit.workflows.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
+from workflows.api.keystoneservice import Catalog
+from workflows.keystoneservice import manifests
+from workflows.keystoneservice.catalog import decide_catalog
+from workflows.reconcile.removal import Removing
+from workflows.reconcile.verdict import Act, Decision
+
+URL = "https://keystone.example.com/v3"
+TWO = catalog(endpoints=[{"interface": "public", "url": "https://a"}, {"interface": "internal", "url": "http://b"}])
+SERVICE, PROBE = ("Service", f"{P}service"), ("Service", f"{P}service-probe")
+PUBLIC, INTERNAL = ("Endpoint", f"{P}endpoint-public"), ("Endpoint", f"{P}endpoint-internal")
+WORKING = condition("Progressing", "True", "Progressing", "Waiting for Secret/x to be created")
+DENIED = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 401")
+
+
+def decided(live: Live, entry: Catalog | None = TWO, swept: Removing = NOTHING_SWEPT) -> Decision:
+    return decide_catalog(live.reg, entry, live.seen, swept)
+
+
+def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]], requeue_after: float | None = 10) -> str:
+    verdict = decision.verdict
+    status = reason in ("CatalogRegistered", "CatalogNotDeclared")
+    assert (verdict.type, verdict.status, verdict.reason) == ("CatalogReady", status, reason), verdict
+    assert does(decision) == [(act, *name) for act, name in do]
+    assert verdict.requeue_after == (None if status else requeue_after)
+    return verdict.message
+
+
+def whole(live: Live, entry: Catalog = TWO) -> None:
+    live.done(manifests.service(live.reg, entry), *(manifests.endpoint(live.reg, each) for each in entry.endpoints))
+
+
+# -- the gate ---------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.row("C02")
+def test_a_probe_is_asked_first_and_nothing_else_is_made() -> None:
+    live = Live()
+    assert "'images'" in says(decided(live), "ProbingForCollision", (Act.CREATE, PROBE))
+    for conditions in ((), (WORKING,), (DENIED,)):
+        live.put(manifests.service_probe(live.reg, TWO), *conditions)
+        says(decided(live), "ProbingForCollision")
+
+
+def test_an_undecided_probe_on_an_external_plane_is_classified() -> None:
+    live = Live(plane(external=URL))
+    live.put(manifests.service_probe(live.reg, TWO), DENIED)
+    assert says(decided(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
+
+
+@pytest.mark.parametrize("conditions", [DONE, stopped(AMBIGUOUS)])
+def test_a_row_that_exists_is_a_collision_that_names_both_remedies(conditions: tuple[dict[str, Any], ...]) -> None:
+    live = Live()
+    live.put(manifests.service_probe(live.reg, TWO), *conditions)
+    message = says(decided(live), "ServiceCollision")
+    for part in ("'images'", "'image'", "spec.catalog.adopt", "serviceName"):
+        assert part in message
+    live.put(manifests.service_probe(live.reg, TWO), *conditions, age=timedelta(minutes=3))
+    says(decided(live), "ServiceCollision", (Act.DELETE, PROBE))
+
+
+def test_an_absent_row_is_claimed_and_then_created_and_the_probe_dropped() -> None:
+    live = Live()
+    live.put(manifests.service_probe(live.reg, TWO), *ABSENT)
+    claim = manifests.service_claim(live.reg, TWO)
+    decision = decided(live)
+    says(decision, "WaitingForCatalog", (Act.CLAIM, ("Lease", claim)))
+    labels = {"c5c3.io/claims": "service", "c5c3.io/claims-exactly": "true"}
+    assert decision.do[0].body["metadata"] == {"namespace": "openstack", "labels": labels}
+    live.claims[claim] = live.me
+    says(decided(live), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
+    for holder in ("KeystoneService:team-b/images", ""):
+        live.claims[claim] = holder
+        assert claim in says(decided(live), "ServiceCollision")
+
+
+def test_adopt_skips_the_probe_and_drops_one_that_is_there() -> None:
+    entry = TWO.model_copy(update={"adopt": True})
+    live = Live()
+    live.claims[manifests.service_claim(live.reg, entry)] = live.me
+    says(decided(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
+    live.put(manifests.service_probe(live.reg, entry), *DONE)
+    says(decided(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
+    live.put(manifests.service_probe(live.reg, entry), *DONE, deleting=True)
+    says(decided(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
+
+
+@pytest.mark.row("C05")
+def test_an_own_service_settles_the_verdict_and_a_leftover_probe_goes() -> None:
+    live = Live()
+    whole(live)
+    says(decided(live), "CatalogRegistered")
+    live.put(manifests.service_probe(live.reg, TWO), *DONE)
+    says(decided(live), "CatalogRegistered", (Act.DELETE, PROBE))
+
+
+@pytest.mark.row("S12")
+@pytest.mark.parametrize("what", ["service", "probe", "endpoint"])
+def test_a_strangers_object_is_refused_and_never_written(what: str) -> None:
+    live = Live()
+    if what == "probe":
+        live.put(manifests.service_probe(live.reg, TWO), *ABSENT, labels={})
+    else:
+        whole(live)
+        body = manifests.service(live.reg, TWO) if what == "service" else manifests.endpoint(live.reg, TWO.endpoints[1])
+        live.put(body, *DONE, id_="theirs", labels={"c5c3.io/keystoneservice-name": "images"})
+    decision = decided(live)
+    assert "was not created by this order" in says(decision, "CatalogError")
+    if what == "service":
+        assert decision.fields["catalog"]["serviceID"] == "", "a stranger's id is none of ours"
+
+
+# -- rows -------------------------------------------------------------------------------------------------------
+
+
+def test_endpoints_follow_the_service_once_it_is_available() -> None:
+    live = Live()
+    live.put(manifests.service(live.reg, TWO), WORKING)
+    assert SERVICE[1] in says(decided(live), "WaitingForCatalog")
+    live.put(manifests.service(live.reg, TWO), *DONE, id_="service-0")
+    assert PUBLIC[1] in says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC), (Act.APPLY, INTERNAL))
+
+
+@pytest.mark.row("C06")
+def test_a_row_without_endpoints_is_ready_alone() -> None:
+    live, alone = Live(), catalog()
+    whole(live, alone)
+    decision = decided(live, alone)
+    assert "0 endpoints" in says(decision, "CatalogRegistered")
+    assert decision.fields == {"catalog": {"serviceID": "service-0", "endpoints": []}}
+
+
+@pytest.mark.row("S27")
+def test_status_has_one_row_per_declared_interface_and_ids_once_known() -> None:
+    live = Live()
+    assert decided(live).fields["catalog"] == {
+        "serviceID": "",
+        "endpoints": [{"interface": "public", "id": ""}, {"interface": "internal", "id": ""}],
+    }
+    whole(live)
+    live.put(manifests.endpoint(live.reg, TWO.endpoints[1]), WORKING)
+    decision = decided(live)
+    assert INTERNAL[1] in says(decision, "WaitingForCatalog")
+    assert decision.fields["catalog"] == {
+        "serviceID": "service-0",
+        "endpoints": [{"interface": "public", "id": "endpoint-1"}, {"interface": "internal", "id": ""}],
+    }
+
+
+@pytest.mark.row("C08")
+def test_terminal_errors_are_told_the_services_before_the_endpoints() -> None:
+    live = Live()
+    whole(live)
+    live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), *stopped(conflict("bad url")), id_="e")
+    assert "bad url" in says(decided(live), "CatalogFailed")
+    live.put(manifests.service(live.reg, TWO), *stopped(conflict("no right")), id_="s")
+    assert "no right" in says(decided(live), "CatalogFailed")
+    # A failed Endpoint takes precedence over a pending Service.
+    live.put(manifests.service(live.reg, TWO), WORKING, id_="s")
+    assert "bad url" in says(decided(live), "CatalogFailed")
+
+
+def test_a_change_that_keystone_refuses_is_no_entry_in_the_catalog() -> None:
+    """K-ORC keeps the Endpoint Available, for the new generation too: its old URL is there."""
+    live = Live()
+    whole(live)
+    refused = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 400")
+    live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), AVAILABLE, refused, id_="e")
+    assert "but got 400" in says(decided(live), "WaitingForCatalog")
+
+
+def test_terminal_errors_are_not_classified() -> None:
+    live = Live(plane(external=URL))
+    whole(live)
+    live.put(manifests.service(live.reg, TWO), *stopped(conflict("x509")), id_="s")
+    assert "K-ORC has given up" in says(decided(live), "CatalogFailed")
+
+
+@pytest.mark.row("C09")
+@pytest.mark.parametrize("which", ["service", "endpoint"])
+def test_available_for_an_older_generation_does_not_count(which: str) -> None:
+    live = Live()
+    whole(live)
+    body = manifests.service(live.reg, TWO) if which == "service" else manifests.endpoint(live.reg, TWO.endpoints[0])
+    available = condition("Available", "True", "Success", generation=2)
+    live.put(body, available, id_="x")
+    assert body["metadata"]["name"] in says(decided(live), "WaitingForCatalog")
+    live.put(body, available, condition("Progressing", "False", "Success", "is up to date", generation=2), id_="x")
+    assert says(decided(live), "WaitingForCatalog").endswith("K-ORC has not reported on its latest change yet")
+
+
+def test_a_wait_on_an_external_plane_is_classified_by_the_one_object_waited_on() -> None:
+    live = Live(plane(external=URL))
+    whole(live)
+    live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), DENIED, id_="e")
+    assert says(decided(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
+    live.put(manifests.service(live.reg, TWO), WORKING, id_="s")
+    says(decided(live), "WaitingForCatalog")
+
+
+def test_a_changed_url_is_projected() -> None:
+    live = Live()
+    whole(live)
+    body = manifests.endpoint(live.reg, TWO.endpoints[0].model_copy(update={"url": "https://old"}))
+    live.put(body, AVAILABLE, id_="e")
+    says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
+
+
+def test_a_service_that_somebody_deletes_goes_with_its_endpoints_and_all_come_back() -> None:
+    """K-ORC blocks the deletion until all referring objects are removed."""
+    live = Live()
+    whole(live)
+    live.put(manifests.service(live.reg, TWO), *DONE, id_="s", deleting=True)
+    said = says(decided(live), "WaitingForCatalog", (Act.DELETE, PUBLIC), (Act.DELETE, INTERNAL))
+    assert "made anew once it is gone" in said
+    for each in TWO.endpoints:
+        live.put(manifests.endpoint(live.reg, each), *DONE, id_="e", deleting=True)
+    says(decided(live), "WaitingForCatalog")
+    for each in TWO.endpoints:
+        live.drop(manifests.endpoint(live.reg, each))
+    says(decided(live), "WaitingForCatalog")  # a new reference would block it again
+
+
+# -- rivals -----------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.row("A24")
+def test_services_that_differ_in_case_do_not_collide() -> None:
+    live, upper, lower = Live(), catalog(serviceName="Reports", adopt=True), catalog(serviceName="reports")
+    assert manifests.service_claim(live.reg, upper) != manifests.service_claim(live.reg, lower)
+    theirs = manifests.service(live.reg, lower)
+    live.put({**theirs, "metadata": {**theirs["metadata"], "name": "theirs"}}, *DONE, id_="s", labels={})
+    assert decided(live, upper).verdict.reason == "WaitingForCatalog"
+
+
+def test_adopt_does_not_take_what_another_managed_service_keeps() -> None:
+    """An order migrated from the reference operator has no claim."""
+    live, entry = Live(), TWO.model_copy(update={"adopt": True})
+    theirs = manifests.service(live.reg, TWO)
+    theirs = {**theirs, "metadata": {**theirs["metadata"], "name": "theirs", "labels": {}}}
+    live.put(theirs, *DONE, id_="s", labels={})
+    assert "Service openstack/theirs" in says(decided(live, entry), "ServiceCollision")
+    for other in ({"type": "other"}, {"name": "other"}):
+        resource = {**theirs["spec"]["resource"], **other}
+        live.put({**theirs, "spec": {**theirs["spec"], "resource": resource}}, *DONE, id_="s", labels={})
+        assert decided(live, entry).verdict.reason == "WaitingForCatalog"
+    live.put({**theirs, "spec": {**theirs["spec"], "managementPolicy": "unmanaged"}}, *DONE, id_="s", labels={})
+    assert decided(live, entry).verdict.reason == "WaitingForCatalog"
+
+
+# -- latches ----------------------------------------------------------------------------------------------------
+
+LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
+
+
+def test_a_latched_service_without_an_id_is_cleared_only_past_a_fresh_probe() -> None:
+    live = Live()
+    whole(live)
+    live.put(manifests.service(live.reg, TWO), *LATCHED)
+    says(decided(live), "WaitingForCatalog", (Act.CREATE, PROBE))
+    live.put(manifests.service_probe(live.reg, TWO), *ABSENT, age=timedelta(minutes=4))
+    says(decided(live), "WaitingForCatalog", (Act.DELETE, PROBE))
+    live.put(manifests.service_probe(live.reg, TWO), *ABSENT, age=timedelta(minutes=2))
+    says(decided(live), "CatalogFailed", (Act.UNLATCH, SERVICE))
+    live.put(manifests.service_probe(live.reg, TWO), *DONE, age=timedelta(minutes=2))
+    says(decided(live), "ServiceCollision")
+    # An adopting order needs no probe.
+    says(decided(live, TWO.model_copy(update={"adopt": True})), "CatalogFailed", (Act.UNLATCH, SERVICE))
+
+
+def test_a_latched_endpoint_is_cleared() -> None:
+    live = Live()
+    whole(live)
+    live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), *LATCHED)
+    assert REFUSED in says(decided(live), "CatalogFailed", (Act.UNLATCH, PUBLIC))
+
+
+# -- removed blocks ---------------------------------------------------------------------------------------------
+
+
+@pytest.mark.row("S03", "S13")
+def test_a_block_that_is_not_declared_is_true_once_nothing_is_left_of_it() -> None:
+    live = Live()
+    decision = decided(live, None)
+    says(decision, "CatalogNotDeclared")
+    assert decision.fields == {"catalog": None}
+    going = decided(live, None, SWEEPING)
+    message = says(going, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
+    assert "Role openstack/old to be gone" in message
+    assert going.fields == {"catalog": None}
+    assert going.stays
+
+
+@pytest.mark.row("S13")
+def test_a_sweep_holds_the_condition_and_hides_no_other_trouble() -> None:
+    live = Live()
+    whole(live)
+    held = decided(live, TWO, SWEEPING)
+    says(held, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
+    assert held.fields["catalog"]["serviceID"] == "service-0"
+    live.put(manifests.service(live.reg, TWO), *stopped(conflict("no right")), id_="s")
+    assert "no right" in says(decided(live, TWO, SWEEPING), "CatalogFailed", (Act.DELETE, ("Role", "old")))
+
+
+# -- resources re-created in Keystone -----------------------------------------------------------------------------
+
+
+def test_an_endpoint_of_a_service_that_is_no_more_goes_and_is_made_anew() -> None:
+    """A newer K-ORC re-creates a vanished Service with a new id, and leaves its stale Endpoints Available."""
+    live, (public, internal) = Live(), TWO.endpoints
+    whole(live)
+    for endpoint in TWO.endpoints:
+        live.put(manifests.endpoint(live.reg, endpoint), *DONE, id_="e", resource={"serviceID": "service-0"})
+    says(decided(live), "CatalogRegistered")
+    live.put(manifests.service(live.reg, TWO), *DONE, id_="service-1")
+    live.put(manifests.endpoint(live.reg, internal), *DONE, id_="e", resource={"serviceID": "service-1"})
+    decision = decided(live)
+    message = says(decision, "WaitingForCatalog", (Act.DELETE, PUBLIC))
+    for part in ("serviceID service-0", f"Service openstack/{P}service is service-1", "made anew"):
+        assert part in message
+    assert decision.stays
+    live.put(manifests.endpoint(live.reg, public), *DONE, id_="e", resource={"serviceID": "service-0"}, deleting=True)
+    says(decided(live), "WaitingForCatalog")
+    live.drop(manifests.endpoint(live.reg, public))
+    says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
+    live.put(manifests.endpoint(live.reg, public), *DONE, id_="e", resource={"serviceID": "service-1"})
+    says(decided(live), "CatalogRegistered")
+
+
+@pytest.mark.parametrize("told", [{}, {"serviceID": ""}])
+def test_an_id_that_is_not_known_is_no_difference(told: dict[str, str]) -> None:
+    live = Live()
+    whole(live)
+    live.put(manifests.service(live.reg, TWO), *DONE, id_="service-1")
+    live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), *DONE, id_="e", resource=told)
+    says(decided(live), "CatalogRegistered")
+
+
+def test_an_endpoint_that_k_orc_is_not_done_with_is_left_to_it() -> None:
+    live = Live()
+    whole(live)
+    live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), WORKING, id_="e", resource={"serviceID": "gone"})
+    says(decided(live), "WaitingForCatalog")

@@ -1,0 +1,366 @@
+"""Every branch of the decision that delivers the service's Secret."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from tests.unit.workflows.services.registrations import Live, does
+from tests.unit.workflows.services.test_registration import P, account
+from tests.unit.workflows.things import NOW, condition
+from workflows.api.korc import KorcObject
+from workflows.keystoneservice import delivery, manifests
+from workflows.keystoneservice.publish import Content, decide_publish
+from workflows.reconcile.child import fingerprint
+from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.verdict import Act, Decision
+
+READY = condition("Ready", "True", "Synced", "", generation=None)
+ONE, TWO = "1" * 64, "2" * 64
+SOURCE, PUSH = ("Secret", f"{P}source"), ("PushSecret", f"{P}backup")
+FETCH = ("ExternalSecret", "images-credentials")
+OWNER = {"controller": True, "uid": "u-1", "kind": "KeystoneService", "name": "images"}
+
+
+def content(password: str = "one", digest: str = ONE) -> Content:
+    keys = ("username", "project_name", "user_domain_name", "project_domain_name", "auth_url", "region_name")
+    values = {"password": password, "clouds.yaml": f"clouds {digest}", **dict.fromkeys(keys, "x")}
+    return Content(digest=digest, source={key: fingerprint(value.encode()) for key, value in values.items()})
+
+
+def decided(live: Live, what: Content | None = None, generation: int = 1) -> Decision:
+    return decide_publish(live.reg, generation, what or content(), live.seen)
+
+
+def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]]) -> str:
+    verdict = decision.verdict
+    assert (verdict.type, verdict.status, verdict.reason) == (
+        "AccountReady", reason == "AccountProvisioned", reason,
+    )  # fmt: skip
+    assert does(decision) == [(act, *name) for act, name in do]
+    return verdict.message
+
+
+def waits(decision: Decision, *do: tuple[Act, tuple[str, str]]) -> str:
+    message = says(decision, "WaitingForServiceAccounts", *do)
+    assert (decision.verdict.requeue_after, decision.stays) == (10, True)
+    return message
+
+
+def put_source(live: Live, what: Content | None = None, **more: Any) -> KorcObject:
+    meta = manifests.metadata(live.reg, f"{P}source", "team-a")
+    data = dict((what or content()).source)
+    return live.put({"kind": "Secret", "metadata": meta}, data={**data, **more.pop("data", {})}, **more)
+
+
+def put_push(live: Live, *conditions: dict[str, Any], digest: str = ONE, synced: str = "1-a", **more: Any) -> None:
+    live.put(delivery.push_secret(live.reg, digest), *(conditions or (READY,)), synced=synced, **more)
+
+
+def put_fetch(live: Live, mark: str = f"{ONE}/1-a", *conditions: dict[str, Any], **more: Any) -> None:
+    digest, _, synced = mark.partition("/")
+    live.put(delivery.external_secret(live.reg, digest, synced), *(conditions or (READY,)), **more)
+
+
+def put_consumer(live: Live, password: str = "one", **more: Any) -> None:
+    meta = {"name": "images-credentials", "namespace": "team-a", "labels": {}}
+    data = content(password, ONE if password == "one" else TWO).source
+    live.put({"kind": "Secret", "metadata": meta}, data=data, **more)
+
+
+def whole(live: Live) -> None:
+    put_source(live)
+    put_push(live)
+    put_fetch(live)
+    put_consumer(live)
+
+
+@pytest.mark.row("A18")
+def test_one_thing_comes_after_the_other() -> None:
+    live = Live()
+    waits(decided(live), (Act.APPLY, SOURCE))
+    put_source(live)
+    waits(decided(live), (Act.APPLY, PUSH))
+    for conditions in ((condition("Ready", "False", "Errored", "sealed", generation=None),), ()):
+        put_push(live, *(conditions or (condition("Ready", "Unknown", generation=None),)), synced="")
+        waits(decided(live))
+    put_push(live, synced="")
+    waits(decided(live))
+    put_push(live)
+    decision = decided(live)
+    waits(decision, (Act.APPLY, FETCH))
+    assert decision.do[0].body["metadata"]["annotations"] == {delivery.FORCE_SYNC: f"{ONE}/1-a"}
+    put_fetch(live)
+    assert "does not exist yet" in waits(decided(live))
+    put_consumer(live, "")
+    assert "does not hold the current password" in waits(decided(live))
+    put_consumer(live)
+    message = says(decided(live), "AccountProvisioned")
+    assert "team-a/images-credentials" in message
+
+
+def test_the_words_of_external_secrets_are_in_every_wait() -> None:
+    live = Live()
+    put_source(live)
+    put_push(live, condition("Ready", "False", "Errored", "could not write: sealed", generation=None), synced="")
+    assert "Errored: could not write: sealed" in waits(decided(live))
+    live.put(delivery.push_secret(live.reg, ONE))
+    assert "has not reported" in waits(decided(live))
+    put_push(live)
+    put_fetch(live, f"{ONE}/1-a", condition("Ready", "False", "SecretSyncedError", "no such path", generation=None))
+    assert "SecretSyncedError: no such path" in waits(decided(live))
+
+
+def test_a_push_that_was_taken_back_for_want_of_its_source_is_made_anew() -> None:
+    """External Secrets (chart 2.3 on) neither retries nor watches the source. Its key in OpenBao is gone."""
+    live = Live()
+    whole(live)
+    gone = condition("Ready", "False", "SourceDeleted", "source secret deleted", generation=None)
+    put_push(live, gone)
+    live.drop(delivery.source_secret(live.reg))
+    waits(decided(live), (Act.APPLY, SOURCE))
+    put_source(live)
+    decision = decided(live)
+    assert "source secret deleted" in waits(decision, (Act.DELETE, PUSH))
+    assert decision.do[0].exact, "one that has pushed since has a key in OpenBao, which would go along"
+    put_push(live, gone, deleting=True)
+    waits(decided(live))
+    live.drop(delivery.push_secret(live.reg, ONE))
+    waits(decided(live), (Act.APPLY, PUSH))
+    # No other reason justifies removing a key from OpenBao, nor does this reason on a successful push.
+    for status, reason in (("False", "Errored"), ("Unknown", "SourceDeleted")):
+        put_push(live, condition("Ready", status, reason, "", generation=None))
+        waits(decided(live))
+    put_push(live, condition("Ready", "True", "SourceDeleted", "", generation=None))
+    says(decided(live), "AccountProvisioned")
+
+
+@pytest.mark.row("A21")
+def test_a_password_that_is_not_there_is_a_wait() -> None:
+    live = Live()
+    whole(live)
+    decision = decide_publish(live.reg, 3, None, live.seen)
+    assert f"openstack/{P}password-v3" in waits(decision)
+
+
+@pytest.mark.row("A19")
+def test_a_rotated_password_is_pushed_and_fetched_and_the_old_one_never_reads_ready() -> None:
+    live, new = Live(), content("two", TWO)
+    whole(live)
+    waits(decided(live, new), (Act.APPLY, SOURCE))
+    put_source(live, new)
+    waits(decided(live, new), (Act.APPLY, PUSH))
+    # Still Ready from the previous push.
+    put_push(live, digest=TWO, synced="1-a")
+    assert "has not brought" in waits(decided(live, new))
+    put_push(live, digest=TWO, synced="1-b")
+    decision = decided(live, new)
+    waits(decision, (Act.APPLY, FETCH))
+    assert decision.do[0].body["metadata"]["annotations"] == {delivery.FORCE_SYNC: f"{TWO}/1-b"}
+    put_fetch(live, f"{TWO}/1-b")
+    assert "does not hold the current password" in waits(decided(live, new))
+    put_consumer(live, "two")
+    says(decided(live, new), "AccountProvisioned")
+
+
+def test_a_later_push_of_the_same_content_is_fetched_once_more() -> None:
+    live = Live()
+    whole(live)
+    put_push(live, synced="1-z")
+    waits(decided(live), (Act.APPLY, FETCH))
+
+
+def test_the_authority_of_keystone_is_delivered_and_renewed() -> None:
+    live = Live()
+    whole(live)
+    private = content()
+    private = private.model_copy(update={"source": {**private.source, "cacert": fingerprint(b"CA-1")}, "digest": TWO})
+    waits(decided(live, private), (Act.APPLY, SOURCE))
+    put_source(live, private)
+    waits(decided(live, private), (Act.APPLY, PUSH))
+    put_push(live, digest=TWO, synced="1-b")
+    decision = decided(live, private)
+    waits(decision, (Act.APPLY, FETCH))
+    assert decision.do[0].body["spec"]["data"][-1]["secretKey"] == "cacert"
+    live.put(delivery.external_secret(live.reg, TWO, "1-b", ("password", "clouds.yaml", "cacert")), READY)
+    waits(decided(live, private))
+    data = {key: private.source[key] for key in ("password", "clouds.yaml", "cacert")}
+    live.put({"kind": "Secret", "metadata": {"name": "images-credentials", "namespace": "team-a"}}, data=data)
+    says(decided(live, private), "AccountProvisioned")
+    assert delivery.digest(b"clouds") != delivery.digest(b"clouds", b"CA-1")
+
+
+@pytest.mark.row("A20")
+def test_a_consumer_secret_that_was_edited_or_deleted_is_noticed() -> None:
+    live = Live()
+    whole(live)
+    put_consumer(live, "mine")
+    waits(decided(live))
+    live.drop(delivery.consumer(live.reg.order))
+    waits(decided(live))
+
+
+@pytest.mark.row("S30")
+def test_objects_of_the_reference_operator_are_taken_as_they_are() -> None:
+    """It leaves the labels off both delivery objects: no reason to have all pushed and fetched again."""
+    live = Live()
+    whole(live)
+    put_push(live, labels={})
+    put_fetch(live, labels={})
+    says(decided(live), "AccountProvisioned")
+    # An object gets the labels when it is written for another reason.
+    put_push(live, digest=TWO, labels={})
+    (written,) = decided(live).do
+    assert written.body["metadata"]["labels"] == manifests.labels(live.reg.order)
+
+
+@pytest.mark.row("S30")
+@pytest.mark.parametrize("labelled", [True, False], ids=["an earlier release", "the reference operator"])
+def test_owner_references_of_before_are_put_right_by_one_write_each(labelled: bool) -> None:
+    """Nothing else changes, because new labels would make External Secrets push and fetch again."""
+    live = Live()
+    live.reg = live.reg.model_copy(update={"namespace_uid": "n-1"})
+    whole(live)
+    says(decided(live), "AccountProvisioned")
+    marks: dict[str, Any] = {} if labelled else {"labels": {}}
+    before = [{**OWNER, "apiVersion": "c5c3.io/v1alpha1", "blockOwnerDeletion": True}]
+    for put, what in ((put_source, SOURCE), (put_push, PUSH), (put_fetch, FETCH)):
+        put(live, **({} if what == SOURCE else marks))
+        child = live.children[f"{what[0]}/team-a/{what[1]}"]
+        old = child.metadata.model_copy(update={"owner_references": tuple(before)})
+        live.children[f"{what[0]}/team-a/{what[1]}"] = child.model_copy(update={"metadata": old})
+        decision = decided(live)
+        waits(decision, (Act.APPLY, what))
+        written = decision.do[0].body["metadata"]
+        assert [each["kind"] for each in written["ownerReferences"]] == ["KeystoneService", "Namespace"]
+        assert ("labels" in written) == (labelled or what == SOURCE)
+        put(live, **({} if what == SOURCE else marks))
+    says(decided(live), "AccountProvisioned")
+
+
+def test_a_consumer_secret_out_of_a_backup_is_the_orders() -> None:
+    """It has the labels that External Secrets has copied, and no owner."""
+    live = Live()
+    whole(live)
+    live.drop(delivery.external_secret(live.reg, ONE, "1-a"))
+    meta = {"name": "images-credentials", "namespace": "team-a", "labels": manifests.labels(live.reg.order)}
+    live.put({"kind": "Secret", "metadata": meta})
+    waits(decided(live), (Act.APPLY, FETCH))
+
+
+@pytest.mark.row("S12")
+@pytest.mark.parametrize("what", ["source", "push", "fetch"])
+def test_a_strangers_object_is_refused(what: str) -> None:
+    live = Live()
+    whole(live)
+    for body in (
+        delivery.source(live.reg, account(), "x"),
+        delivery.push_secret(live.reg, ONE),
+        delivery.external_secret(live.reg, ONE, "1-a"),
+    ):
+        kind = {"Secret": "source", "PushSecret": "push", "ExternalSecret": "fetch"}[body["kind"]]
+        if kind == what:
+            stranger = {**body, "metadata": {**body["metadata"], "ownerReferences": [{**OWNER, "uid": "u-2"}]}}
+            live.put({k: v for k, v in stranger.items() if k != "data"}, READY, labels={})
+    assert "was not created by this order" in says(decided(live), "ServiceAccountError")
+
+
+def test_what_is_going_is_waited_for() -> None:
+    live = Live()
+    whole(live)
+    put_push(live, deleting=True)
+    assert "is being deleted" in waits(decided(live))
+
+
+def test_what_others_add_is_no_difference() -> None:
+    """An apply would leave it there, so writing against it would never end."""
+    live = Live()
+    whole(live)
+    put_source(live, data={"note": "mine"})
+    body = delivery.push_secret(live.reg, ONE)
+    body["metadata"]["ownerReferences"] = [
+        {"kind": "App", "name": "x", "uid": "x"}, *body["metadata"]["ownerReferences"],
+    ]  # fmt: skip
+    live.put(body, READY, synced="1-a")
+    says(decided(live), "AccountProvisioned")
+
+
+def test_an_owner_that_is_gone_or_changed_is_a_difference() -> None:
+    live = Live()
+    whole(live)
+    body = delivery.push_secret(live.reg, ONE)
+    for owners in ([], [{**OWNER, "uid": "u-0"}]):
+        live.put({**body, "metadata": {**body["metadata"], "ownerReferences": owners}}, READY, synced="1-a")
+        waits(decided(live), (Act.APPLY, PUSH))
+
+
+@pytest.mark.row("S12")
+def test_a_strangers_secret_of_the_name_is_not_handed_to_external_secrets() -> None:
+    """It would be adopted silently and deleted with the ExternalSecret."""
+    live = Live()
+    put_source(live)
+    put_push(live)
+    put_consumer(live, "theirs")
+    message = says(decided(live), "ServiceAccountError")
+    assert "Secret team-a/images-credentials: it was not created by this order" in message
+    meta = {"name": "images-credentials", "namespace": "team-a", "labels": {}}
+    for kind, name in (("ExternalSecret", "images"), ("Deployment", "images-credentials")):
+        live.put({"kind": "Secret", "metadata": {**meta, "ownerReferences": [{"kind": kind, "name": name}]}})
+        says(decided(live), "ServiceAccountError")
+    owner = {"kind": "ExternalSecret", "name": "images-credentials"}
+    live.put({"kind": "Secret", "metadata": {**meta, "ownerReferences": [owner]}})
+    waits(decided(live), (Act.APPLY, FETCH))
+
+
+@pytest.mark.parametrize(("age", "fetched", "repeats"), [(11, "1-a", True), (1, "1-a", False), (11, "0-a", False)])
+def test_a_stale_fetch_is_repeated_once_after_a_pause(age: int, fetched: str, repeats: bool) -> None:
+    live, at = Live(), (NOW - timedelta(seconds=age)).isoformat()
+    whole(live)
+    put_consumer(live, "stale", annotations={delivery.FORCE_SYNC: f"{ONE}/{fetched}"})
+    external = live.children[name := "ExternalSecret/team-a/images-credentials"]
+    live.children[name] = external.model_copy(
+        update={"status": external.status.model_copy(update={"refresh_time": at})}
+    )
+    waits(decided(live), *([(Act.PATCH, PUSH)] if repeats else []))
+    put_push(live, annotations={delivery.PUSH_AGAIN: at})
+    waits(decided(live))
+    put_push(live, synced="1-b")
+    waits(decided(live), (Act.APPLY, FETCH))
+
+
+def test_an_upgrade_causes_no_fetch_for_inherited_labels_and_a_later_change_does() -> None:
+    live = Live()
+    whole(live)
+    source = live.children[name := f"Secret/team-a/{P}source"]
+    old = source.metadata.model_copy(update={"owner_references": ({**OWNER, "blockOwnerDeletion": True},)})
+    live.children[name] = source.model_copy(update={"metadata": old})
+
+    def labelled(value: str) -> Decision:
+        live.reg = live.reg.model_copy(update={"inherited": Inherited(labels={"cost-center": value})})
+        (write,) = decided(live).do
+        assert (write.kind, write.body["metadata"]["labels"]["cost-center"]) == ("Secret", value)
+        live.put(write.body, data=content().source)
+        return decided(live)
+
+    says(labelled("7"), "AccountProvisioned")
+    waits(labelled("8"), (Act.APPLY, FETCH))
+
+
+def test_keys_of_deployment_tools_are_not_inherited() -> None:
+    kept = dict.fromkeys(("team", "example.com/owner", "app.kubernetes.io/name", "nothelm.sh/x"), "x")
+    tracking = (
+        "app.kubernetes.io/instance", "app.kubernetes.io/managed-by", "argocd.argoproj.io/tracking-id",
+        "helm.toolkit.fluxcd.io/name", "meta.helm.sh/release-name", "applyset.kubernetes.io/part-of",
+        "kubectl.kubernetes.io/last-applied-configuration", "kapp.k14s.io/app", "c5c3.io/keystoneservice-name",
+    )  # fmt: skip
+    keys = kept | dict.fromkeys(tracking, "x")
+    assert Inherited.of({"labels": keys, "annotations": keys}) == Inherited(labels=kept, annotations=kept)
+
+
+def test_a_delivered_account_is_ready_until_its_password_expires() -> None:
+    live = Live()
+    whole(live)
+    assert decided(live).verdict.until is None
+    assert decided(live, content().model_copy(update={"expires": NOW.isoformat()})).verdict.until == NOW

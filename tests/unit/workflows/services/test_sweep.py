@@ -1,0 +1,281 @@
+"""Removal of a registration's children: selection, order and the probes that come first."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from typing import Any
+
+import pytest
+
+from tests.unit.workflows.services.registrations import DONE, Live, does
+from tests.unit.workflows.services.test_registration import FULL, P, everything, spec
+from tests.unit.workflows.things import ABSENT, AVAILABLE, NOW, REFUSED, condition, plane, stopped
+from workflows.api.keystoneservice import Account, Catalog
+from workflows.api.korc import GROUP
+from workflows.keystoneservice import delivery, manifests, sweep
+from workflows.keystoneservice.kind import KIND
+from workflows.reconcile.child import key
+from workflows.reconcile.removal import Removing, decide_pushed, decide_removal, dependents_first, held_pushes
+from workflows.reconcile.verdict import Act
+
+KINDS = tuple(
+    dict.fromkeys(each.resource.kind for each in KIND.children if each.resource.kind != "ApplicationCredential")
+)
+"""The kinds of an account that delivers its password."""
+ENTRY, USER = FULL
+LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
+
+
+def whole() -> Live:
+    live = Live()
+    for body in everything(live.reg, FULL):
+        bare = {key: value for key, value in body.items() if key != "data"}
+        live.put(bare, *DONE, id_="x", finalizers=(f"openstack.k-orc.cloud/{body['kind'].lower()}",))
+    return live
+
+
+def removal(live: Live, *, gone: bool = False, since: datetime | None = None) -> Removing:
+    marks = manifests.marks(live.reg.order, live.reg.uid)
+    return decide_removal(KINDS, marks, None if gone else plane(), live.seen, since=since)
+
+
+def swept(live: Live, entry: Catalog | None, user: Account | None) -> Removing:
+    marks, declared = manifests.marks(live.reg.order, live.reg.uid), spec(entry, user)
+    return decide_removal(
+        KINDS, marks, plane(), live.seen, sweep.keeps(live.reg.order, declared)
+    )  # fmt: skip
+
+
+@pytest.mark.row("S15")
+@pytest.mark.parametrize("gone", [False, True])
+def test_dependents_go_first_and_managed_before_probes(gone: bool) -> None:
+    found = removal(whole(), gone=gone)
+    kinds = [kind for act, kind, _ in does(found) if act is Act.DELETE]
+    assert list(dict.fromkeys(kinds)) == list(KINDS)
+    assert kinds == sorted(kinds, key=KINDS.index)
+    names = [name for _, _, name in does(found)]
+    for what in ("service", "project", "user"):
+        assert names.index(f"{P}{what}") < names.index(f"{P}{what}-probe")
+    assert len(names) == len(everything(whole().reg, FULL)) == len(found.left)
+    assert found.stays
+    if gone:  # K-ORC has no credentials any more; External Secrets may have its store
+        without = whole()
+        without.drop(delivery.push_secret(without.reg, "0" * 64))
+        assert not removal(without, gone=True).stays
+
+
+@pytest.mark.row("S15")
+def test_a_delete_is_postponed_until_the_dependents_are_gone_and_keeps_its_place() -> None:
+    live = whole()
+    at_once, waves = removal(live).do, []
+    while (wave := dependents_first(removal(live), live.seen)).stays:
+        waves.append(wave.do)
+        assert wave.do
+        for each in wave.do:
+            live.drop(each.body)
+    waves.append(removal(live).do)
+    assert [wave[0].kind for wave in waves] == ["RoleAssignment", "Service", "Project"]
+    assert sum(waves, ()) == at_once
+
+
+@pytest.mark.row("S14")
+def test_a_sweep_wants_both_marks_and_name_and_keeps_what_is_declared() -> None:
+    live = whole()
+    for name, labels in ((f"{P}endpoint-internal", {}), ("not-ours", manifests.labels(live.reg.order))):
+        body = {"kind": "Endpoint", "metadata": {"name": name, "namespace": "openstack", "labels": labels}}
+        live.put(body, *DONE, labels=labels)
+    assert does(swept(live, *FULL)) == []
+    less = swept(live, ENTRY.model_copy(update={"endpoints": ENTRY.endpoints[:1]}), USER)
+    assert does(less) == [(Act.DELETE, "Endpoint", f"{P}endpoint-admin")]
+
+
+@pytest.mark.row("S13")
+def test_a_removed_block_goes_whole_and_the_other_stays() -> None:
+    live = whole()
+    assert {kind for _, kind, _ in does(swept(live, None, USER))} == {"Endpoint", "Service"}
+    account = does(swept(live, ENTRY, None))
+    assert {kind for _, kind, _ in account} == set(KINDS) - {"Endpoint", "Service"}
+    assert (Act.DELETE, "Secret", delivery.password_name(live.reg.order, 1)) in account
+
+
+@pytest.mark.parametrize("kind", ["Service", "User", "Project"])
+def test_what_never_got_an_id_is_asked_about_by_a_probe_that_stays_meanwhile(kind: str) -> None:
+    live = whole()
+    name = f"{P}{kind.lower()}"
+    body = next(b for b in everything(live.reg, FULL) if (b["kind"], b["metadata"]["name"]) == (kind, name))
+    live.put(body, *LATCHED, finalizers=(f"openstack.k-orc.cloud/{kind.lower()}",))
+    probe = next(b for b in everything(live.reg, FULL) if b["metadata"]["name"] == f"{name}-probe")
+    live.drop(probe)
+    (asked,) = [write for write in removal(live).do if write.name in (name, f"{name}-probe")]
+    assert (asked.act, asked.name) == (Act.CREATE, f"{name}-probe")
+    assert asked.body["spec"] == probe["spec"], "the probe asks for what the child would have become"
+    assert asked.body["metadata"]["labels"] == manifests.labels(live.reg.order)
+    # The probe runs even if the block is no longer declared, and is not swept until it has a result.
+    live.put(probe, condition("Progressing", "True", "Progressing", "Waiting for Domain/x"), age=timedelta(minutes=1))
+    for found in (
+        removal(live),
+        swept(live, None if kind == "Service" else ENTRY, USER if kind == "Service" else None),
+    ):
+        assert [write for write in found.do if write.name in (name, f"{name}-probe")] == []
+        assert any(f"{name} to be deleted" in left for left in found.left)
+    live.put(probe, *ABSENT, age=timedelta(minutes=1))
+    acts = [(write.act, write.name) for write in removal(live).do if write.name in (name, f"{name}-probe")]
+    assert acts == [(Act.DELETE, name), (Act.DELETE, f"{name}-probe")]
+    live.put(probe, *DONE, age=timedelta(minutes=1))
+    acts = [(write.act, write.name) for write in removal(live).do if write.name in (name, f"{name}-probe")]
+    assert acts == [(Act.DETACH, name)]
+
+
+@pytest.mark.row("S29")
+def test_what_a_probe_found_out_before_the_deletion_is_not_believed() -> None:
+    """Keystone was down during the probe, and a foreign resource now has the name. K-ORC would delete it by name."""
+    live = Live()
+    user, probe = manifests.user(live.reg, USER, 1, "1"), manifests.user_probe(live.reg, USER)
+    live.put(user, *LATCHED, finalizers=("openstack.k-orc.cloud/user",))
+    live.put(probe, *ABSENT, age=timedelta(seconds=7))
+    assert does(removal(live, since=NOW - timedelta(seconds=8)))[0] == (Act.DELETE, "User", f"{P}user")
+    assert does(removal(live, since=NOW - timedelta(seconds=6))) == [(Act.DELETE, "User", f"{P}user-probe")]
+
+
+@pytest.mark.parametrize("kind", ["Endpoint", "RoleAssignment"])
+def test_what_can_be_nobody_elses_goes_without_an_id(kind: str) -> None:
+    live = whole()
+    for body in everything(live.reg, FULL):
+        if body["kind"] == kind:
+            live.put(body, *LATCHED, finalizers=(f"openstack.k-orc.cloud/{kind.lower()}",))
+    assert {act for act, each, _ in does(removal(live)) if each == kind} == {Act.DELETE}
+
+
+@pytest.mark.parametrize("kind", ["User", "Endpoint", "RoleAssignment"])
+def test_what_korc_would_not_hear_of_is_shown_to_it_before_it_goes(kind: str) -> None:
+    """A restore kept the status but not the finalizers. Deleting the object now would orphan its resource."""
+    live = whole()
+    body = next(b for b in everything(live.reg, FULL) if b["kind"] == kind and "resource" in b["spec"])
+    name, id_ = body["metadata"]["name"], "" if kind == "RoleAssignment" else "x"
+
+    def acts(*, gone: bool = False) -> list[Act]:
+        return [write.act for write in removal(live, gone=gone).do if write.name == name]
+
+    live.put(body, *DONE, id_=id_, finalizers=())
+    assert acts() == [Act.UNLATCH]
+    assert any(f"{name} to be deleted" in left for left in removal(live).left)
+    if id_:
+        assert acts(gone=True) == [Act.DELETE], "nobody is there who could take it back"
+    live.put(body, AVAILABLE, id_=id_, finalizers=())
+    assert acts() == [], "it is K-ORC's turn"
+    live.put(body, *DONE, id_=id_)
+    assert acts() == [Act.DELETE]
+
+
+@pytest.mark.parametrize("deleting", [False, True])
+def test_anothers_resource_is_let_go_of_before_anything_else(deleting: bool) -> None:
+    """Even if the child is already being deleted or lacks K-ORC's finalizer."""
+    live, name = whole(), f"{P}project"
+    live.put(manifests.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=())
+    seen = live.seen.model_copy(update={"ids": {"Project": "y"}})
+    found = decide_removal(KINDS, manifests.marks(live.reg.order, live.reg.uid), plane(), seen)
+    assert next(write.act for write in found.do if write.name == name) is Act.DETACH
+
+
+def set_by(live: Live, kind: str, name: str, manager: str) -> None:
+    """The child's finalizers as this field manager has set them."""
+    child = live.children[key(kind, "openstack", name)]
+    fields: dict[str, Any] = {f'v:"{each}"': {} for each in child.metadata.finalizers}
+    managed = ({"manager": manager, "fieldsV1": {"f:metadata": {"f:finalizers": fields}}},)
+    meta = child.metadata.model_copy(update={"managed_fields": managed})
+    live.children[key(kind, "openstack", name)] = child.model_copy(update={"metadata": meta})
+
+
+def test_finalizers_that_a_restore_has_set_are_taken_off_before_the_deletion() -> None:
+    """K-ORC takes off its own by a server-side apply, which leaves what another field manager has set."""
+    live, name = whole(), f"{P}project"
+    guards = ("openstack.k-orc.cloud/project", "openstack.k-orc.cloud/user", "example.org/theirs")
+
+    def first(**more: Any) -> list[tuple[Act, dict[str, object]]]:
+        return [(write.act, write.body.get("metadata", {})) for write in removal(live, **more).do if write.name == name]
+
+    live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=guards)
+    set_by(live, "Project", name, "openstack.k-orc.cloud/projectcontroller/finalizer")
+    assert [act for act, _ in first()] == [Act.DELETE]
+    set_by(live, "Project", name, "kubectl-create")
+    assert first() == [(Act.PATCH, {"finalizers": ["example.org/theirs"]})]
+    live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=guards[2:])
+    assert [act for act, _ in first()] == [Act.UNLATCH], "K-ORC puts its own on again"
+
+
+def test_one_that_is_already_going_names_who_has_set_its_finalizer() -> None:
+    """The resource may still exist in Keystone, so only a person may remove the finalizer."""
+    live, name = whole(), f"{P}project"
+    live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=(f"{GROUP}/project",), deleting=True)
+    set_by(live, "Project", name, "velero-server")
+    found = removal(live)
+    assert not [write for write in found.do if write.name == name]
+    (left,) = [each for each in found.left if f"{name} to be gone" in each]
+    assert "velero-server has set the finalizer openstack.k-orc.cloud/project" in left
+
+
+def test_what_is_left_says_whose_turn_it_is() -> None:
+    live = whole()
+    words = condition("Progressing", "True", "Progressing", "Waiting for finalizer openstack.k-orc.cloud/endpoint")
+    live.put(manifests.service(live.reg, ENTRY), words, id_="s", deleting=True)
+    push = delivery.push_secret(live.reg, "0" * 64)
+    live.put(push, deleting=True, finalizers=("pushsecret.externalsecrets.io/finalizer",))
+    left = removal(live).left
+    assert any("Service" in each and "K-ORC: Waiting for finalizer" in each for each in left)
+    (said,) = [each for each in left if each.startswith("PushSecret")]
+    assert "held by pushsecret.externalsecrets.io/finalizer" in said
+    assert "K-ORC" not in said
+
+
+def pushed(*, seconds: float | None, policy: str = "Delete", message: str = "") -> Live:
+    """A registration whose PushSecret is live, or has been terminating for the given time."""
+    live = whole()
+    push = delivery.push_secret(live.reg, "0" * 64)
+    push["spec"]["deletionPolicy"] = policy
+    ready = condition("Ready", "False", "Errored", message)
+    made = live.put(push, ready, deleting=seconds is not None, finalizers=("eso",))
+    if seconds is not None:
+        meta = made.metadata.model_copy(update={"deletion_timestamp": NOW - timedelta(seconds=seconds)})
+        live.children[key("PushSecret", meta.namespace, meta.name)] = made.model_copy(update={"metadata": meta})
+    return live
+
+
+def test_what_was_pushed_is_let_go_of_only_when_nobody_can_take_it_back() -> None:
+    """External Secrets' message is no proof, because a store without its client certificate is also "not found"."""
+    message = 'could not get secrets client for store s: SecretStore: cannot get Secret "tls": not found'
+    backup = f"{P}backup"
+
+    def acts(live: Live, *lost: str) -> list[Act]:
+        marks = manifests.marks(live.reg.order, live.reg.uid)
+        found = decide_removal(KINDS, marks, plane(), live.seen, lost=lost)
+        assert any(message in left for left in found.left), "someone can see why"
+        return [act for act, kind, _ in does(found) if kind == "PushSecret"]
+
+    assert acts(pushed(seconds=3600, message=message)) == []
+    assert acts(pushed(seconds=3600, message=message), backup) == [Act.DETACH]
+    assert acts(pushed(seconds=3600, policy="None", message=message), backup) == [], "once is enough"
+
+
+def test_the_store_is_asked_for_once_external_secrets_has_had_its_time() -> None:
+    def held(live: Live, **grace: timedelta) -> list[str]:
+        found = held_pushes(manifests.marks(live.reg.order, live.reg.uid), live.seen, **grace)
+        return [each.metadata.name for each in found]
+
+    assert held(pushed(seconds=31)) == [f"{P}backup"]
+    assert held(pushed(seconds=29)) == []
+    assert held(pushed(seconds=0), grace=timedelta()) == [f"{P}backup"], "without a plane nobody asks later"
+    assert held(pushed(seconds=None), grace=timedelta()) == []
+    assert held(pushed(seconds=31, policy="None")) == []
+
+
+@pytest.mark.row("S17")
+def test_without_a_plane_only_what_nobody_can_take_back_is_let_go_of() -> None:
+    """External Secrets removes the rest itself, even after the order is released."""
+
+    def acts(live: Live, *lost: str) -> list[tuple[Act, str, str]]:
+        return does(decide_pushed(manifests.marks(live.reg.order, live.reg.uid), live.seen, lost))
+
+    assert acts(pushed(seconds=1)) == []
+    assert acts(pushed(seconds=1), f"{P}backup") == [(Act.DETACH, "PushSecret", f"{P}backup")]
+    assert acts(pushed(seconds=1, policy="None"), f"{P}backup") == [], "once is enough"
+    assert acts(pushed(seconds=None), f"{P}backup") == []

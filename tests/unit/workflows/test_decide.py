@@ -1,0 +1,488 @@
+"""Every branch of the decision for a KeystoneProject."""
+
+from __future__ import annotations
+
+import unicodedata
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from tests.unit.workflows.things import (
+    ABSENT,
+    AMBIGUOUS,
+    AVAILABLE,
+    NOW,
+    REFUSED,
+    SUCCESS,
+    condition,
+    korc,
+    order,
+    plane,
+    stopped,
+)
+from workflows.api.korc import KorcObject
+from workflows.keystoneproject import manifests
+from workflows.keystoneproject.decide import decide
+from workflows.reconcile.child import Seen
+from workflows.reconcile.korc import UNLATCHED_AT
+from workflows.reconcile.removal import Removing, decide_removal
+from workflows.reconcile.verdict import Act, Decision
+
+URL = "https://keystone.example.com/v3"
+ORDER = order()
+WORKING = (condition("Progressing", "True", "Progressing", "Waiting for Domain/cp-domain-default to be ready"),)
+
+
+def managed(*conditions: dict[str, Any], name: str = "billing", **more: Any) -> KorcObject:
+    return korc(*conditions, body=manifests.project(ORDER, plane(), name), **more)
+
+
+def probe(*conditions: dict[str, Any], name: str = "billing", **more: Any) -> KorcObject:
+    return korc(*conditions, body=manifests.probe(ORDER, plane(), name), **more)
+
+
+def ask(
+    project: KorcObject | None = None,
+    probe: KorcObject | None = None,
+    *,
+    claimed_by: str | None = None,
+    name: str = "billing",
+    external: str = "",
+    **admin: Any,
+) -> Decision:
+    where = plane(external=external, **admin)
+    claims = {} if claimed_by is None else {manifests.claim(where, name): claimed_by}
+    return decide(ORDER, name, where, seen(project, probe, claims))
+
+
+def seen(project: KorcObject | None, probe: KorcObject | None, claims: dict[str, str] | None = None) -> Seen:
+    there = {f"Project/openstack/{each.metadata.name}": each for each in (project, probe) if each is not None}
+    return Seen(children=there, claims=claims or {}, now=NOW)
+
+
+PROJECT, PROBE = manifests.project_name(ORDER), manifests.probe_name(ORDER)
+APPLY_PROBE, DROP_PROBE = (Act.CREATE, PROBE), (Act.DELETE, PROBE)
+CLAIM, APPLY = (Act.CLAIM, manifests.claim(plane(), "billing")), (Act.APPLY, PROJECT)
+UNLATCH, DETACH, DELETE = (Act.UNLATCH, PROJECT), (Act.DETACH, PROJECT), (Act.DELETE, PROJECT)
+
+
+def says(decision: Decision, reason: str, *do: tuple[Act, str], requeue_after: float | None = 10) -> str:
+    """Asserts the verdict, the writes and the requeue. Returns the message."""
+    verdict = decision.verdict
+    assert (verdict.type, verdict.status, verdict.reason) == ("ProjectReady", reason == "ProjectProvisioned", reason)
+    assert tuple((write.act, write.name) for write in decision.do) == do
+    assert verdict.requeue_after == requeue_after
+    assert verdict.message
+    if not verdict.status:
+        assert decision.fields == {}
+    return verdict.message
+
+
+# -- reserved names ---------------------------------------------------------------------------------------------
+
+SERVICES = ("glance", "placement", "barbican", "neutron", "cinder", "nova")
+
+
+@pytest.mark.parametrize("name", ["admin", *(f"service-{each}" for each in SERVICES)])
+@pytest.mark.parametrize(
+    "spelling",
+    [
+        str,
+        str.upper,
+        str.title,
+        lambda name: unicodedata.normalize("NFC", name.replace("a", "á").replace("e", "é")),
+        lambda name: unicodedata.normalize("NFD", name.replace("a", "á").replace("e", "é")),
+    ],
+)
+def test_a_reserved_name_is_refused_in_any_spelling_and_nothing_is_created(name: str, spelling: Any) -> None:
+    message = says(ask(name=spelling(name)), "ProjectCollision", requeue_after=600)
+    assert spelling(name) in message
+    assert "openstack/cp" in message
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["administrator", "admin2", "service-glance2", "service-", "service", "glance", "service-keystone", "service-heat",
+     "service_glance", " admin", "xservice-nova"],
+)  # fmt: skip
+def test_neighbours_of_reserved_names_reconciliation(name: str) -> None:
+    says(ask(name=name), "ProbingForCollision", APPLY_PROBE)
+
+
+def test_the_reserved_admin_project_is_the_planes_own() -> None:
+    says(ask(name="SYSTEM", projectName="system"), "ProjectCollision", requeue_after=600)
+    says(ask(name="admin", projectName="system"), "ProbingForCollision", APPLY_PROBE)
+
+
+def test_nobody_is_told_to_delete_an_order_that_has_the_planes_admin_project() -> None:
+    """The plane may come to use a project that was ordered."""
+    assert "delete this order" in says(
+        ask(name="billing", projectName="billing"), "ProjectCollision", requeue_after=600
+    )
+    for project in (managed(AVAILABLE, id_="p-1"), managed()):
+        message = says(ask(project, projectName="Billing"), "ProjectCollision", requeue_after=600)
+        assert "delete this order" not in message
+        assert "spec.korc.adminCredential" in message
+
+
+# -- before the managed project exists --------------------------------------------------------------------------
+
+
+def test_a_probe_is_asked_first() -> None:
+    assert "'billing'" in says(ask(), "ProbingForCollision", APPLY_PROBE)
+
+
+def test_a_probe_without_an_answer_is_waited_for() -> None:
+    message = says(ask(probe=probe(*WORKING)), "ProbingForCollision")
+    assert "Waiting for Domain/cp-domain-default to be ready" in message
+    says(ask(probe=probe()), "ProbingForCollision")
+
+
+def test_a_wait_on_an_external_plane_names_its_cause() -> None:
+    denied = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 401")
+    message = says(ask(probe=probe(denied), external=URL), "AuthenticationFailed")
+    assert message == f"{URL}: Expected HTTP 200 but got 401"
+    says(ask(probe=probe(denied)), "ProbingForCollision")
+
+
+@pytest.mark.parametrize("conditions", [(AVAILABLE, SUCCESS), stopped(AMBIGUOUS)])
+def test_what_exists_already_is_never_taken_over(conditions: tuple[dict[str, Any], ...]) -> None:
+    message = says(ask(probe=probe(*conditions)), "ProjectCollision")
+    for part in ("'billing'", "'Default'", "never taken over", "projectName"):
+        assert part in message
+
+
+def test_a_probe_that_found_something_is_asked_anew_after_a_while() -> None:
+    """An import never notices that what it found has gone since."""
+    says(ask(probe=probe(AVAILABLE, age=timedelta(minutes=1))), "ProjectCollision")
+    says(ask(probe=probe(AVAILABLE, age=timedelta(minutes=3))), "ProjectCollision", DROP_PROBE)
+
+
+def test_a_probe_whose_find_was_deleted_is_asked_anew() -> None:
+    """K-ORC stops retrying then, so the order would wait forever."""
+    spent = probe(*stopped("resource has been deleted from OpenStack", "UnrecoverableError"), id_="p-9")
+    says(ask(probe=spent), "ProbingForCollision", DROP_PROBE)
+    says(ask(probe=probe(*stopped("bad filter"))), "ProbingForCollision")
+
+
+def test_a_name_that_is_free_is_claimed_before_it_is_taken() -> None:
+    free = probe(*ABSENT)
+    says(ask(probe=free), "WaitingForProject", CLAIM)
+    says(ask(probe=free, claimed_by=ORDER.workflow_id), "WaitingForProject", APPLY, DROP_PROBE)
+
+
+@pytest.mark.parametrize("holder", ["KeystoneProject:team-b/reporting", "KeystoneProject:team-a/reporting@edge-1", ""])
+def test_a_name_that_another_order_claims_is_a_collision(holder: str) -> None:
+    message = says(ask(probe=probe(*ABSENT), claimed_by=holder), "ProjectCollision")
+    assert manifests.claim(plane(), "billing") in message
+
+
+def test_a_strangers_object_under_the_probes_name_is_left_alone() -> None:
+    for labels in (
+        {},
+        {**manifests.probe(ORDER, plane(), "x")["metadata"]["labels"], "c5c3.io/keystoneproject-cluster": "edge-1"},
+    ):
+        message = says(ask(probe=probe(*ABSENT, labels=labels)), "ProjectError")
+        assert "was not created by this order" in message
+    no_cluster = {key: value for key, value in probe().metadata.labels.items() if not key.endswith("-cluster")}
+    says(ask(probe=probe(*ABSENT, labels=no_cluster)), "ProjectError")
+
+
+def test_a_probe_of_an_earlier_order_is_waited_for_or_dropped() -> None:
+    says(ask(probe=probe(*ABSENT, deleting=True)), "ProbingForCollision")
+    says(ask(probe=probe(*ABSENT, name="other")), "ProbingForCollision", DROP_PROBE)
+
+
+# -- the managed project ----------------------------------------------------------------------------------------
+
+
+def test_a_project_that_is_there_is_ready() -> None:
+    decision = ask(managed(AVAILABLE, SUCCESS, id_="p-1"))
+    assert "'billing'" in says(decision, "ProjectProvisioned", requeue_after=None)
+    assert decision.fields == {"projectID": "p-1", "projectName": "billing", "domainName": "Default"}
+
+
+def test_the_domain_in_status_is_the_planes_admin_domain() -> None:
+    assert ask(managed(AVAILABLE, id_="p-1"), domainName="Ops").fields["domainName"] == "Ops"
+
+
+@pytest.mark.parametrize(
+    "project",
+    [
+        managed(*WORKING),
+        managed(),
+        managed(AVAILABLE),
+        managed(condition("Available", "True", "Success", generation=2), id_="p-1"),
+        managed(condition("Progressing", "True", "TransientError", "503")),
+    ],
+)
+def test_a_project_that_is_not_yet_there_is_waited_for(project: KorcObject) -> None:
+    assert project.metadata.name in says(ask(project), "WaitingForProject")
+
+
+def test_a_wait_for_the_project_on_an_external_plane_names_its_cause() -> None:
+    project = managed(condition("Progressing", "True", "TransientError", "x509: unknown authority"))
+    assert says(ask(project, external=URL), "TLSVerificationFailed") == f"{URL}: x509: unknown authority"
+
+
+@pytest.mark.parametrize("reason", ["InvalidConfiguration", "UnrecoverableError"])
+def test_a_terminal_error_is_told_in_korcs_words_and_not_classified(reason: str) -> None:
+    project = managed(*stopped("Expected HTTP 201 but got 409", reason))
+    assert "Expected HTTP 201 but got 409" in says(ask(project, external=URL), "ProjectFailed")
+
+
+def test_a_resource_that_was_deleted_elsewhere_reads_as_a_failure() -> None:
+    """K-ORC reports Available Unknown with UnrecoverableError, and keeps the id."""
+    words = "resource has been deleted from OpenStack"
+    gone = managed(
+        condition("Progressing", "False", "UnrecoverableError", words),
+        condition("Available", "Unknown", "UnrecoverableError", words),
+        id_="p-1",
+    )
+    assert words in says(ask(gone), "ProjectFailed")
+
+
+def test_a_strangers_project_object_is_left_alone() -> None:
+    message = says(
+        ask(managed(AVAILABLE, id_="p-1", labels={"c5c3.io/keystoneproject-name": "reporting"})), "ProjectError"
+    )
+    assert "was not created by this order" in message
+
+
+def test_a_project_being_deleted_is_waited_for() -> None:
+    says(ask(managed(AVAILABLE, id_="p-1", deleting=True)), "WaitingForProject")
+
+
+def by_id(*conditions: dict[str, Any], of: str = "p-1", **more: Any) -> KorcObject:
+    """An import that asks whether a resource still exists."""
+    body = manifests.probe(ORDER, plane(), "billing")
+    return korc(*conditions, body={**body, "spec": {**body["spec"], "import": {"id": of}}}, **more)
+
+
+GONE = stopped("referenced resource does not exist in OpenStack", "UnrecoverableError")
+
+
+def test_a_project_that_says_something_else_is_brought_up_to_date_once_it_is_known_to_exist() -> None:
+    """Some versions of K-ORC look for the name again if the resource is gone, and any change wakes them."""
+    old = manifests.project(ORDER, plane(cloudCredentialsRef={"cloudName": "x"}), "billing")
+    for stale in (managed(AVAILABLE, id_="p-1", name="older"), korc(AVAILABLE, id_="p-1", body=old)):
+        decision = ask(stale)
+        says(decision, "WaitingForProject", APPLY_PROBE)
+        assert decision.do[0].body["spec"]["import"] == {"id": "p-1"}
+        says(ask(stale, by_id(*WORKING)), "WaitingForProject")
+        says(ask(stale, by_id(AVAILABLE, id_="p-1")), "WaitingForProject", APPLY)
+        says(ask(stale, by_id(AVAILABLE, id_="p-1", age=timedelta(minutes=3))), "WaitingForProject", DROP_PROBE)
+        says(ask(stale, by_id(AVAILABLE, id_="p-0", of="p-0")), "WaitingForProject", DROP_PROBE)
+        message = says(ask(stale, by_id(*GONE)), "ProjectFailed")
+        for part in ("'billing'", "gone from Keystone", "p-1", "create it anew"):
+            assert part in message
+        says(ask(stale, by_id(*GONE, age=timedelta(minutes=3))), "ProjectFailed", DROP_PROBE)
+    fetched = condition("Available", "True", "Success", since=NOW - timedelta(seconds=5))
+    says(ask(managed(fetched, id_="p-1", name="older")), "WaitingForProject", APPLY)
+
+
+def test_an_id_that_no_import_takes_is_asked_for_by_name() -> None:
+    long = "f" * 64
+    stale = managed(AVAILABLE, id_=long, name="older")
+    (asked,) = ask(stale).do
+    assert asked.body["spec"] == manifests.probe(ORDER, plane(), "billing")["spec"]
+    says(ask(stale, probe(AVAILABLE, id_=long)), "WaitingForProject", APPLY)
+    says(ask(stale, probe(AVAILABLE, id_="p-2")), "ProjectFailed")
+    says(ask(stale, probe(*ABSENT)), "ProjectFailed")
+
+
+def test_what_korc_or_people_add_is_no_difference() -> None:
+    body = manifests.project(ORDER, plane(), "billing")
+    body["metadata"]["labels"]["team"] = "x"
+    body["spec"]["managedOptions"] = {"onDelete": "delete"}
+    body["spec"]["resource"]["description"] = "mine"
+    says(ask(korc(AVAILABLE, id_="p-1", body=body)), "ProjectProvisioned", requeue_after=None)
+
+
+# -- a latched connection failure -------------------------------------------------------------------------------
+
+LATCHED_AT = NOW - timedelta(minutes=3)
+LATCHED = stopped(REFUSED, since=LATCHED_AT)
+
+
+def just_cleared() -> dict[str, str]:
+    return {UNLATCHED_AT: (NOW - timedelta(seconds=5)).isoformat()}
+
+
+def test_a_latch_with_a_known_resource_is_cleared_when_it_is_due_and_the_resource_exists() -> None:
+    says(ask(managed(*LATCHED, id_="p-1")), "WaitingForProject", APPLY_PROBE)
+    assert REFUSED in says(ask(managed(*LATCHED, id_="p-1"), by_id(AVAILABLE, id_="p-1")), "ProjectFailed", UNLATCH)
+    says(ask(managed(*LATCHED, id_="p-1"), by_id(*GONE)), "ProjectFailed")
+    says(ask(managed(*LATCHED, id_="p-1", annotations=just_cleared())), "ProjectFailed")
+
+
+def test_an_answer_of_keystones_stays_latched_and_nothing_else_does() -> None:
+    for words in ("Expected HTTP 201 but got 409", "Expected HTTP 201 but got 501"):
+        says(ask(managed(*stopped(words), id_="p-1")), "ProjectFailed")
+    for words in (f"{REFUSED} x509", f"{REFUSED} 401", "Unable to re-authenticate: Expected HTTP 201 but got 401"):
+        says(ask(managed(*stopped(words), id_="p-1"), by_id(AVAILABLE, id_="p-1")), "ProjectFailed", UNLATCH)
+
+
+def test_a_latch_on_an_external_plane_names_its_cause_for_as_long_as_it_lasts() -> None:
+    for note in ({}, just_cleared()):
+        latched = managed(*LATCHED, id_="p-1", annotations=note)
+        assert (
+            says(
+                ask(latched, by_id(AVAILABLE, id_="p-1"), external=URL),
+                "EndpointUnreachable",
+                *([] if note else [UNLATCH]),
+            )
+            == f"{URL}: {REFUSED}"
+        )
+
+
+def test_a_latch_without_a_resource_is_cleared_only_past_a_probe_younger_than_it() -> None:
+    latched = managed(*LATCHED)
+    says(ask(latched), "WaitingForProject", APPLY_PROBE)
+    says(ask(latched, probe(*WORKING)), "WaitingForProject")
+    says(ask(latched, probe(*ABSENT, deleting=True)), "WaitingForProject")
+    says(ask(latched, probe(*ABSENT, age=timedelta(minutes=4))), "WaitingForProject", DROP_PROBE)
+    says(ask(latched, probe(*ABSENT, age=timedelta(minutes=2))), "ProjectFailed", UNLATCH)
+    says(ask(latched, probe(AVAILABLE, age=timedelta(minutes=2))), "ProjectCollision")
+    says(ask(managed(*LATCHED, annotations=just_cleared())), "ProjectFailed")
+
+
+def test_a_probe_for_something_else_clears_nothing() -> None:
+    """The probe has the right object name, but is left from before the order's name was edited."""
+    other = probe(*ABSENT, name="older", age=timedelta(minutes=2))
+    says(ask(managed(*LATCHED), other), "WaitingForProject", DROP_PROBE)
+    says(ask(managed(*LATCHED), probe(*ABSENT, name="older", deleting=True)), "WaitingForProject")
+
+
+def test_an_update_is_no_way_around_that_probe() -> None:
+    """A new generation wakes K-ORC just as a clearing does."""
+    for words in (REFUSED, "Expected HTTP 201 but got 409"):
+        other = managed(*stopped(words, since=LATCHED_AT), name="older")
+        says(ask(other), "WaitingForProject", APPLY_PROBE)
+        says(ask(other, probe(*ABSENT, age=timedelta(minutes=2))), "WaitingForProject", APPLY)
+        says(ask(other, probe(AVAILABLE, age=timedelta(minutes=2))), "ProjectCollision")
+
+
+def test_a_strangers_probe_answers_nothing_and_is_not_dropped() -> None:
+    for age in (2, 4):
+        theirs = probe(*ABSENT, age=timedelta(minutes=age), labels={})
+        message = says(ask(managed(*LATCHED), theirs), "ProjectError")
+        assert theirs.metadata.name in message
+
+
+# -- removal ----------------------------------------------------------------------------------------------------
+
+MARKS = manifests.marks(ORDER)
+
+
+def removal(project: KorcObject | None = None, probe: KorcObject | None = None, *, gone: bool = False) -> Removing:
+    return decide_removal(("Project",), MARKS, None if gone else plane(), seen(project, probe))
+
+
+def does(removing: Removing) -> tuple[tuple[Act, str], ...]:
+    return tuple((write.act, write.name) for write in removing.do)
+
+
+DETACHED = {**manifests.project(ORDER, plane(), "billing")}
+DETACHED["spec"] = {**DETACHED["spec"], "managedOptions": {"onDelete": "detach"}}
+
+
+@pytest.mark.parametrize(
+    "project",
+    [
+        managed(AVAILABLE, id_="p-1"),
+        managed(*LATCHED, id_="p-1"),
+        managed(*LATCHED, finalizers=()),
+        managed(*LATCHED, finalizers=("example.org/hold",)),
+        korc(*LATCHED, body=DETACHED),
+    ],
+)
+@pytest.mark.parametrize("gone", [False, True])
+def test_what_is_known_or_harmless_goes_managed_before_probe(project: KorcObject, gone: bool) -> None:
+    assert does(removal(project, gone=gone)) == (DELETE,)
+    assert does(removal(project, probe(*ABSENT), gone=gone)) == (DELETE, DROP_PROBE)
+
+
+def test_what_is_going_is_waited_for_and_what_is_gone_is_not() -> None:
+    going = removal(managed(*LATCHED, deleting=True))
+    assert (does(going), len(going.left), going.stays) == ((), 1, True)
+    assert removal() == Removing()
+
+
+def test_what_is_going_gets_the_credentials_as_they_are_called_now() -> None:
+    """K-ORC logs in to release any object, so an outdated cloud name would block the deletion."""
+    old, ref = plane(cloudCredentialsRef={"cloudName": "old"}), {"cloudName": "admin"}
+    project = korc(AVAILABLE, body=manifests.project(ORDER, old, "billing"), id_="p-1", deleting=True)
+    asked = korc(*ABSENT, body=manifests.probe(ORDER, old, "billing"), deleting=True)
+    for found in (
+        ask(project),
+        ask(probe=asked),
+        ask(managed(*LATCHED), asked),
+        removal(project),
+        removal(None, asked),
+    ):
+        (change,) = found.do
+        of = asked if change.name == PROBE else project
+        assert change.act is Act.PATCH
+        assert change.body == {"spec": {"cloudCredentialsRef": {**of.spec["cloudCredentialsRef"], **ref}}}
+    assert does(removal(project, gone=True)) == (), "there is nothing to log in with"
+
+
+def test_a_strangers_object_is_not_removed() -> None:
+    for project in (
+        managed(AVAILABLE, labels={}),
+        korc(AVAILABLE, body={**DETACHED, "metadata": {**DETACHED["metadata"], "name": "another"}}),
+    ):
+        assert removal(project) == Removing()
+
+
+def test_what_never_reached_keystone_is_let_go_of() -> None:
+    assert does(removal(managed(*WORKING))) == (DETACH,)
+
+
+def test_without_a_plane_what_has_no_id_is_let_go_of_and_nobody_is_waited_for() -> None:
+    found = removal(managed(*LATCHED), gone=True)
+    assert (does(found), found.stays) == ((DETACH,), False)
+
+
+def test_what_is_being_created_now_is_waited_for() -> None:
+    creating = condition("Progressing", "True", "Progressing", "creating")
+    for conditions in ((), (creating,)):
+        found = removal(managed(*conditions, age=timedelta(seconds=5)))
+        assert (does(found), len(found.left)) == ((), 1)
+        assert does(removal(managed(*conditions, age=timedelta(seconds=31)))) == (APPLY_PROBE,)
+
+
+TRANSIENT = (condition("Progressing", "True", "TransientError", "503", since=LATCHED_AT),)
+
+
+@pytest.mark.parametrize("conditions", [LATCHED, stopped("409", since=LATCHED_AT), TRANSIENT])
+def test_without_an_id_a_probe_decides_whose_resource_the_name_is(conditions: tuple[dict[str, Any], ...]) -> None:
+    project = managed(*conditions, age=timedelta(seconds=5))
+    assert does(removal(project)) == (APPLY_PROBE,)
+    (asked,) = removal(project).do
+    assert asked.body["spec"] == manifests.probe(ORDER, plane(), "billing")["spec"]
+    for unknown in (probe(*WORKING), probe(*ABSENT, deleting=True)):
+        assert does(removal(project, unknown)) == ()
+        assert removal(project, unknown).left
+    assert does(removal(project, probe(*ABSENT, age=timedelta(minutes=4)))) == (DROP_PROBE,)
+    assert does(removal(project, probe(*ABSENT, age=timedelta(minutes=2)))) == (DELETE, DROP_PROBE)
+    strangers = removal(project, probe(AVAILABLE, age=timedelta(minutes=2)))
+    assert does(strangers) == (DETACH,)
+    assert "left alone" in strangers.left[0]
+    (write,) = strangers.do
+    nobodys = write.body["spec"]["cloudCredentialsRef"]
+    assert nobodys != plane().managed_cred_ref, "K-ORC, which any write wakes, must not find the stranger's"
+    going = korc(*LATCHED, body={**DETACHED, "spec": {**DETACHED["spec"], **write.body["spec"]}}, deleting=True)
+    (change,) = removal(going).do
+    assert change.body == {"spec": {"cloudCredentialsRef": plane().managed_cred_ref}}, "to let go of it"
+
+
+@pytest.mark.row("S29")
+def test_a_probe_for_something_else_does_not_let_what_has_no_id_be_deleted_by_name() -> None:
+    project = managed(*LATCHED)
+    for left in (probe(*ABSENT, name="older"), probe(AVAILABLE, name="older"), probe(*WORKING, name="older")):
+        assert does(removal(project, left)) == (DROP_PROBE,)
+        assert removal(project, left).left
+    assert does(removal(project, probe(*ABSENT, name="older", deleting=True))) == ()

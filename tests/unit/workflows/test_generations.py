@@ -1,0 +1,252 @@
+"""The generations of an application credential, in chosen situations and after random events."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import timedelta
+from itertools import count
+
+import pytest
+
+from tests.support.tenants import CREDENTIAL
+from tests.unit.workflows.services.registrations import Live
+from tests.unit.workflows.test_tenants import HOUR, children, inputs, membership
+from tests.unit.workflows.things import NOW, condition, conflict, stopped
+from workflows.api.korc import KorcObject
+from workflows.api.rotation import CredentialStatus, Schedule
+from workflows.keystoneapplicationcredential import decide
+from workflows.reconcile import korc
+from workflows.reconcile.child import Body, Seen, fingerprint, key
+from workflows.reconcile.credentials import decide_credentials
+from workflows.reconcile.verdict import Act, Decision, Write
+
+pytestmark = pytest.mark.row("AC09")
+KIND, LOGIN = "ApplicationCredential", {"clouds.yaml": "login"}
+
+
+class Story:
+    """One order with a clock, K-ORC and a delivery. Each write is checked against the invariants."""
+
+    def __init__(self) -> None:
+        self.series = decide.series(inputs(CREDENTIAL), children(CREDENTIAL), membership())
+        self.live, self.status, self.now, self._ids = Live(), CredentialStatus(), NOW, count()
+        self.blocked = self.failing = False
+        self.delivered = ""
+        self.secrets: dict[str, str] = {}
+        """The secret that Keystone accepts, by the credential's id."""
+        self._pending: dict[str, Body] = {}
+        self.schedule(10, 2)
+        self.settle()
+
+    @property
+    def credentials(self) -> dict[int, KorcObject]:
+        return self.series.children.generations(KIND, "credential-v", self._seen)
+
+    @property
+    def _seen(self) -> Seen:
+        return Seen(children=self.live.children, now=self.now)
+
+    def works(self, child: KorcObject) -> bool:
+        expiry = korc.credential_expiry(child)
+        return bool(child.status.id) and not child.deleting and (expiry is None or expiry > self.now)
+
+    def wait(self, hours: float) -> None:
+        self.now += hours * HOUR
+
+    def schedule(self, interval: int, grace: int) -> None:
+        self.series = replace(self.series, schedule=Schedule(interval=interval * HOUR, grace_period=grace * HOUR))
+
+    def raise_by(self, step: int) -> None:
+        self.series = replace(self.series, declared=max([self.series.declared, *self.credentials]) + step)
+
+    def lose_status(self) -> None:
+        self.status = CredentialStatus()
+
+    def lose_secret(self, number: int) -> None:
+        if self._seen.of(self.series.secret(number)):
+            self.live.drop(self.series.secret(number))
+
+    def reconcile(self, *, report: bool = True) -> Decision:
+        for _ in range(12):
+            decision = decide_credentials(self.series, self.status, LOGIN, decide.REPORTING, self._seen)
+            if not decision.do:
+                break
+            for write in decision.do:
+                self._write(write)
+        assert not decision.do, "the writes do not end"
+        status = CredentialStatus.model_validate(decision.fields)
+        if status.id and (secret := self._secret(status.generation or 0)) and not self.blocked:
+            assert self.secrets[status.id] == secret, "the delivered secret does not fit its credential"
+            self.delivered = status.id
+            self.live.put(self.series.delivered, data={"application_credential_id": fingerprint(status.id.encode())})
+        self.status = status if report else self.status
+        return decision
+
+    def respond(self) -> bool:
+        """K-ORC's turn. True if it had work."""
+        before = self.live.children
+        self.live.children = {name: child for name, child in before.items() if not child.deleting}
+        for name, body in list(self._pending.items()):
+            id_, age = f"id-{next(self._ids)}", NOW - self.now
+            self.secrets[id_] = self._secret(int(name.rpartition("-v")[2])) if body["kind"] == KIND else "none"
+            if not self.secrets[id_]:
+                continue
+            del self._pending[name]
+            if body["kind"] == KIND and self.failing:
+                self.live.put(body, *stopped(conflict("refused")), age=age)
+            else:
+                done = (
+                    condition(*each, "Success", since=self.now)
+                    for each in (("Available", "True"), ("Progressing", "False"))
+                )
+                self.live.put(body, *done, id_=id_, age=age, resource={"projectID": "project"})
+        return before != self.live.children
+
+    def settle(self) -> Decision:
+        for _ in range(20):
+            before, decision = (self.status, self.delivered), self.reconcile()
+            if not self.respond() and before == (self.status, self.delivered):
+                return decision
+        raise AssertionError(f"the order does not settle: {decision}")
+
+    def _secret(self, number: int) -> str:
+        secret = self._seen.of(self.series.secret(number))
+        return secret.data["value"] if secret else ""
+
+    def _write(self, write: Write) -> None:
+        name = key(write.kind, write.namespace, write.name)
+        child = self.live.children.get(name)
+        if child is None and write.kind == "Secret":
+            self.live.put(write.body, data={**LOGIN, "value": f"secret-{next(self._ids)}"})
+        elif child is None:
+            self.live.put(write.body)
+            self._pending[write.name] = write.body
+        elif write.act is Act.PATCH:
+            assert set(write.body["spec"]) == {"cloudCredentialsRef"}
+            self.live.children[name] = child.model_copy(update={"spec": child.spec | write.body["spec"]})
+        else:
+            assert write.act is Act.DELETE, "a generation is written once"
+            self._delete(write, child)
+
+    def _delete(self, write: Write, child: KorcObject) -> None:
+        self._pending.pop(write.name, None)
+        self.live.drop(write.body)
+        if write.kind != KIND:
+            return
+        if self.works(child):
+            assert child.status.id != self.delivered, "the delivered credential is deleted while it works"
+            probe = self.live.children.get(f"Project/openstack/{write.name}-probe")
+            assert probe, "a credential is deleted without a probe"
+            assert probe.status.id, "a credential is deleted before Keystone has responded"
+        meta = child.metadata.model_copy(update={"deletion_timestamp": self.now})
+        self.live.children[f"{KIND}/openstack/{write.name}"] = child.model_copy(update={"metadata": meta})
+
+
+@pytest.mark.parametrize(
+    ("schedule", "hour", "generations", "upcoming", "expiry", "wake"),
+    [
+        pytest.param((10, 2), 9, [1], 10, 12, 10, id="not due"),
+        pytest.param((10, 2), 10, [1, 2], 20, 22, 12, id="due"),
+        pytest.param((10, 2), 50, [1, 2], 60, 62, 52, id="expired"),
+        pytest.param((10, 0), 10, [2], 20, 20, 20, id="no grace"),
+        pytest.param((5, 2), 1, [1], 5, 12, 5, id="a shorter interval"),
+        pytest.param((100, 2), 9, [1], 10, 12, 10, id="a longer interval"),
+        pytest.param((100, 2), 10, [1, 2], 110, 112, 12, id="a longer interval, due by the expiry"),
+        pytest.param((100, 5), 1, [1], 7, 12, 7, id="a longer grace"),
+        pytest.param((0, 2), 9, [1], None, 12, 10, id="off"),
+        pytest.param((0, 2), 10, [1, 2], None, None, 12, id="off, one grace before the expiry"),
+        pytest.param((0, 0), 12, [2], None, None, None, id="off without a grace"),
+    ],
+)
+def test_times_after_a_first_credential_for_10_and_2_hours(
+    schedule: tuple[int, int],
+    hour: int,
+    generations: list[int],
+    upcoming: int | None,
+    expiry: int | None,
+    wake: int | None,
+) -> None:
+    story = Story()
+    story.schedule(*schedule)
+    story.wait(hour)
+    times = (story.settle().verdict.until, story.status.next_rotation, story.status.expires_at)
+    assert (sorted(story.credentials), story.status.generation) == (generations, generations[-1])
+    assert [time and (time - NOW) / HOUR for time in times] == [wake, upcoming, expiry]
+
+
+def test_a_begun_generation_is_finished_before_a_higher_one() -> None:
+    story = Story()
+    story.raise_by(1)
+    story.reconcile()
+    story.raise_by(3)
+    story.settle()
+    assert sorted(story.credentials) == [1, 2]
+    story.wait(2)
+    story.settle()
+    assert sorted(story.credentials) == [2, 5]
+
+
+def test_the_delivered_generation_outlasts_its_grace() -> None:
+    story = Story()
+    story.blocked = True
+    story.raise_by(1)
+    story.settle()
+    story.wait(3)
+    assert "Generation 1 is kept" in story.settle().verdict.message
+    story.blocked = False
+    story.settle()
+    assert sorted(story.credentials) == [2]
+
+
+def test_a_lost_status_gives_no_grace_to_a_failed_generation() -> None:
+    story = Story()
+    for failing in (True, False):
+        story.failing = failing
+        story.raise_by(1)
+        story.reconcile()
+        story.respond()
+    story.reconcile()
+    story.live.put(story.series.credential(2, Seen(now=NOW)), *stopped(conflict("refused")), deleting=True)
+    story.lose_status()
+    story.settle()
+    assert (story.status.previous_generation, sorted(story.credentials)) == (1, [1, 3])
+
+
+@pytest.mark.parametrize("seeds", range(0, 200, 50))
+def test_random_events_spare_the_delivered_credential_and_converge(seeds: int) -> None:
+    for seed in range(seeds, seeds + 50):
+        print("seed", seed)
+        story = Story()
+        disturb(story, random.Random(seed))
+        story.blocked = story.failing = False
+        if story.settle().verdict.reason == "CredentialFailed":
+            story.raise_by(1)
+        story.schedule(0, 1)
+        for _ in range(4):
+            decision = story.settle()
+            story.now = decision.verdict.until or story.now + timedelta(days=1)
+        assert (decision.verdict.status, decision.verdict.requeue_after) == (True, None)
+        story.settle()
+        ((number, child),) = story.credentials.items()
+        assert (story.works(child), child.status.id) == (True, story.delivered)
+        assert story.status.generation == number >= story.series.declared
+        assert len(story.live.children) == 4, "login, secret, credential and the delivered Secret"
+
+
+def disturb(story: Story, dice: random.Random) -> None:
+    events: dict[Callable[[], object], int] = {
+        story.reconcile: 8,
+        story.respond: 8,
+        story.lose_status: 1,
+        lambda: story.reconcile(report=False): 2,
+        lambda: story.wait(dice.choice([0.5, 2, 5, 10, 13])): 3,
+        lambda: story.lose_secret(dice.choice([*story.credentials, 1])): 2,
+        lambda: story.raise_by(dice.randint(1, 3)): 1,
+        lambda: story.schedule(dice.choice([0, 5, 10, 100]), dice.choice([0, 2, 4])): 1,
+        lambda: setattr(story, "blocked", dice.random() < 0.5): 2,
+        lambda: setattr(story, "failing", dice.random() < 0.3): 2,
+    }
+    for event in dice.choices(list(events), list(events.values()), k=60):
+        event()

@@ -1,0 +1,262 @@
+"""Throughout a child's life, K-ORC can match only the order's own Keystone resource."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, Live, does
+from tests.unit.workflows.services.test_registration import P, account, catalog
+from tests.unit.workflows.things import ABSENT, AVAILABLE, NOW, SUCCESS, condition, korc, order, plane, stopped
+from workflows.api.keystoneservice import AccountStatus
+from workflows.api.korc import KorcObject
+from workflows.keystoneproject import manifests as project_children
+from workflows.keystoneproject.decide import decide
+from workflows.keystoneservice import delivery, manifests
+from workflows.keystoneservice.account import decide_account
+from workflows.keystoneservice.catalog import decide_catalog
+from workflows.reconcile.child import Body, Seen, key
+from workflows.reconcile.passwords import GENERATION, MAYBE_RECORDED
+from workflows.reconcile.removal import decide_removal
+from workflows.reconcile.resource import KEYSTONE_ID
+from workflows.reconcile.verdict import Act, Decision
+
+ORDER, PLANE = order(), plane()
+TAG = "c5c3-order-uid-1"
+CONFLICT = (
+    "Expected HTTP response code [200] when accessing [PATCH https://keystone.example/v3/x], but got 409 instead: {}"
+)
+PROJECT, PROBE = project_children.project_name(ORDER), project_children.probe_name(ORDER)
+CATALOG = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
+ACCOUNT = account(create=True)
+SERVICE, SERVICE_PROBE = ("Service", f"{P}service"), ("Service", f"{P}service-probe")
+USER, USER_PROBE = ("User", f"{P}user"), ("User", f"{P}user-probe")
+
+
+def tagged(*conditions: dict[str, Any], tag: str | None = TAG, name: str = "billing", **more: Any) -> KorcObject:
+    """The managed Project as this release creates it; without a tag as an earlier one did."""
+    body = project_children.project(ORDER, PLANE, name)
+    if tag is not None:
+        body["spec"]["resource"]["tags"] = [tag]
+    return korc(*conditions, body=body, **more)
+
+
+def asked(*conditions: dict[str, Any], **more: Any) -> KorcObject:
+    return korc(*conditions, body=project_children.probe(ORDER, PLANE, "billing"), **more)
+
+
+def seen(*there: KorcObject, known: str = "") -> Seen:
+    claims = {project_children.claim(PLANE, "billing"): ORDER.workflow_id}
+    found = {f"Project/openstack/{each.metadata.name}": each for each in there}
+    return Seen(children=found, claims=claims, uid="uid-1", ids={"Project": known}, now=NOW)
+
+
+def decided(*there: KorcObject, known: str = "") -> Decision:
+    return decide(ORDER, "billing", PLANE, seen(*there, known=known))
+
+
+def acts(decision: Any) -> list[tuple[Act, str]]:
+    return [(write.act, write.name) for write in decision.do]
+
+
+# -- a project --------------------------------------------------------------------------------------------------
+
+
+def test_a_project_is_created_with_a_tag_of_its_order() -> None:
+    (create, drop) = decided(asked(*ABSENT)).do
+    assert (create.act, create.name, drop.act, drop.name) == (Act.APPLY, PROJECT, Act.DELETE, PROBE)
+    assert create.body["spec"]["resource"] == {"name": "billing", "domainRef": "cp-domain-default", "tags": [TAG]}
+
+
+@pytest.mark.parametrize("tag", [None, TAG, "c5c3-order-of-before-the-restore", "finance"])
+def test_the_tags_of_a_stored_project_count_as_declared(tag: str | None) -> None:
+    there = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1")
+    assert decided(there, known="p-1").verdict.reason == "ProjectProvisioned"
+    assert decided(there, known="p-1").do == ()
+    fetched = condition("Available", "True", "Success", since=NOW)
+    (update,) = decided(tagged(fetched, tag=tag, id_="p-1", name="older"), known="p-1").do
+    assert update.body["spec"]["resource"].get("tags") == ([tag] if tag else None)
+
+
+def test_a_tagged_project_that_k_orc_makes_anew_is_the_orders() -> None:
+    decision = decided(tagged(AVAILABLE, SUCCESS, id_="p-2"), known="p-1")
+    assert (decision.verdict.reason, decision.fields["projectID"]) == ("ProjectProvisioned", "p-2")
+
+
+def test_a_project_that_was_taken_over_for_one_that_vanished_is_left_alone() -> None:
+    theirs = tagged(AVAILABLE, SUCCESS, tag=None, id_="p-2")
+    decision = decided(theirs, known="p-1")
+    assert decision.verdict.reason == "ProjectCollision"
+    for part in ("'billing'", "p-1, is gone", "p-2", "never taken over"):
+        assert part in decision.verdict.message
+    assert acts(decision) == [(Act.DETACH, PROJECT)]
+    assert decision.do[0].body["spec"]["cloudCredentialsRef"] != PLANE.managed_cred_ref, "K-ORC is to write nothing"
+    body = {**project_children.project(ORDER, PLANE, "billing")}
+    body["spec"] = {**body["spec"], "managedOptions": {"onDelete": "detach"}}
+    assert acts(decided(korc(AVAILABLE, body=body, id_="p-2"), known="p-1")) == [(Act.DELETE, PROJECT)]
+
+
+def test_a_name_that_keystone_refuses_is_a_collision_once_the_probe_has_found_it() -> None:
+    """An order that was placed in an outage: K-ORC could not list, and the probe called the name free."""
+    refused = tagged(*stopped(CONFLICT, since=NOW - timedelta(minutes=2)))
+    assert acts(decided(refused)) == [(Act.CREATE, PROBE)]
+    decision = decided(refused, asked(AVAILABLE, id_="theirs"))
+    assert (decision.verdict.reason, acts(decision)) == ("ProjectCollision", [(Act.DELETE, PROJECT)])
+    assert decided(asked(AVAILABLE, id_="theirs")).verdict.reason == "ProjectCollision"
+    assert acts(decided(refused, asked(*ABSENT))) == [(Act.UNLATCH, PROJECT)], "it is free again"
+
+
+def test_a_collision_says_that_what_the_order_had_made_is_gone() -> None:
+    found = asked(AVAILABLE, id_="theirs")
+    assert "What it had made, p-1, is gone" in decided(found, known="p-1").verdict.message
+    assert "failed midway" in decided(found).verdict.message
+
+
+def test_a_project_that_lost_its_id_is_found_again() -> None:
+    for tag, first in ((TAG, (Act.UNLATCH, PROJECT)), (None, (Act.CREATE, PROBE))):
+        assert acts(decided(tagged(AVAILABLE, SUCCESS, tag=tag), known="p-1")) == [first]
+    plain = tagged(AVAILABLE, SUCCESS, tag=None)
+    assert acts(decided(plain, asked(AVAILABLE, id_="p-1"), known="p-1")) == [(Act.UNLATCH, PROJECT)]
+    assert decided(plain, asked(AVAILABLE, id_="theirs"), known="p-1").verdict.reason == "ProjectCollision"
+
+
+# -- its removal ------------------------------------------------------------------------------------------------
+
+
+def removed(*there: KorcObject, known: str = "") -> list[tuple[Act, str]]:
+    marks = project_children.marks(ORDER)
+    return acts(decide_removal(("Project",), marks, PLANE, seen(*there, known=known)))
+
+
+def test_a_deletion_takes_only_the_resource_that_the_order_made() -> None:
+    assert removed(tagged(AVAILABLE, id_="p-1"), known="p-1") == [(Act.DELETE, PROJECT)]
+    assert removed(tagged(AVAILABLE, id_="p-2"), known="p-1") == [(Act.DELETE, PROJECT)], "it has the order's tag"
+    assert removed(tagged(AVAILABLE, tag=None, id_="p-1"), known="p-1") == [(Act.DELETE, PROJECT)]
+    assert removed(tagged(AVAILABLE, tag=None, id_="p-2"), known="p-1") == [(Act.DETACH, PROJECT)]
+
+
+@pytest.mark.parametrize("conditions", [(), stopped(CONFLICT), stopped("EOF")])
+def test_what_k_orc_can_only_find_if_it_is_ours_is_deleted_without_a_question(
+    conditions: tuple[dict[str, Any], ...],
+) -> None:
+    assert removed(tagged(*conditions, age=timedelta(seconds=1))) == [(Act.DELETE, PROJECT)]
+
+
+# -- a service --------------------------------------------------------------------------------------------------
+
+
+def catalog_of(live: Live, *, adopt: bool = False) -> Decision:
+    return decide_catalog(live.reg, CATALOG.model_copy(update={"adopt": adopt}), live.seen, NOTHING_SWEPT)
+
+
+def unnamed(body: Body) -> Body:
+    resource = {name: value for name, value in body["spec"]["resource"].items() if name != "name"}
+    return {**body, "spec": {**body["spec"], "resource": resource}}
+
+
+def test_a_service_gets_its_name_once_it_exists_and_the_name_is_known_to_be_free() -> None:
+    live, service = Live(), manifests.service(Live().reg, CATALOG)
+    live.claims[manifests.service_claim(live.reg, CATALOG)] = live.me
+    live.put(manifests.service_probe(live.reg, CATALOG), *ABSENT)
+    create = catalog_of(live).do[0]
+    assert create.body["spec"]["resource"] == {"type": "image", "enabled": True}
+    live.drop(manifests.service_probe(live.reg, CATALOG))
+    live.put(unnamed(service))
+    assert does(catalog_of(live)) == [], "K-ORC is at it"
+    live.put(unnamed(service), *DONE, id_="s-1", resource={"name": f"{P}service"})
+    assert does(catalog_of(live)) == [(Act.CREATE, *SERVICE_PROBE)], "no endpoint yet: clients find it by its type"
+    live.put(manifests.service_probe(live.reg, CATALOG), *ABSENT, age=timedelta(0))
+    decision = catalog_of(live)
+    assert does(decision) == [(Act.APPLY, *SERVICE)], "endpoints follow once the rename is done"
+    assert decision.do[0].body["spec"]["resource"]["name"] == "images"
+    assert decision.do[0].body["metadata"]["annotations"] == {KEYSTONE_ID: "s-1"}
+    live.put(manifests.service_probe(live.reg, CATALOG), *DONE, id_="theirs", age=timedelta(0))
+    decision = catalog_of(live)
+    assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(Act.DELETE, *SERVICE)])
+
+
+@pytest.mark.parametrize("annotated", [True, False])
+def test_a_service_of_another_id_is_left_alone_unless_the_order_adopts(annotated: bool) -> None:
+    live, service = Live(), manifests.service(Live().reg, CATALOG)
+    live.ids = {} if annotated else {"Service": "s-1"}
+    marked: dict[str, str | None] = {KEYSTONE_ID: "s-1"} if annotated else {}
+    live.put(service, *DONE, id_="s-2", annotations=marked)
+    decision = catalog_of(live)
+    assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(Act.DETACH, *SERVICE)])
+    assert decision.fields["catalog"]["serviceID"] == ("" if annotated else "s-1")
+    marks = manifests.marks(live.reg.order, live.reg.uid)
+    assert does(decide_removal(("Service",), marks, PLANE, live.seen)) == [(Act.DETACH, *SERVICE)]
+    assert catalog_of(live, adopt=True).verdict.reason != "ServiceCollision"
+
+
+# -- a user -----------------------------------------------------------------------------------------------------
+
+
+def account_of(live: Live, *, adopt: bool = False) -> Decision:
+    wanted = ACCOUNT.model_copy(update={"adopt": adopt})
+    return decide_account(live.reg, wanted, AccountStatus(), live.seen, NOTHING_SWEPT)
+
+
+def with_project_and_password(**marks: str | None) -> Live:
+    live = Live()
+    live.put(manifests.project(live.reg, ACCOUNT), *DONE, id_="project-0")
+    meta = manifests.metadata(live.reg, delivery.password_name(live.reg.order, 1), "openstack")
+    live.put({"kind": "Secret", "metadata": meta}, finalizers=(), data={"password": "1"}, annotations=dict(marks))
+    return live
+
+
+def put_user(live: Live, *conditions: dict[str, Any], named: bool = True, called: str = "images", **more: Any) -> None:
+    body = manifests.user(live.reg, ACCOUNT, 1, "1")
+    applied = {"appliedPasswordRef": delivery.password_name(live.reg.order, 1), "name": called}
+    live.put(body if named else unnamed(body), *(conditions or DONE), resource=applied, **more)
+
+
+def test_a_user_gets_its_name_once_it_exists_and_is_ready_once_keystone_has_it() -> None:
+    live = with_project_and_password()
+    live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
+    live.put(manifests.user_probe(live.reg, ACCOUNT), *ABSENT)
+    create = next(write for write in account_of(live).do if write.act is Act.APPLY)
+    assert "name" not in create.body["spec"]["resource"]
+    live.drop(manifests.user_probe(live.reg, ACCOUNT))
+    put_user(live, named=False, called=f"{P}user", id_="u-1")
+    (name,) = account_of(live).do
+    assert (name.act, name.body["spec"]["resource"]["name"]) == (Act.APPLY, "images")
+    assert name.body["metadata"]["annotations"][KEYSTONE_ID] == "u-1"
+    put_user(live, called=f"{P}user", id_="u-1", annotations={KEYSTONE_ID: "u-1"})
+    assert (account_of(live).verdict.reason, account_of(live).do) == ("WaitingForServiceAccounts", ())
+    put_user(live, id_="u-1", annotations={KEYSTONE_ID: "u-1"})
+    assert account_of(live).verdict.reason == "AccountProvisioned"
+
+
+def test_a_user_whose_name_was_taken_meanwhile_goes_and_the_order_collides() -> None:
+    live = with_project_and_password()
+    refused = (AVAILABLE, stopped(CONFLICT)[0])
+    put_user(live, *refused, called=f"{P}user", id_="u-1", annotations={KEYSTONE_ID: "u-1"})
+    assert does(account_of(live)) == [(Act.CREATE, *USER_PROBE)]
+    assert does(account_of(live, adopt=True))[0] == (Act.DELETE, *USER), "it is made anew under the name"
+    live.put(manifests.user_probe(live.reg, ACCOUNT), *DONE, id_="theirs", age=timedelta(0))
+    decision = account_of(live)
+    assert (decision.verdict.reason, does(decision)) == ("ServiceAccountCollision", [(Act.DELETE, *USER)])
+
+
+def test_a_user_of_another_id_gets_no_role_and_no_password() -> None:
+    live = with_project_and_password()
+    put_user(live, id_="u-2", annotations={KEYSTONE_ID: "u-1", GENERATION: ""})
+    wanted = account("reader", create=True)
+    decision = decide_account(live.reg, wanted, AccountStatus(), live.seen, NOTHING_SWEPT)
+    assert decision.verdict.reason == "ServiceAccountCollision"
+    assert (Act.DETACH, *USER) in does(decision)
+    assert not {write.kind for write in decision.do} & {"Role", "RoleAssignment"}
+
+
+def test_an_order_that_adopts_has_the_name_from_the_beginning_and_tries_a_conflict_again() -> None:
+    """K-ORC could not list while Keystone was down, so it tried to create the resource instead of adopting it."""
+    live = with_project_and_password(**{MAYBE_RECORDED: "true"})
+    live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
+    create = next(write for write in account_of(live, adopt=True).do if write.kind == "User")
+    assert create.body["spec"]["resource"]["name"] == "images"
+    live.put(manifests.user(live.reg, ACCOUNT, 1, "1"), *stopped(CONFLICT))
+    assert (Act.UNLATCH, *USER) in does(account_of(live, adopt=True))
+    assert key("User", "openstack", f"{P}user") in live.children

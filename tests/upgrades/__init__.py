@@ -1,1 +1,0 @@
-"""Tests of worker upgrades and other changes while orders are running."""

@@ -1,1 +1,0 @@
-"""Tests of the worker program: settings, connection, telemetry, tracing, health, start and shutdown."""
