@@ -41,7 +41,7 @@ class Asked:
 
 
 @dataclass
-class Server:
+class ScriptedOpenBao:
     """An HTTPS server that asks for client certificates.
 
     answers  status, body and where else to ask, by `METHOD path`
@@ -78,7 +78,7 @@ class Server:
 
 
 @contextmanager
-def serving(folder: Path, *hosts: str, intermediate: bool = False) -> Iterator[Server]:
+def serving(folder: Path, *hosts: str, intermediate: bool = False) -> Iterator[ScriptedOpenBao]:
     """Runs a server that accepts every client certificate issued by the folder's CA.
 
     hosts         the names in the server certificate, if not this machine's
@@ -87,7 +87,7 @@ def serving(folder: Path, *hosts: str, intermediate: bool = False) -> Iterator[S
     ca = authority(folder, "ca")
     ca = signed(ca, folder) if intermediate else ca
     pair = issue(ca, folder, f"server{len(hosts)}", hosts or ("localhost", "127.0.0.1"))
-    made = Server(0, ca, issue(ca, folder, "client"))
+    made = ScriptedOpenBao(0, ca, issue(ca, folder, "client"))
     made.says(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
     made.says(f"POST {REVOKE_SELF}", 204, b"")
 

@@ -30,7 +30,7 @@ Behaviour = Callable[["Watching"], Awaitable[None]]
 class Watching:
     """An open watch. It ends cleanly when its behaviour function returns."""
 
-    server: Server
+    server: ScriptedApiServer
     response: web.StreamResponse
     version: str
     cut: asyncio.Event = field(default_factory=asyncio.Event)
@@ -48,14 +48,14 @@ class Watching:
         await self.response.write(json.dumps({"type": type_, "object": found}).encode() + b"\n")
 
 
-class Server:
+class ScriptedApiServer:
     """Serves one kind, KeystoneProject by default.
 
     Lists return `objects`. `lists` and `watches` hold overrides for the next requests.
     """
 
     def __init__(self) -> None:
-        self._others: dict[str, Server] = {}
+        self._others: dict[str, ScriptedApiServer] = {}
         self.objects: list[Object] = []
         self.version = "100"
         self.lists: deque[web.Response | None] = deque()
@@ -76,9 +76,9 @@ class Server:
         """The start version of each watch request."""
         return [query.get("resourceVersion") for what, query, _ in self.requests if what == "watch"]
 
-    def of(self, plural: str) -> Server:
+    def of(self, plural: str) -> ScriptedApiServer:
         """The same for another kind."""
-        return self if plural == KEYSTONE_PROJECT.plural else self._others.setdefault(plural, Server())
+        return self if plural == KEYSTONE_PROJECT.plural else self._others.setdefault(plural, ScriptedApiServer())
 
     async def route(self, request: web.Request) -> web.StreamResponse:
         parts = request.path.strip("/").split("/")
@@ -174,9 +174,9 @@ def gone() -> Object:
 
 
 @asynccontextmanager
-async def serving() -> AsyncIterator[tuple[Server, Cluster]]:
+async def serving() -> AsyncIterator[tuple[ScriptedApiServer, Cluster]]:
     """The server and a client of it, as the management cluster."""
-    server = Server()
+    server = ScriptedApiServer()
     app = web.Application()
     app.router.add_route("*", "/{path:.*}", server.route)
     runner = web.AppRunner(app, shutdown_timeout=0.1)

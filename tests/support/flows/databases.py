@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from activities.runner import CheckResult, StepRunner
-from tests.support.flows.world import Dictated, World, found, raised
+from tests.support.flows.world import Dictated, FakeWorld, found, raised
 from workflows.api.kinds import MARIADB_DATABASE
 from workflows.mariadbdatabase import delivery, reasons
 from workflows.mariadbdatabase.kind import KIND
@@ -30,7 +30,7 @@ def waits(reason: str, type_: str = reasons.DATABASE_READY, requeue_after: float
     return Verdict(type=type_, status=False, reason=reason, message="for something", requeue_after=requeue_after)
 
 
-class DatabaseWorld(World):
+class DatabaseWorld(FakeWorld):
     """One order. `database` and `parcel` are the next results of its steps."""
 
     order_kind = MARIADB_DATABASE

@@ -17,7 +17,7 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
-from tests.support.flows.world import World
+from tests.support.flows.world import FakeWorld
 from tests.support.waiting import pause
 from workflows.reconcile.order import CHANGED, RESYNC
 from workflows.reconcile.run_state import Described, RunState
@@ -35,7 +35,7 @@ _RETRY = RetryPolicy(initial_interval=timedelta(milliseconds=100), maximum_inter
 class Flow:
     """Uses signal-with-start, like the watcher."""
 
-    def __init__(self, env: WorkflowEnvironment, world: World, queue: str) -> None:
+    def __init__(self, env: WorkflowEnvironment, world: FakeWorld, queue: str) -> None:
         self.env = env
         self.world = world
         self.queue = queue

@@ -20,7 +20,7 @@ from temporalio.testing import TimeSkippingConfig, WorkflowEnvironment
 from deploy.local.parts.temporal import ONE_PARTITION
 from tests.support.flows.flow import Flow
 from tests.support.flows.gate import Gate
-from tests.support.flows.world import World
+from tests.support.flows.world import FakeWorld
 from tests.support.sandbox import sandbox
 from tests.support.temporal import temporal_program
 from worker import assembly
@@ -67,14 +67,14 @@ async def clock_env() -> AsyncIterator[WorkflowEnvironment]:
 
 class Serve(Protocol):
     def __call__(
-        self, world: World, gate: Gate | None = None, workflows: Sequence[type] = ..., after: Flow | None = None
+        self, world: FakeWorld, gate: Gate | None = None, workflows: Sequence[type] = ..., after: Flow | None = None
     ) -> AbstractAsyncContextManager[Flow]: ...
 
 
 @asynccontextmanager
 async def serving(
     env: WorkflowEnvironment,
-    world: World,
+    world: FakeWorld,
     gate: Gate | None = None,
     workflows: Sequence[type] = REGISTRY.workflows,
     after: Flow | None = None,
@@ -101,7 +101,7 @@ async def serve(clock_env: WorkflowEnvironment) -> AsyncIterator[Serve]:
     flows: list[Flow] = []
 
     @asynccontextmanager
-    async def served(world: World, *rest: Any, **more: Any) -> AsyncIterator[Flow]:
+    async def served(world: FakeWorld, *rest: Any, **more: Any) -> AsyncIterator[Flow]:
         async with serving(clock_env, world, *rest, **more) as flow:
             flows.append(flow)
             yield flow

@@ -11,7 +11,7 @@ from temporalio.exceptions import ApplicationError
 
 from activities.errors import at_boundary
 from activities.runner import CheckResult, StepRunner
-from tests.support.flows.world import Dictated, World, found
+from tests.support.flows.world import Dictated, FakeWorld, found
 from workflows.api.kinds import KEYSTONE_SERVICE
 from workflows.keystoneservice import gates, reasons
 from workflows.keystoneservice.kind import KIND
@@ -35,7 +35,7 @@ def waits(type_: str, reason: str, message: str = "for K-ORC", requeue_after: fl
     return Verdict(type=type_, status=False, reason=reason, message=message, requeue_after=requeue_after)
 
 
-class ServiceWorld(World):
+class ServiceWorld(FakeWorld):
     """One registration. `catalog`, `account` and `published` are the next results of its steps."""
 
     order_kind = KEYSTONE_SERVICE

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import ClassVar
 
 from activities.runner import CheckResult, StepRunner
-from tests.support.flows.world import Dictated, World, found
+from tests.support.flows.world import Dictated, FakeWorld, found
 from workflows.reconcile.kind import OrderKind, Step
 from workflows.reconcile.sequence import run_steps
 from workflows.reconcile.steps import Removal, RotationRequest, StepInput
@@ -15,7 +15,7 @@ from workflows.reconcile.verdict import Outcome, Verdict, false
 from workflows.registry import REGISTRY
 
 
-class TenantWorld(World):
+class TenantWorld(FakeWorld):
     """One order of the kind that a subclass names.
 
     faults  the reason for which a step waits, or its error, by the step's position

@@ -1,7 +1,7 @@
 """A fake world for the real shared steps: clusters are dictionaries, and the test sets the kind's results.
 
 `Orders` (admit, examine, report, release, settle) is the product's. Only the two steps of `KeystoneProject` that use
-K-ORC are replaced. Their results are `World.find` and `World.remove`.
+K-ORC are replaced. Their results are `FakeWorld.find` and `FakeWorld.remove`.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ def _merged(live: Any, patch: Any) -> Any:
 _PRECONDITIONS = ("uid", "resourceVersion")
 
 
-class World:
+class FakeWorld:
     """One order and its surroundings. The workflow sees changed attributes in its next step."""
 
     order_kind: ClassVar[Kind] = KEYSTONE_PROJECT
@@ -240,7 +240,7 @@ class World:
 
 
 class FakeClusters:
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: FakeWorld) -> None:
         self._world = world
         self.management = cast(Cluster, world.management)
 
@@ -259,7 +259,7 @@ class Dictated(StepRunner):
     """Base of every kind's fake steps. Gates, conditions and finalizers are the product's."""
 
     registry = REGISTRY
-    _world: World
+    _world: FakeWorld
 
     def looked(self, outcome: Outcome, *, due: bool = False) -> CheckResult:
         """The check that `admit` runs on a Ready order. The test decides whether the order is up to date."""
@@ -276,7 +276,7 @@ class Dictated(StepRunner):
 class FakeProject(Dictated):
     """Steps that return the results set in the world."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: FakeWorld) -> None:
         self._world = world
 
     async def provision_project(self, inputs: StepInput) -> Outcome:

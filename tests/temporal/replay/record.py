@@ -29,7 +29,7 @@ from tests.support.flows.flow import Flow, until
 from tests.support.flows.server import clock_server, serving
 from tests.support.flows.services import ServiceWorld, provisioned, waits
 from tests.support.flows.tenants import AssignmentWorld, CredentialWorld, TenantWorld, UserWorld
-from tests.support.flows.world import Stop, World, waiting
+from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.upgrades.releases import UnguardedTeardown
 from workflows.api.controlplane import PAUSED
 from workflows.keystoneproject import reasons
@@ -122,7 +122,7 @@ async def is_deleted(flow: Flow) -> None:
     world.remove = Removal(held=(held,))
     await flow.send_signal()
     await flow.settled()
-    world.remove = World.left("Project openstack/x to be gone")
+    world.remove = FakeWorld.left("Project openstack/x to be gone")
     await flow.resync_now()
     await flow.settled()
     world.touch(annotations={PAUSED: "true"})
@@ -160,7 +160,7 @@ async def is_deleted_after_a_late_step(flow: Flow) -> None:
 async def is_replaced_in_teardown(flow: Flow) -> None:
     """An order of the same name appears while the old one is torn down."""
     world = flow.world
-    world.remove = World.left("Project openstack/x to be gone")
+    world.remove = FakeWorld.left("Project openstack/x to be gone")
     world.delete()
     await flow.send_signal(run_state=RunState())
     await flow.settled()
@@ -175,7 +175,7 @@ async def is_replaced_in_teardown(flow: Flow) -> None:
 async def comes_back_in_teardown(flow: Flow) -> None:
     """Has a teardown that this release cannot replay. The run fails, and its retry waits."""
     world = flow.world
-    world.remove = World.left("Project openstack/x to be gone")
+    world.remove = FakeWorld.left("Project openstack/x to be gone")
     world.delete()
     async with serving(flow.env, world, workflows=(KeystoneProject, UnguardedTeardown)) as other:
         await other.send_signal(run_state=RunState())
@@ -276,7 +276,7 @@ async def is_unregistered(flow: Flow) -> None:
     world.hold = {"nudge_account": (stop := Stop())}
     rotation = asyncio.create_task(flow.handle.execute_update("rotate"))
     await stop.reached()
-    world.remove = World.left("User openstack/x to be gone")
+    world.remove = FakeWorld.left("User openstack/x to be gone")
     world.delete()
     await flow.send_signal()
     await until(lambda: world.count("admit") == 2)
@@ -317,7 +317,7 @@ async def _serves_a_tenant(flow: Flow) -> None:
     world.delete()
     await flow.send_signal()
     await until(lambda: world.reasons[0] == held.reason)
-    world.remove = World.left("a child to be gone")
+    world.remove = FakeWorld.left("a child to be gone")
     await flow.resync_now()
     world.remove = Removal()
     await flow.send_signal()
@@ -336,7 +336,7 @@ async def orders_a_credential(flow: Flow) -> None:
     await _serves_a_tenant(flow)
 
 
-TENANT_WAYS: dict[Callable[[Flow], Awaitable[None]], type[World]] = {
+TENANT_WAYS: dict[Callable[[Flow], Awaitable[None]], type[FakeWorld]] = {
     orders_a_user: UserWorld,
     orders_a_role: AssignmentWorld,
     orders_a_credential: CredentialWorld,
@@ -386,7 +386,7 @@ async def drops_a_database(flow: Flow) -> None:
     await flow.send_signal()
     await until(lambda: "removing OpenBao" in world.condition("Ready")["message"])
     await flow.settled()
-    world.remove = World.left("Database openstack/x to be gone")
+    world.remove = FakeWorld.left("Database openstack/x to be gone")
     await flow.resync_now()
     await flow.settled()
     world.remove = Removal()
@@ -427,7 +427,7 @@ WAYS: tuple[Callable[[Flow], Awaitable[None]], ...] = (
 
 async def record(env: WorkflowEnvironment, way: Callable[[Flow], Awaitable[None]]) -> None:
     name = way.__name__.replace("_", "-")
-    made = ServiceWorld if way in SERVICE_WAYS else DatabaseWorld if way in DATABASE_WAYS else World
+    made = ServiceWorld if way in SERVICE_WAYS else DatabaseWorld if way in DATABASE_WAYS else FakeWorld
     async with serving(env, TENANT_WAYS.get(way, made)(name)) as flow:
         await way(flow)
         run_id: str | None = (await flow.handle.describe()).run_id

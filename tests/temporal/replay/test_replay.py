@@ -21,7 +21,7 @@ from temporalio.worker import Replayer
 
 from tests.support.flows.flow import Flow, until
 from tests.support.flows.server import Serve
-from tests.support.flows.world import Stop, World, waiting
+from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.sandbox import sandbox
 from tests.temporal.replay import record
 from tests.temporal.replay.changed import ChangedKeystoneProject
@@ -110,7 +110,7 @@ async def failure_of(flow: Flow, run_id: str) -> str:
 @pytest.mark.parametrize("continued", [False, True], ids=["first run", "continued run"])
 async def test_a_run_that_cannot_be_replayed_fails_and_comes_back_clean(serve: Serve, continued: bool) -> None:
     """It restarts by its original retry policy, which must survive continue-as-new."""
-    world = World(f"incompatible-{continued}".lower())
+    world = FakeWorld(f"incompatible-{continued}".lower())
     world.find = waiting("it", requeue_after=600)
     async with serve(world) as flow:
         if continued:
@@ -141,7 +141,7 @@ async def test_a_run_that_cannot_be_replayed_fails_and_comes_back_clean(serve: S
 
 @pytest.mark.row("T06")
 async def test_the_next_signal_opens_a_clean_run_where_no_retry_does(serve: Serve) -> None:
-    world = World("incompatible-unretried")
+    world = FakeWorld("incompatible-unretried")
     world.find = waiting("it", requeue_after=600)
     async with serve(world) as flow:
         await flow.send_signal(retried=False)

@@ -16,7 +16,7 @@ from temporalio.testing import WorkflowEnvironment
 
 from tests.support.flows.flow import until
 from tests.support.flows.server import serving
-from tests.support.flows.world import World
+from tests.support.flows.world import FakeWorld
 from watcher.signals import NotTaken, TemporalSignaller
 from workflows.reconcile import search
 from workflows.reconcile.order import OrderRef
@@ -142,7 +142,7 @@ async def test_temporal_is_never_asked_for_an_id_that_a_database_cannot_store(
 
 
 async def test_each_cancelled_or_terminated_run_is_returned_once(temporal_env: WorkflowEnvironment) -> None:
-    world = World("stopped-by-a-person")
+    world = FakeWorld("stopped-by-a-person")
     config = temporal_env.client.config()
     config["data_converter"] = pydantic_data_converter
     async with serving(WorkflowEnvironment.from_client(Client(**config)), world) as flow:

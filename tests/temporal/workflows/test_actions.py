@@ -16,7 +16,7 @@ from activities.errors import ClusterError, OpenBaoError
 from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.flow import until
 from tests.support.flows.server import clock_server, serving
-from tests.support.flows.world import World, waiting
+from tests.support.flows.world import FakeWorld, waiting
 from workflows.api.controlplane import PAUSED
 from workflows.reconcile.verdict import Act, Write
 
@@ -44,12 +44,12 @@ async def actions(port: int) -> int:
     return int(sum(each.value for each in ours if "Options" not in each.labels["operation"]))
 
 
-def world_in(state: str) -> World:
+def world_in(state: str) -> FakeWorld:
     if state == "openbao-sealed":
         database = DatabaseWorld(state)
         database.database = OpenBaoError("sealed", 503)
         return database
-    world = World(state, cluster="edge-1" if state.endswith("on-target") else "")
+    world = FakeWorld(state, cluster="edge-1" if state.endswith("on-target") else "")
     if state == "no-plane":
         world.order(plane="typo")
     if state == "paused":

@@ -14,7 +14,7 @@ from temporalio.service import RPCError
 from activities.errors import ClusterError, Conflict
 from tests.support.flows.flow import until
 from tests.support.flows.server import Serve
-from tests.support.flows.world import World, waiting
+from tests.support.flows.world import FakeWorld, waiting
 from workflows.api.controlplane import PAUSED
 from workflows.reconcile import steps
 from workflows.reconcile.steps import Removal
@@ -25,7 +25,7 @@ _FORBIDDEN = ClusterError("asking", 403, "Forbidden", "no right")
 class Fate:
     """Events that can happen to an order. Each is signalled as the watcher would."""
 
-    def __init__(self, world: World, seed: int) -> None:
+    def __init__(self, world: FakeWorld, seed: int) -> None:
         self.world = world
         self.random = random.Random(seed)
         self.births = 1
@@ -67,7 +67,7 @@ class Fate:
         self.world.home.refuse.clear()
 
     def is_let_go(self) -> None:
-        self.world.remove = self.random.choice((Removal(), World.left("a child"), _FORBIDDEN))
+        self.world.remove = self.random.choice((Removal(), FakeWorld.left("a child"), _FORBIDDEN))
 
     def ends_well(self) -> None:
         self.heals()
@@ -81,7 +81,7 @@ class Fate:
 async def test_in_the_end_it_reads_as_the_world_is(serve: Serve, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     # A run that begins on a deletion waits for as long as that.
     monkeypatch.setattr(steps, "START_TO_CLOSE", timedelta(seconds=8))
-    world = World(f"any-{seed}")
+    world = FakeWorld(f"any-{seed}")
     fate = Fate(world, seed)
     async with serve(world) as flow:
         await flow.send_signal()

@@ -10,7 +10,7 @@ from activities.errors import ClusterError, OpenBaoError
 from tests.support.flows.databases import DatabaseWorld, there, waits
 from tests.support.flows.flow import Flow, until
 from tests.support.flows.server import Serve
-from tests.support.flows.world import World
+from tests.support.flows.world import FakeWorld
 from workflows.mariadbdatabase import reasons
 from workflows.reconcile import search
 
@@ -39,7 +39,7 @@ async def test_a_short_error_is_never_reported(serve: Serve, error: Exception) -
 
 @pytest.mark.parametrize("status", [403, 503])
 async def test_a_lasting_error_is_reported_within_thirty_seconds(serve: Serve, status: int) -> None:
-    world = World("lasting-error")
+    world = FakeWorld("lasting-error")
     async with serve(world) as flow:
         await ready(flow)
         world.find = ClusterError("reading", status, "Error", "no")

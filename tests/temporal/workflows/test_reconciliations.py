@@ -11,7 +11,7 @@ from temporalio.api.enums.v1 import EventType
 from activities.errors import ClusterError
 from tests.support.flows.flow import until
 from tests.support.flows.server import Serve
-from tests.support.flows.world import Stop, World, waiting
+from tests.support.flows.world import FakeWorld, Stop, waiting
 from workflows.api.controlplane import PAUSED
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
@@ -21,7 +21,7 @@ from workflows.reconcile.verdict import Decision, Outcome, Verdict
 
 
 async def test_a_new_order_runs_its_step_as_an_activity(serve: Serve) -> None:
-    world = World("one-pass")
+    world = FakeWorld("one-pass")
     world.order(finalized=False)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -43,7 +43,7 @@ async def test_a_new_order_runs_its_step_as_an_activity(serve: Serve) -> None:
 
 
 async def test_a_failure_of_a_new_order_is_reported_by_its_step(serve: Serve) -> None:
-    world = World("left-to-steps")
+    world = FakeWorld("left-to-steps")
     world.order(finalized=False)
 
     async def provision(inputs: StepInput) -> Outcome:
@@ -60,7 +60,7 @@ async def test_a_failure_of_a_new_order_is_reported_by_its_step(serve: Serve) ->
 
 
 async def test_a_new_order_that_moved_before_its_report_is_read_again(serve: Serve) -> None:
-    world = World("moved-in-admit")
+    world = FakeWorld("moved-in-admit")
     world.order(finalized=False)
 
     async def provision(inputs: StepInput) -> Outcome:
@@ -81,7 +81,7 @@ async def test_a_new_order_that_moved_before_its_report_is_read_again(serve: Ser
 
 
 async def test_a_reconciliation_that_changes_nothing_costs_at_most_16_events(serve: Serve) -> None:
-    world = World("no-change")
+    world = FakeWorld("no-change")
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
@@ -93,7 +93,7 @@ async def test_a_reconciliation_that_changes_nothing_costs_at_most_16_events(ser
 
 
 async def test_an_order_that_is_ready_and_stays_so_is_a_reconciliation_of_one_step(serve: Serve) -> None:
-    world = World("at-rest-still")
+    world = FakeWorld("at-rest-still")
     world.at_rest = True
     async with serve(world) as flow:
         await flow.send_signal()
@@ -106,7 +106,7 @@ async def test_an_order_that_is_ready_and_stays_so_is_a_reconciliation_of_one_st
 
 
 async def test_a_status_that_somebody_wiped_is_written_again(serve: Serve) -> None:
-    world = World("wiped")
+    world = FakeWorld("wiped")
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
@@ -118,7 +118,7 @@ async def test_a_status_that_somebody_wiped_is_written_again(serve: Serve) -> No
 
 
 async def test_a_converged_order_at_home_waits_for_a_signal_alone(serve: Serve) -> None:
-    world = World("at-rest")
+    world = FakeWorld("at-rest")
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
@@ -130,7 +130,7 @@ async def test_a_converged_order_at_home_waits_for_a_signal_alone(serve: Serve) 
 
 
 async def test_search_attributes_and_details_say_what_an_order_waits_for(serve: Serve) -> None:
-    world = World("searched", cluster="edge-1")
+    world = FakeWorld("searched", cluster="edge-1")
     world.find = waiting("K-ORC is creating it")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -165,7 +165,7 @@ _UPSERTED = EventType.EVENT_TYPE_UPSERT_WORKFLOW_SEARCH_ATTRIBUTES
 
 async def test_texts_of_any_length_and_script_are_taken_by_the_server(serve: Serve) -> None:
     """Unbounded multi-byte names must not make the server refuse a workflow's commands."""
-    world = World("long")
+    world = FakeWorld("long")
     world.order(plane="ü" * 3000)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -180,7 +180,7 @@ async def test_texts_of_any_length_and_script_are_taken_by_the_server(serve: Ser
 
 
 async def test_a_paused_order_is_only_reported(serve: Serve) -> None:
-    world = World("paused")
+    world = FakeWorld("paused")
     world.order(finalized=False, annotations={PAUSED: "true"})
     async with serve(world) as flow:
         await flow.send_signal()
@@ -203,7 +203,7 @@ async def test_a_paused_order_is_only_reported(serve: Serve) -> None:
 
 async def test_a_paused_plane_stays_hidden_from_the_unassigned(serve: Serve) -> None:
     """Otherwise an order on a target cluster could discover which planes exist."""
-    worlds = World("hidden", cluster="edge-1"), World("hidden", cluster="edge-2")
+    worlds = FakeWorld("hidden", cluster="edge-1"), FakeWorld("hidden", cluster="edge-2")
     worlds[0].plane(assigned=False, annotations={PAUSED: "true"})
     worlds[1].management.objects = {k: v for k, v in worlds[1].management.objects.items() if k[0] != "controlplanes"}
     said = []
@@ -220,7 +220,7 @@ def _without_times(text: str) -> str:
 
 
 async def test_an_error_reads_as_its_condition_and_goes(serve: Serve) -> None:
-    world = World("refused-by-the-server")
+    world = FakeWorld("refused-by-the-server")
     world.find = ClusterError("applying Project", 403, "Forbidden", "no right to patch projects")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -233,7 +233,7 @@ async def test_an_error_reads_as_its_condition_and_goes(serve: Serve) -> None:
 
 
 async def test_a_refused_clearing_reads_as_its_own_reason(serve: Serve) -> None:
-    world = World("unlatch-refused")
+    world = FakeWorld("unlatch-refused")
     world.find = ClusterError("clearing", 403, steps.TRANSPORT_RETRY_FAILED, "no right to patch projects/status")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -242,7 +242,7 @@ async def test_a_refused_clearing_reads_as_its_own_reason(serve: Serve) -> None:
 
 
 async def test_an_unreadable_plane_is_told_in_ready_and_keeps_the_conditions(serve: Serve) -> None:
-    world = World("unreadable-plane")
+    world = FakeWorld("unreadable-plane")
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
@@ -259,7 +259,7 @@ async def test_an_unreadable_plane_is_told_in_ready_and_keeps_the_conditions(ser
 
 
 async def test_a_gate_reads_on_the_condition_and_creates_nothing(serve: Serve) -> None:
-    world = World("gated")
+    world = FakeWorld("gated")
     world.plane(ready=False)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -273,7 +273,7 @@ async def test_a_gate_reads_on_the_condition_and_creates_nothing(serve: Serve) -
 
 async def test_what_a_step_does_not_say_is_kept(serve: Serve) -> None:
     """An order frozen after provisioning keeps its status fields. Only the condition changes."""
-    world = World("kept")
+    world = FakeWorld("kept")
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
@@ -288,7 +288,7 @@ async def test_what_a_step_does_not_say_is_kept(serve: Serve) -> None:
 
 
 async def test_a_plane_with_a_large_annotation_and_many_namespaces_does_not_weigh_on_the_history(serve: Serve) -> None:
-    world = World("large-plane")
+    world = FakeWorld("large-plane")
     world.plane(annotations={"kubectl.kubernetes.io/last-applied-configuration": "x" * 200_000})
     spec = world.management.objects["controlplanes", "openstack", "cp"]["spec"]
     spec["namespaceAssignments"] += [{"namespace": f"team-{n}"} for n in range(2000)]
@@ -300,7 +300,7 @@ async def test_a_plane_with_a_large_annotation_and_many_namespaces_does_not_weig
 
 
 async def test_an_order_that_is_gone_ends_its_run(serve: Serve) -> None:
-    world = World("gone")
+    world = FakeWorld("gone")
     world.vanish()
     async with serve(world) as flow:
         await flow.send_signal()
@@ -309,7 +309,7 @@ async def test_an_order_that_is_gone_ends_its_run(serve: Serve) -> None:
 
 
 async def test_an_order_being_deleted_without_our_finalizer_is_left_alone(serve: Serve) -> None:
-    world = World("not-ours")
+    world = FakeWorld("not-ours")
     world.touch(finalizers=["example.org/hold"], deletionTimestamp="2026-01-01T00:00:00Z")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -319,7 +319,7 @@ async def test_an_order_being_deleted_without_our_finalizer_is_left_alone(serve:
 
 
 async def test_the_order_is_read_again_when_it_changed_under_a_reconciliation(serve: Serve) -> None:
-    world = World("moved")
+    world = FakeWorld("moved")
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world) as flow:
         await flow.send_signal()
@@ -333,7 +333,7 @@ async def test_the_order_is_read_again_when_it_changed_under_a_reconciliation(se
 
 async def test_a_trouble_verdict_is_no_wait_for_other_verdicts(serve: Serve) -> None:
     """On the management cluster, a verdict without a requeue causes no poll and no history."""
-    world = World("never")
+    world = FakeWorld("never")
     verdict = Verdict(type=reasons.PROJECT_READY, status=False, reason=reasons.COLLISION, message="reserved")
     world.find = Decision(verdict=verdict)
     async with serve(world) as flow:
@@ -345,7 +345,7 @@ async def test_a_trouble_verdict_is_no_wait_for_other_verdicts(serve: Serve) -> 
 
 @pytest.mark.parametrize("error", [ValueError("garbage"), ClusterError("reading", 403, "Forbidden", "no")])
 async def test_a_look_that_fails_is_followed_by_a_reconciliation_that_says_so(serve: Serve, error: Exception) -> None:
-    world = World(f"look-{type(error).__name__.lower()}")
+    world = FakeWorld(f"look-{type(error).__name__.lower()}")
     world.find = waiting("it")
     async with serve(world) as flow:
         await flow.send_signal()

@@ -16,7 +16,7 @@ from activities.errors import ClusterError, Conflict, Moved
 from tests.support.flows.flow import Flow, until
 from tests.support.flows.server import Serve
 from tests.support.flows.services import ServiceWorld, provisioned, waits
-from tests.support.flows.world import Stop, World
+from tests.support.flows.world import FakeWorld, Stop
 from workflows.api.controlplane import PAUSED
 from workflows.keystoneservice import reasons
 from workflows.keystoneservice.workflow import Rotated
@@ -39,7 +39,7 @@ async def refused(flow: Flow) -> str:
     return caught.value.cause.message
 
 
-def steps_since(world: World, mark: int = 0) -> list[str]:
+def steps_since(world: FakeWorld, mark: int = 0) -> list[str]:
     return [call for call in world.calls[mark:] if call != "settle"]
 
 
@@ -316,7 +316,7 @@ async def test_a_deleted_order_goes_on_as_its_teardown_under_the_same_id(serve: 
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
-        world.remove = World.left("User openstack/x to be gone")
+        world.remove = FakeWorld.left("User openstack/x to be gone")
         world.delete()
         await flow.send_signal()
         await until(lambda: "User openstack/x to be gone" in world.condition("Ready").get("message", ""))
@@ -325,7 +325,7 @@ async def test_a_deleted_order_goes_on_as_its_teardown_under_the_same_id(serve: 
         started = (await flow.events())[0].workflow_execution_started_event_attributes
         assert started.workflow_type.name == "KeystoneServiceTeardown"
         assert (world.live or {})["metadata"]["finalizers"], "held while something is left"
-        world.remove = World.left()
+        world.remove = FakeWorld.left()
         await flow.send_signal()
         await flow.ended()
         assert world.live is None
@@ -521,7 +521,7 @@ async def test_a_rotation_is_answered_when_the_order_is_torn_down(serve: Serve) 
         world.hold = {"nudge_account": (nudging := Stop())}
         asked = asyncio.create_task(rotate(flow))
         await nudging.reached()
-        world.remove = World.left("User openstack/x to be gone")
+        world.remove = FakeWorld.left("User openstack/x to be gone")
         world.delete()
         await flow.send_signal()
         await until(lambda: world.count("admit") == 2)

@@ -12,7 +12,7 @@ from activities.errors import ClusterError, Conflict
 from tests.support.flows.flow import Flow, until
 from tests.support.flows.gate import Gate, carries_on, ends
 from tests.support.flows.server import Serve
-from tests.support.flows.world import Stop, World, waiting
+from tests.support.flows.world import FakeWorld, Stop, waiting
 from workflows.reconcile.run import LONG_HISTORY, MANY_SIGNALS
 from workflows.reconcile.run_state import RunState
 
@@ -39,7 +39,7 @@ async def exhaust(flow: Flow, stop: Stop) -> None:
 
 @pytest.mark.row("T03")
 async def test_a_signal_during_a_reconciliation_causes_one_more(serve: Serve) -> None:
-    world = World("ring-in-pass")
+    world = FakeWorld("ring-in-pass")
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world) as flow:
         await flow.send_signal()
@@ -54,7 +54,7 @@ async def test_a_signal_during_a_reconciliation_causes_one_more(serve: Serve) ->
 
 @pytest.mark.row("T03")
 async def test_a_signal_during_continue_as_new_is_heard_by_a_reconciliation(serve: Serve) -> None:
-    world, gate = World("ring-in-between"), Gate(carries_on)
+    world, gate = FakeWorld("ring-in-between"), Gate(carries_on)
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world, gate) as flow:
         await exhaust(flow, stop)
@@ -73,7 +73,7 @@ async def test_a_signal_during_continue_as_new_is_heard_by_a_reconciliation(serv
 @pytest.mark.row("T03")
 async def test_a_signal_at_completion_is_heard_by_the_same_run(serve: Serve) -> None:
     """While the run of a deleted order completes, an order of the same name is created and signalled."""
-    world, gate = World("ring-at-the-end"), Gate(ends)
+    world, gate = FakeWorld("ring-at-the-end"), Gate(ends)
     world.vanish()
     async with serve(world, gate) as flow:
         gate.shut()
@@ -90,7 +90,7 @@ async def test_a_signal_at_completion_is_heard_by_the_same_run(serve: Serve) -> 
 
 @pytest.mark.row("T03")
 async def test_a_signal_between_two_runs_starts_the_second(serve: Serve) -> None:
-    world = World("ring-after-the-end")
+    world = FakeWorld("ring-after-the-end")
     world.vanish()
     async with serve(world) as flow:
         await flow.send_signal()
@@ -104,7 +104,7 @@ async def test_a_signal_between_two_runs_starts_the_second(serve: Serve) -> None
 
 @pytest.mark.row("T04")
 async def test_a_storm_is_folded_and_leaves_bounded_histories(serve: Serve) -> None:
-    world = World("storm")
+    world = FakeWorld("storm")
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
@@ -136,7 +136,7 @@ async def until_quiet(flow: Flow) -> None:
 
 
 async def test_an_order_that_converges_with_a_long_history_starts_anew_at_once(serve: Serve) -> None:
-    world = World("long-way")
+    world = FakeWorld("long-way")
     world.find = waiting("it")
     async with serve(world) as flow:
         for passes in range(1, 8):
@@ -154,7 +154,7 @@ async def test_an_order_that_converges_with_a_long_history_starts_anew_at_once(s
 
 @pytest.mark.row("T16")
 async def test_an_update_answers_with_the_reconciliation_it_caused(serve: Serve) -> None:
-    world = World("update")
+    world = FakeWorld("update")
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world) as flow:
         await flow.send_signal()
@@ -181,7 +181,7 @@ async def until_accepted(flow: Flow) -> None:
 
 @pytest.mark.row("T16")
 async def test_an_update_is_answered_before_its_run_continues_as_new(serve: Serve) -> None:
-    world = World("update-before-new")
+    world = FakeWorld("update-before-new")
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world) as flow:
         await exhaust(flow, stop)
@@ -203,7 +203,7 @@ async def until_run_is_not(flow: Flow, run_id: str) -> None:
 
 @pytest.mark.row("T16")
 async def test_an_update_that_comes_while_a_run_continues_as_new_is_answered_by_the_next(serve: Serve) -> None:
-    world, gate = World("update-in-between"), Gate(carries_on)
+    world, gate = FakeWorld("update-in-between"), Gate(carries_on)
     world.hold = {"provision_project": (stop := Stop())}
     async with serve(world, gate) as flow:
         await exhaust(flow, stop)
@@ -222,7 +222,7 @@ async def test_an_update_that_comes_while_a_run_continues_as_new_is_answered_by_
 
 @pytest.mark.row("T16")
 async def test_an_update_is_answered_when_the_order_goes_on_to_its_teardown(serve: Serve) -> None:
-    world = World("update-then-teardown")
+    world = FakeWorld("update-then-teardown")
     world.hold = {"admit": (stop := Stop())}
     async with serve(world) as flow:
         world.delete()
@@ -239,7 +239,7 @@ async def test_an_update_is_answered_when_the_order_goes_on_to_its_teardown(serv
 
 @pytest.mark.row("T16")
 async def test_an_update_is_answered_when_the_run_ends(serve: Serve) -> None:
-    world = World("update-at-the-end")
+    world = FakeWorld("update-at-the-end")
     world.vanish()
     world.hold = {"admit": (stop := Stop())}
     async with serve(world) as flow:
@@ -256,8 +256,8 @@ async def test_an_update_is_answered_when_the_run_ends(serve: Serve) -> None:
 
 @pytest.mark.row("T16")
 async def test_an_update_of_a_teardown_is_answered(serve: Serve) -> None:
-    world = World("update-of-teardown")
-    world.remove = World.left("Project openstack/x to be gone")
+    world = FakeWorld("update-of-teardown")
+    world.remove = FakeWorld.left("Project openstack/x to be gone")
     async with serve(world) as flow:
         world.delete()
         await flow.send_signal(run_state=RunState())
@@ -267,7 +267,7 @@ async def test_an_update_of_a_teardown_is_answered(serve: Serve) -> None:
         assert described.left == ("Project openstack/x to be gone",)
 
         world.hold = {"release": (stop := Stop())}
-        world.remove = World.left()
+        world.remove = FakeWorld.left()
         await flow.send_signal()
         await stop.reached()
         answer = asyncio.create_task(flow.resync_now())
@@ -289,7 +289,7 @@ async def until_two_accepted(flow: Flow) -> None:
 @pytest.mark.row("T16")
 async def test_an_update_is_answered_in_trouble_too(serve: Serve) -> None:
     """A reconciliation during which the order changed does not count as the update's result."""
-    world = World("update-in-trouble")
+    world = FakeWorld("update-in-trouble")
     world.home.refuse["patch keystoneprojects"] = Conflict("patch", 409, "Conflict", "it has changed")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -302,7 +302,7 @@ async def test_an_update_is_answered_in_trouble_too(serve: Serve) -> None:
 
 async def test_updates_without_end_do_not_keep_a_run_from_starting_anew(serve: Serve) -> None:
     """Ten at a time, each followed by the next, so that one is always accepted and unanswered."""
-    world = World("update-storm")
+    world = FakeWorld("update-storm")
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)

@@ -17,7 +17,7 @@ from activities.errors import ClusterError, StepExpired
 from activities.guard import WriteGuard
 from tests.support.flows.flow import Flow, until
 from tests.support.flows.server import Serve
-from tests.support.flows.world import Stop, World
+from tests.support.flows.world import FakeWorld, Stop
 from tests.support.upgrades.releases import UnguardedTeardown
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import KEYSTONE_PROJECT
@@ -37,11 +37,11 @@ async def type_of(flow: Flow) -> str:
 
 
 async def test_a_deletion_goes_on_under_the_same_id_and_ends_with_the_finalizer(serve: Serve) -> None:
-    world = World("deleted")
+    world = FakeWorld("deleted")
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
-        world.remove = World.left(LEFT)
+        world.remove = FakeWorld.left(LEFT)
         world.delete()
         await flow.send_signal()
         look = await flow.settled()
@@ -67,7 +67,7 @@ async def test_a_deletion_goes_on_under_the_same_id_and_ends_with_the_finalizer(
 
 async def test_an_order_that_went_while_its_finalizer_was_written_leaves_nothing(serve: Serve) -> None:
     """The API server deletes an object that had no finalizer when the request began, even if one was added since."""
-    world = World("raced")
+    world = FakeWorld("raced")
     world.order(finalized=False)
 
     async def provision(_: StepInput) -> Outcome:
@@ -78,7 +78,7 @@ async def test_an_order_that_went_while_its_finalizer_was_written_leaves_nothing
 
     async def take_down(inputs: StepInput) -> Removal:
         seen.append(inputs)
-        return World.left(LEFT) if len(seen) == 1 else Removal()
+        return FakeWorld.left(LEFT) if len(seen) == 1 else Removal()
 
     world.provision, world.take_down = provision, take_down
     async with serve(world) as flow:
@@ -95,7 +95,7 @@ async def test_an_order_that_went_while_its_finalizer_was_written_leaves_nothing
 
 async def test_an_order_that_was_reported_on_and_lost_its_finalizer_is_let_go(serve: Serve) -> None:
     """Removing a finalizer by hand is deliberate."""
-    world = World("let-go")
+    world = FakeWorld("let-go")
     world.order(finalized=False)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -108,7 +108,7 @@ async def test_an_order_that_was_reported_on_and_lost_its_finalizer_is_let_go(se
 
 
 async def test_one_that_comes_after_an_order_that_went_so_keeps_its_children(serve: Serve) -> None:
-    world = World("raced-and-replaced")
+    world = FakeWorld("raced-and-replaced")
     world.order(finalized=False)
 
     async def provision(_: StepInput) -> Outcome:
@@ -118,7 +118,7 @@ async def test_one_that_comes_after_an_order_that_went_so_keeps_its_children(ser
 
     async def take_down(_: StepInput) -> Removal:
         world.order(uid="uid-2")
-        return World.left(LEFT)
+        return FakeWorld.left(LEFT)
 
     world.provision, world.take_down = provision, take_down
     async with serve(world) as flow:
@@ -135,7 +135,7 @@ async def test_one_that_comes_after_an_order_that_went_so_keeps_its_children(ser
 
 
 async def test_other_finalizers_stay_and_the_teardown_is_not_done_twice(serve: Serve) -> None:
-    world = World("held-by-others")
+    world = FakeWorld("held-by-others")
     world.touch(finalizers=["example.org/hold", KIND.finalizer, "example.org/other"])
     async with serve(world) as flow:
         world.delete()
@@ -150,7 +150,7 @@ async def test_other_finalizers_stay_and_the_teardown_is_not_done_twice(serve: S
 
 
 async def test_what_refers_to_the_order_holds_its_deletion_and_is_checked_every_three_minutes(serve: Serve) -> None:
-    world = World("referred-to")
+    world = FakeWorld("referred-to")
     reason = membership.REFERENCED_BY_ASSIGNMENTS
     held = Verdict(
         type=reasons.PROJECT_READY, status=False, reason=reason, message="Deletion waits: 'a'", requeue_after=60
@@ -172,7 +172,7 @@ async def test_what_refers_to_the_order_holds_its_deletion_and_is_checked_every_
 
 @pytest.mark.parametrize("what", ["order", "plane"])
 async def test_the_deletion_of_a_paused_order_waits_and_says_so(serve: Serve, what: str) -> None:
-    world = World(f"paused-{what}")
+    world = FakeWorld(f"paused-{what}")
     if what == "order":
         world.touch(annotations={PAUSED: "true"})
     else:
@@ -193,7 +193,7 @@ async def test_the_deletion_of_a_paused_order_waits_and_says_so(serve: Serve, wh
 
 
 async def test_an_order_that_was_never_ours_is_gone_without_a_step(serve: Serve) -> None:
-    world = World("never-ours")
+    world = FakeWorld("never-ours")
     world.order(finalized=False)
     async with serve(world) as flow:
         world.delete()
@@ -203,7 +203,7 @@ async def test_an_order_that_was_never_ours_is_gone_without_a_step(serve: Serve)
 
 
 async def test_trouble_holds_the_finalizer_and_is_told(serve: Serve) -> None:
-    world = World("troubled-deletion")
+    world = FakeWorld("troubled-deletion")
     world.remove = ClusterError("deleting Project", 403, "Forbidden", "no right to delete it")
     async with serve(world) as flow:
         world.delete()
@@ -219,7 +219,7 @@ async def test_trouble_holds_the_finalizer_and_is_told(serve: Serve) -> None:
 
 
 async def test_an_unreadable_plane_is_not_a_gone_one(serve: Serve) -> None:
-    world = World("unreadable-plane-deletion")
+    world = FakeWorld("unreadable-plane-deletion")
     world.management.refuse["get controlplanes"] = ClusterError("reading", 403, "Forbidden", "no")
     async with serve(world) as flow:
         world.delete()
@@ -230,7 +230,7 @@ async def test_an_unreadable_plane_is_not_a_gone_one(serve: Serve) -> None:
 
 
 async def test_a_re_created_order_is_served_by_the_same_id(serve: Serve) -> None:
-    world = World("re-created")
+    world = FakeWorld("re-created")
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
@@ -246,7 +246,7 @@ async def test_a_re_created_order_is_served_by_the_same_id(serve: Serve) -> None
 
 
 async def test_a_run_goes_on_with_an_order_that_was_replaced_unseen(serve: Serve) -> None:
-    world = World("replaced")
+    world = FakeWorld("replaced")
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
@@ -259,8 +259,8 @@ async def test_a_run_goes_on_with_an_order_that_was_replaced_unseen(serve: Serve
 
 
 async def test_a_teardown_re_enters_provisioning_for_a_re_created_order(serve: Serve) -> None:
-    world = World("replaced-in-teardown")
-    world.remove = World.left(LEFT)
+    world = FakeWorld("replaced-in-teardown")
+    world.remove = FakeWorld.left(LEFT)
     async with serve(world) as flow:
         world.delete()
         await flow.send_signal(run_state=RunState())
@@ -288,7 +288,7 @@ def quick_limits(monkeypatch: pytest.MonkeyPatch) -> None:
 class Late:
     """A provisioning step that stalls between reading the order and writing a child."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: FakeWorld) -> None:
         self.world = world
         self.stalled = Stop()
         self.children: set[str] = set()
@@ -326,7 +326,7 @@ async def _through_cancellation(stalled: Stop) -> None:
 
 @pytest.mark.row("T14")
 async def test_teardown_outwaits_a_step_that_may_still_write(serve: Serve, quick_limits: None) -> None:
-    world = World("late-write")
+    world = FakeWorld("late-write")
     late = Late(world)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -363,7 +363,7 @@ async def until_timed_out(flow: Flow) -> None:
 
 @pytest.mark.row("T14")
 async def test_a_step_that_wakes_after_its_deadline_writes_nothing(serve: Serve, quick_limits: None) -> None:
-    world = World("too-late-write")
+    world = FakeWorld("too-late-write")
     late = Late(world)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -395,7 +395,7 @@ async def test_a_teardown_outwaits_the_step_of_a_run_that_somebody_ended(serve: 
 
     A run that is cancelled during a step continues without that step.
     """
-    world = World(f"ended-{how}")
+    world = FakeWorld(f"ended-{how}")
     late = Late(world)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -416,7 +416,7 @@ async def test_a_teardown_outwaits_the_step_of_a_run_that_somebody_ended(serve: 
 
 @pytest.mark.row("T14")
 async def test_a_teardown_outwaits_such_a_step_also_after_a_reconciliation_of_the_next_run(serve: Serve) -> None:
-    world = World("ended-and-served")
+    world = FakeWorld("ended-and-served")
     late = Late(world)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -439,8 +439,8 @@ async def test_a_teardown_outwaits_such_a_step_also_after_a_reconciliation_of_th
 @pytest.mark.row("T06", "T14")
 async def test_a_teardown_that_comes_back_outwaits_its_own_steps(serve: Serve) -> None:
     """The run failed on a replay mismatch, which its running steps do not notice."""
-    world = World("reborn-in-teardown")
-    world.remove = World.left(LEFT)
+    world = FakeWorld("reborn-in-teardown")
+    world.remove = FakeWorld.left(LEFT)
     async with serve(world, workflows=(KeystoneProject, UnguardedTeardown)) as flow:
         world.delete()
         await flow.send_signal(run_state=RunState())
@@ -459,7 +459,7 @@ async def test_a_teardown_that_comes_back_outwaits_its_own_steps(serve: Serve) -
 
 
 async def test_no_step_that_timed_out_is_no_wait(serve: Serve) -> None:
-    world = World("no-wait")
+    world = FakeWorld("no-wait")
     world.order(finalized=False)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -471,14 +471,14 @@ async def test_no_step_that_timed_out_is_no_wait(serve: Serve) -> None:
 
 
 async def test_the_finalizer_waits_for_what_was_made_under_every_name_of_the_cluster(serve: Serve) -> None:
-    world = World("twice-named", cluster="edge-1")
+    world = FakeWorld("twice-named", cluster="edge-1")
     world.names = ("edge-1", "renamed")
     seen: list[str] = []
 
     async def take_down(inputs: StepInput) -> Removal:
         seen.append(inputs.ref.labelled_cluster)
         assert world.live is not None
-        return World.left(LEFT) if seen == ["edge-1", "renamed"] else Removal()
+        return FakeWorld.left(LEFT) if seen == ["edge-1", "renamed"] else Removal()
 
     world.take_down = take_down
     world.delete()
@@ -493,7 +493,7 @@ async def test_the_finalizer_waits_for_what_was_made_under_every_name_of_the_clu
 
 
 async def test_a_younger_name_of_the_cluster_serves_and_releases_nothing(serve: Serve) -> None:
-    world = World("younger-name", cluster="renamed")
+    world = FakeWorld("younger-name", cluster="renamed")
     world.names = ("edge-1", "renamed")
     async with serve(world) as flow:
         await flow.send_signal()

@@ -1,6 +1,6 @@
 """Worker versions and encryption for an order's workflow: routing, stored data and missing keys.
 
-These tests take seconds. tests/upgrades covers the same with processes and API servers.
+These tests take seconds. tests/api/upgrades covers the same with processes and API servers.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
 from tests.support.flows.flow import Flow, until
-from tests.support.flows.world import World, waiting
+from tests.support.flows.world import FakeWorld, waiting
 from tests.support.upgrades.releases import Guarded, GuardedTeardown, Unguarded, UnguardedTeardown
 from worker import assembly, versions
 from worker.encryption import NONE
@@ -42,7 +42,7 @@ class Rollout:
     """One order on a task queue and in a deployment of its own."""
 
     env: WorkflowEnvironment
-    world: World
+    world: FakeWorld
     queue: str = field(default_factory=lambda: f"versions-{uuid.uuid4().hex[:8]}")
 
     @property
@@ -96,7 +96,7 @@ async def once_it_polls(ask: Callable[[], Awaitable[object]]) -> None:
 
 @pytest.fixture
 def rollout(clock_env: WorkflowEnvironment) -> Rollout:
-    world = World(f"rolled-{uuid.uuid4().hex[:8]}")
+    world = FakeWorld(f"rolled-{uuid.uuid4().hex[:8]}")
     world.find = waiting("it", requeue_after=600)
     return Rollout(clock_env, world)
 

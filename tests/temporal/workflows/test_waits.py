@@ -11,7 +11,7 @@ from temporalio.exceptions import ApplicationError
 from activities.errors import ClusterError, Conflict
 from tests.support.flows.flow import Flow, until
 from tests.support.flows.server import Serve
-from tests.support.flows.world import World, waiting
+from tests.support.flows.world import FakeWorld, waiting
 from tests.unit.workflows import things
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.keystoneproject.decide import decide
@@ -26,7 +26,7 @@ FORBIDDEN = ClusterError("applying Project", 403, "Forbidden", "no right to patc
 
 @pytest.mark.row("T05")
 async def test_an_hour_of_waiting_adds_no_history_and_says_what_it_waits_for(serve: Serve) -> None:
-    world = World("waits-an-hour")
+    world = FakeWorld("waits-an-hour")
     world.plane(assigned=False)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -50,7 +50,7 @@ async def test_an_hour_of_waiting_adds_no_history_and_says_what_it_waits_for(ser
 
 @pytest.mark.row("T05")
 async def test_a_wait_ends_with_the_look_that_finds_something_else(serve: Serve) -> None:
-    world = World("waits-for-korc")
+    world = FakeWorld("waits-for-korc")
     world.find = waiting("K-ORC: creating")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -67,7 +67,7 @@ async def test_a_wait_ends_with_the_look_that_finds_something_else(serve: Serve)
 
 @pytest.mark.row("T05")
 async def test_a_signal_ends_a_wait_at_once(serve: Serve) -> None:
-    world = World("rung-while-waiting")
+    world = FakeWorld("rung-while-waiting")
     world.find = waiting("it", requeue_after=600)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -87,7 +87,7 @@ async def interval(flow: Flow) -> float:
 
 @pytest.mark.row("P15")
 async def test_an_order_on_a_target_cluster_is_checked_every_ten_minutes(serve: Serve) -> None:
-    world = World("refreshed", cluster="edge-1")
+    world = FakeWorld("refreshed", cluster="edge-1")
     async with serve(world) as flow:
         await flow.send_signal()
         for checks in (0, 1, 2):
@@ -104,7 +104,7 @@ async def test_an_order_on_a_target_cluster_is_checked_every_ten_minutes(serve: 
 @pytest.mark.row("P15")
 @pytest.mark.parametrize("cluster", ["", "edge-1"])
 async def test_a_steps_wait_slows_down_to_three_minutes(serve: Serve, cluster: str) -> None:
-    world = World("slows-down", cluster=cluster)
+    world = FakeWorld("slows-down", cluster=cluster)
     world.find = waiting("it")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -115,7 +115,7 @@ async def test_a_steps_wait_slows_down_to_three_minutes(serve: Serve, cluster: s
 
 
 async def test_the_polls_of_a_ready_order_slow_down_too(serve: Serve) -> None:
-    world = World("successor")
+    world = FakeWorld("successor")
     world.find = Decision(verdict=world.provisioned().verdict.model_copy(update={"requeue_after": 10}))
     async with serve(world) as flow:
         await flow.send_signal()
@@ -126,7 +126,7 @@ async def test_the_polls_of_a_ready_order_slow_down_too(serve: Serve) -> None:
 
 @pytest.mark.parametrize(("cluster", "ready"), [("", False), ("edge-1", False), ("edge-1", True)])
 async def test_a_date_interrupts_the_poll(serve: Serve, cluster: str, ready: bool) -> None:
-    world, date = World(f"dated-{ready}".lower(), cluster=cluster), datetime.now(UTC) + timedelta(minutes=15)
+    world, date = FakeWorld(f"dated-{ready}".lower(), cluster=cluster), datetime.now(UTC) + timedelta(minutes=15)
     verdict = (world.provisioned() if ready else waiting("it", requeue_after=600)).verdict
     world.find = Decision(verdict=verdict.model_copy(update={"until": date}))
     async with serve(world) as flow:
@@ -139,7 +139,7 @@ async def test_a_date_interrupts_the_poll(serve: Serve, cluster: str, ready: boo
 
 
 async def test_a_distant_date_is_checked_daily(serve: Serve) -> None:
-    world, date = World("distant"), datetime.now(UTC) + timedelta(days=90)
+    world, date = FakeWorld("distant"), datetime.now(UTC) + timedelta(days=90)
     world.find = Decision(verdict=world.provisioned().verdict.model_copy(update={"until": date}))
     async with serve(world) as flow:
         await flow.send_signal()
@@ -150,7 +150,7 @@ async def test_a_distant_date_is_checked_daily(serve: Serve) -> None:
 
 @pytest.mark.parametrize("end", ["resync", "edit", "progress"])
 async def test_an_old_collision_is_checked_every_two_hours(serve: Serve, end: str) -> None:
-    world = World("collides")
+    world = FakeWorld("collides")
     world.find = waiting("taken", reason="ProjectCollision")
     state = RunState(verdicts=(world.find.verdict,), stuck_since=datetime.now(UTC) - timedelta(days=1))
     async with serve(world) as flow:
@@ -168,7 +168,7 @@ async def test_an_old_collision_is_checked_every_two_hours(serve: Serve, end: st
 async def test_an_old_error_is_tried_once_every_half_hour_until_the_order_is_edited(
     serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    world = World("old-error")
+    world = FakeWorld("old-error")
     world.find = ClusterError("applying Project", 500, "InternalError", "a webhook is down")
     monkeypatch.setattr(steps, "RETRY", replace(steps.RETRY, maximum_attempts=2))
     async with serve(world) as flow:
@@ -187,7 +187,7 @@ async def test_an_old_error_is_tried_once_every_half_hour_until_the_order_is_edi
 @pytest.mark.row("P15")
 @pytest.mark.parametrize("cluster", ["", "edge-1"])
 async def test_a_reserved_name_is_looked_at_every_ten_minutes(serve: Serve, cluster: str) -> None:
-    world = World("reserved", cluster=cluster)
+    world = FakeWorld("reserved", cluster=cluster)
     world.find = decide(world.ref, "service-Nova", things.plane(), Seen(now=things.NOW))
     async with serve(world) as flow:
         await flow.send_signal()
@@ -201,7 +201,7 @@ async def test_a_reserved_name_is_looked_at_every_ten_minutes(serve: Serve, clus
 @pytest.mark.row("P15")
 @pytest.mark.parametrize("cluster", ["", "edge-1"])
 async def test_a_frozen_order_is_checked_every_three_minutes(serve: Serve, cluster: str) -> None:
-    world = World("frozen", cluster=cluster)
+    world = FakeWorld("frozen", cluster=cluster)
     world.plane(assigned=False)
     async with serve(world) as flow:
         await flow.send_signal()
@@ -218,7 +218,7 @@ async def test_a_frozen_order_is_checked_every_three_minutes(serve: Serve, clust
 
 @pytest.mark.row("P15")
 async def test_an_order_on_a_cluster_whose_name_is_too_long_is_never_looked_at(serve: Serve) -> None:
-    world = World("too-long", cluster="c" * 64)
+    world = FakeWorld("too-long", cluster="c" * 64)
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
@@ -233,7 +233,7 @@ async def test_an_order_on_a_cluster_whose_name_is_too_long_is_never_looked_at(s
 
 
 async def test_trouble_pauses_longer_each_time_and_a_resync_clears_that(serve: Serve) -> None:
-    world = World("troubled")
+    world = FakeWorld("troubled")
     world.find = FORBIDDEN
     async with serve(world) as flow:
         await flow.send_signal()
@@ -263,7 +263,7 @@ async def test_trouble_pauses_longer_each_time_and_a_resync_clears_that(serve: S
 
 async def test_trouble_of_many_days_goes_on_as_it_was(serve: Serve) -> None:
     """Regression test: the backoff overflowed a float after 3.5 days, and no reconciliation completed."""
-    world = World("troubled-for-days")
+    world = FakeWorld("troubled-for-days")
     world.find = FORBIDDEN
     async with serve(world) as flow:
         await flow.send_signal(run_state=RunState(troubles=5000))
@@ -275,7 +275,7 @@ async def test_trouble_of_many_days_goes_on_as_it_was(serve: Serve) -> None:
 
 
 async def test_trouble_at_the_first_step_pauses_longer_each_time(serve: Serve) -> None:
-    world = World("unreadable")
+    world = FakeWorld("unreadable")
     world.home.refuse["get keystoneprojects"] = ClusterError("reading", 403, "Forbidden", "no right to read it")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -291,7 +291,7 @@ async def test_trouble_at_the_first_step_pauses_longer_each_time(serve: Serve) -
 
 
 async def test_an_order_that_somebody_writes_without_end_is_not_read_without_end(serve: Serve) -> None:
-    world = World("moves")
+    world = FakeWorld("moves")
     world.home.refuse["patch keystoneprojects"] = Conflict("patch", 409, "Conflict", "it has changed")
     async with serve(world) as flow:
         await flow.send_signal()
@@ -307,7 +307,7 @@ async def test_an_order_that_somebody_writes_without_end_is_not_read_without_end
 
 
 async def test_looks_that_fail_for_good_do_not_make_it_reconciliation_at_full_speed(serve: Serve) -> None:
-    world = World("no-looks")
+    world = FakeWorld("no-looks")
     world.find = waiting("it")
 
     async def fail() -> None:

@@ -21,7 +21,7 @@ import yaml
 
 from deploy.local.authority import issue
 from tests import ROOT
-from tests.support.fakes.openbao import LOGIN, ROLE, TOKEN, Server, serving
+from tests.support.fakes.openbao import LOGIN, ROLE, TOKEN, ScriptedOpenBao, serving
 
 JWT = "eyJhbGciOi.that-nobody-may-find.signature"
 MOMENTS = ("key", "login", "session", "target's key", "management's key", "person's key")
@@ -33,7 +33,7 @@ DEPTH = 2
 class Holder:
     """The process, the folders that it could write to, and the secrets to search for."""
 
-    def __init__(self, process: asyncio.subprocess.Process, folder: Path, server: Server) -> None:
+    def __init__(self, process: asyncio.subprocess.Process, folder: Path, server: ScriptedOpenBao) -> None:
         self.process = process
         self.began = time.time() - 1
         self.folder, self.server = folder, server

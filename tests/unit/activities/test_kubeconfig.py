@@ -27,7 +27,7 @@ from activities.errors import ClusterError
 from deploy.local.authority import authority
 from tests.support.encodings import SAVED
 from tests.support.fakes import scripted_apiserver as scripted
-from tests.support.fakes.openbao import Server, serving
+from tests.support.fakes.openbao import ScriptedOpenBao, serving
 from watcher.settings import WatcherSettings
 from watcher.uninstall import orders_left
 from workflows.api.kinds import KEYSTONE_PROJECT
@@ -36,7 +36,7 @@ TOKEN = "s3cret"
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ScriptedOpenBao]:
     """An HTTPS server that requires a client certificate."""
     with serving(tmp_path_factory.mktemp("server")) as made:
         made.says("GET /version", 200, {"gitVersion": "v1"})
@@ -47,7 +47,7 @@ def encoded(content: bytes) -> str:
     return base64.b64encode(content).decode()
 
 
-def config(server: Server, cluster: Object | None = None, user: Object | None = None) -> Object:
+def config(server: ScriptedOpenBao, cluster: Object | None = None, user: Object | None = None) -> Object:
     ca, certificate, key = map(encoded, server.pair.values())
     cluster = {"server": server.bao.server, "certificate-authority-data": ca, **(cluster or {})}
     user = {"client-certificate-data": certificate, "client-key-data": key, "token": TOKEN, **(user or {})}
@@ -64,7 +64,7 @@ async def target(content: Object) -> Cluster:
     return await connect_target("edge", json.dumps(content, indent="\t").encode())
 
 
-async def logs_in(server: Server, cluster: Cluster, token: str = TOKEN) -> None:
+async def logs_in(server: ScriptedOpenBao, cluster: Cluster, token: str = TOKEN) -> None:
     try:
         assert await cluster.server_version() == "v1"
     finally:
@@ -77,7 +77,7 @@ def secret(name: str = "edge", **data: bytes) -> Object:
 
 
 @pytest.mark.parametrize("form", SAVED)
-async def test_a_kubeconfig_and_its_files_as_saved(server: Server, form: str, tmp_path: Path) -> None:
+async def test_a_kubeconfig_and_its_files_as_saved(server: ScriptedOpenBao, form: str, tmp_path: Path) -> None:
     save = SAVED[form]
     files = {name: save(pem.decode()) for name, pem in server.pair.items()}
     ca, certificate, key = (base64.encodebytes(each).decode() for each in files.values())
@@ -92,7 +92,7 @@ async def test_a_kubeconfig_and_its_files_as_saved(server: Server, form: str, tm
     await logs_in(server, await connect_management(tmp_path / "config"))
 
 
-async def test_fields_without_effect_are_ignored(server: Server, tmp_path: Path) -> None:
+async def test_fields_without_effect_are_ignored(server: ScriptedOpenBao, tmp_path: Path) -> None:
     cluster = {"extensions": [{"name": "cluster_info", "extension": {}}], "server": f" 127.0.0.1:{server.port}/\n"}
     content = config(server, cluster, {"exec": None, "as-user-extra": {}, "as": "deployer"}) | {"current-context": ""}
     content["users"].append({"name": "unused", "user": {"exec": {"command": "touch", "args": [f"{tmp_path}/ran"]}}})
@@ -118,7 +118,7 @@ async def test_fields_without_effect_are_ignored(server: Server, tmp_path: Path)
         ({}, {"token": [TOKEN]}, "token is not a string"),
     ],
 )
-async def test_an_unusable_field_is_named(server: Server, cluster: Object, user: Object, words: str) -> None:
+async def test_an_unusable_field_is_named(server: ScriptedOpenBao, cluster: Object, user: Object, words: str) -> None:
     with pytest.raises(BadKubeconfig, match="the kubeconfig of cluster edge") as refused:
         await target(config(server, cluster, user))
     assert words in str(refused.value)
@@ -143,7 +143,7 @@ async def test_an_unusable_file_is_explained(content: str, words: str) -> None:
     assert str(refused.value).partition(": ")[2] == words
 
 
-async def test_a_key_with_a_passphrase_is_refused_without_a_prompt(server: Server) -> None:
+async def test_a_key_with_a_passphrase_is_refused_without_a_prompt(server: ScriptedOpenBao) -> None:
     key = serialization.load_pem_private_key(server.pair["tls.key"], None).private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.BestAvailableEncryption(b"x")
     )
@@ -151,7 +151,7 @@ async def test_a_key_with_a_passphrase_is_refused_without_a_prompt(server: Serve
         await target(config(server, user={"client-key-data": encoded(key)}))
 
 
-async def test_the_server_is_verified_as_by_kubectl(server: Server, tmp_path: Path) -> None:
+async def test_the_server_is_verified_as_by_kubectl(server: ScriptedOpenBao, tmp_path: Path) -> None:
     context = kubeconfig.registered("edge", json.dumps(config(server)).encode()).tls
     assert context is not None
     assert not context.verify_flags & ssl.VERIFY_X509_STRICT
@@ -162,7 +162,7 @@ async def test_the_server_is_verified_as_by_kubectl(server: Server, tmp_path: Pa
     await logs_in(server, await target(config(server, {**other, "insecure-skip-tls-verify": True})))
 
 
-async def test_login_plugins(server: Server) -> None:
+async def test_login_plugins(server: ScriptedOpenBao) -> None:
     def plugin(command: str, **status: str) -> Object:
         version = {"apiVersion": "client.authentication.k8s.io/v1"}
         output = json.dumps({**version, "kind": "ExecCredential", "status": status})
@@ -177,7 +177,9 @@ async def test_login_plugins(server: Server) -> None:
         await connect_person(config(server, user=plugin("false")), None)
 
 
-async def test_a_pods_token_is_read_again(server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_pods_token_is_read_again(
+    server: ScriptedOpenBao, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(kubeconfig, "SERVICE_ACCOUNT", tmp_path)
     monkeypatch.setattr(transport, "RELOAD_SECONDS", 0)
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
@@ -223,7 +225,9 @@ def test_an_invalid_list_refuses_the_registration(lists: dict[str, bytes], words
     assert words in str(refused.value)
 
 
-async def test_bad_registrations_do_not_hide_orders_from_the_uninstall_guard(server: Server, tmp_path: Path) -> None:
+async def test_bad_registrations_do_not_hide_orders_from_the_uninstall_guard(
+    server: ScriptedOpenBao, tmp_path: Path
+) -> None:
     def at(url: str) -> bytes:
         return json.dumps(config(server, {"server": url}, {"token": "t\n"})).encode()
 

@@ -26,7 +26,7 @@ from activities.openbao import OpenBao
 from activities.openbao_connection import tls
 from deploy.local.authority import authority
 from tests.support.encodings import SAVED
-from tests.support.fakes.openbao import LOGIN, NAME, REVOKE_SELF, ROLE, TOKEN, Server, expired, serving
+from tests.support.fakes.openbao import LOGIN, NAME, REVOKE_SELF, ROLE, TOKEN, ScriptedOpenBao, expired, serving
 from tests.support.telemetry import Told
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase.schema import claiming, role
@@ -35,7 +35,7 @@ JWT = "eyJhbGciOi.the-jwt.signature"
 
 
 @pytest.fixture
-def server(tmp_path: Path) -> Iterator[Server]:
+def server(tmp_path: Path) -> Iterator[ScriptedOpenBao]:
     with serving(tmp_path) as made:
         yield made
 
@@ -51,7 +51,7 @@ def soon(seconds: float = 20) -> float:
     return time.monotonic() + seconds
 
 
-async def refusal(client: OpenBao, server: Server, **other: Any) -> OpenBaoError:
+async def refusal(client: OpenBao, server: ScriptedOpenBao, **other: Any) -> OpenBaoError:
     """The error of reading a role."""
     with pytest.raises(OpenBaoError) as caught:
         async with client.session(other.get("bao", server.bao), other.get("pair", server.pair), other.get("until") or soon()) as session:  # noqa: E501  # fmt: skip
@@ -62,7 +62,7 @@ async def refusal(client: OpenBao, server: Server, **other: Any) -> OpenBaoError
     return caught.value
 
 
-async def test_requests_are_counted_by_method_and_answer(server: Server, client: OpenBao, told: Told) -> None:
+async def test_requests_are_counted_by_method_and_answer(server: ScriptedOpenBao, client: OpenBao, told: Told) -> None:
     def counted() -> Counter[tuple[str, str]]:
         families = text_string_to_metric_families(told.text())
         samples = [each for family in families for each in family.samples]
@@ -79,7 +79,7 @@ async def test_requests_are_counted_by_method_and_answer(server: Server, client:
 
 
 @pytest.mark.row("O04")
-async def test_requests_are_part_of_the_steps_trace(server: Server, client: OpenBao, told: Told) -> None:
+async def test_requests_are_part_of_the_steps_trace(server: ScriptedOpenBao, client: OpenBao, told: Told) -> None:
     with trace.get_tracer("test").start_as_current_span("step") as step:
         async with client.session(server.bao, server.pair, soon()) as session:
             await session.read_role(NAME)
@@ -88,7 +88,7 @@ async def test_requests_are_part_of_the_steps_trace(server: Server, client: Open
     assert all(span.parent == step.get_span_context() for span in spans)
 
 
-async def test_a_session_logs_in_carries_its_token_and_gives_it_back(server: Server, client: OpenBao) -> None:
+async def test_a_session_logs_in_carries_its_token_and_gives_it_back(server: ScriptedOpenBao, client: OpenBao) -> None:
     wanted = role("a", "openstack")
     server.says(f"GET {ROLE}", 200, {"data": {**wanted, "default_ttl": 172800}})
     server.says(f"POST {ROLE}", 204, b"")
@@ -106,7 +106,7 @@ async def test_a_session_logs_in_carries_its_token_and_gives_it_back(server: Ser
 
 
 @pytest.mark.parametrize("mount", ["k", "k/", "/k"])
-async def test_mount_and_namespace_are_the_stores(server: Server, client: OpenBao, mount: str) -> None:
+async def test_mount_and_namespace_are_the_stores(server: ScriptedOpenBao, client: OpenBao, mount: str) -> None:
     server.says("POST /v1/auth/k/login", 200, {"auth": {"client_token": TOKEN}})
     store = {"mount": mount, "namespace": "ns", "server": f"{server.bao.server}/"}
     async with client.session(server.bao.model_copy(update=store), server.pair, soon()):
@@ -115,21 +115,23 @@ async def test_mount_and_namespace_are_the_stores(server: Server, client: OpenBa
 
 
 @pytest.mark.parametrize("login", ["admin", ""])
-async def test_the_login_may_have_another_namespace(server: Server, client: OpenBao, login: str) -> None:
+async def test_the_login_may_have_another_namespace(server: ScriptedOpenBao, client: OpenBao, login: str) -> None:
     bao = server.bao.model_copy(update={"namespace": "ns", "auth_namespace": login})
     async with client.session(bao, server.pair, soon()) as session:
         await session.read_role(NAME)
     assert [one.headers.get("X-Vault-Namespace") for one in server.asked] == [login or None, "ns", login or None]
 
 
-async def test_token_and_certificates_as_saved(server: Server, client: OpenBao, tmp_path: Path) -> None:
+async def test_token_and_certificates_as_saved(server: ScriptedOpenBao, client: OpenBao, tmp_path: Path) -> None:
     for save in SAVED.values():
         (tmp_path / "token").write_bytes(save(JWT + "\n"))
         async with client.session(server.bao, {key: save(pem.decode()) for key, pem in server.pair.items()}, soon()):
             assert server.asked[-1].body["jwt"] == JWT
 
 
-async def test_a_refused_login_names_role_and_audience(server: Server, client: OpenBao, tmp_path: Path) -> None:
+async def test_a_refused_login_names_role_and_audience(
+    server: ScriptedOpenBao, client: OpenBao, tmp_path: Path
+) -> None:
     claims = base64.urlsafe_b64encode(b'{"sub": "system:serviceaccount:a:b", "aud": ["vault"]}').decode().rstrip("=")
     (tmp_path / "token").write_text(f"head.{claims}.signature")
     server.says(f"POST {LOGIN}", 403, {"errors": ["permission denied"]})
@@ -137,7 +139,7 @@ async def test_a_refused_login_names_role_and_audience(server: Server, client: O
     assert "c5c3-operator must accept the worker's token (subject system:serviceaccount:a:b, audience vault)" in text
 
 
-async def test_revocation_waits_and_absence_is_done(server: Server, client: OpenBao) -> None:
+async def test_revocation_waits_and_absence_is_done(server: ScriptedOpenBao, client: OpenBao) -> None:
     async with client.session(server.bao, server.pair, soon()) as session:
         assert await session.read_role(NAME) is None
         await session.revoke(NAME)
@@ -152,7 +154,9 @@ CREDS = f"/v1/database/mariadb/creds/{NAME}"
 
 @pytest.mark.row("M09")
 @pytest.mark.parametrize("words", ["Error 1242 (21000): Subquery returns more than 1 row", "Error 1242: Subquery"])
-async def test_whose_a_schema_is_comes_back_as_the_servers_error(server: Server, client: OpenBao, words: str) -> None:
+async def test_whose_a_schema_is_comes_back_as_the_servers_error(
+    server: ScriptedOpenBao, client: OpenBao, words: str
+) -> None:
     asking = claiming("a", "key", "openstack")
     for method in ("POST", "DELETE"):
         server.says(f"{method} {ROLE}", 204, b"")
@@ -176,7 +180,7 @@ async def test_whose_a_schema_is_comes_back_as_the_servers_error(server: Server,
     ],
 )
 async def test_any_other_answer_does_not_tell_whose_a_schema_is(
-    server: Server, client: OpenBao, status: int, words: str, said: str, passing: bool
+    server: ScriptedOpenBao, client: OpenBao, status: int, words: str, said: str, passing: bool
 ) -> None:
     for method in ("POST", "DELETE"):
         server.says(f"{method} {ROLE}", 204, b"")
@@ -189,7 +193,7 @@ async def test_any_other_answer_does_not_tell_whose_a_schema_is(
 
 
 @pytest.mark.row("M25")
-async def test_users_that_cannot_be_dropped_now_may_be_later(server: Server, client: OpenBao) -> None:
+async def test_users_that_cannot_be_dropped_now_may_be_later(server: ScriptedOpenBao, client: OpenBao) -> None:
     path = f"/v1/sys/leases/revoke-prefix/database/mariadb/creds/{NAME}"
     server.says(f"POST {path}", 400, {"errors": ["failed to revoke: dial tcp: connect: connection refused"]})
     async with client.session(server.bao, server.pair, soon()) as session:
@@ -199,7 +203,7 @@ async def test_users_that_cannot_be_dropped_now_may_be_later(server: Server, cli
 
 
 @pytest.mark.row("B02")
-async def test_a_404_of_a_path_that_nobody_serves_is_an_error(server: Server, client: OpenBao) -> None:
+async def test_a_404_of_a_path_that_nobody_serves_is_an_error(server: ScriptedOpenBao, client: OpenBao) -> None:
     server.says(f"GET {ROLE}", 404, {"errors": ["no handler for route 'database/mariadb/roles/x'"]})
     error = await refusal(client, server)
     assert error.status == 404
@@ -223,7 +227,7 @@ async def test_a_404_of_a_path_that_nobody_serves_is_an_error(server: Server, cl
     ],
 )
 async def test_an_error_says_status_method_path_and_what_openbao_said(
-    server: Server, client: OpenBao, status: int, body: Any, words: str, passing: bool
+    server: ScriptedOpenBao, client: OpenBao, status: int, body: Any, words: str, passing: bool
 ) -> None:
     server.says(f"GET {ROLE}", status, body)
     error = await refusal(client, server)
@@ -235,7 +239,7 @@ async def test_an_error_says_status_method_path_and_what_openbao_said(
 @pytest.mark.row("B01")
 @pytest.mark.parametrize("status", [307, 308])
 async def test_a_standby_sends_us_to_the_active_node_and_we_go(
-    server: Server, client: OpenBao, tmp_path: Path, status: int
+    server: ScriptedOpenBao, client: OpenBao, tmp_path: Path, status: int
 ) -> None:
     """One redirect is followed, with the same method, body, token, CA and certificate, and only over TLS."""
     with serving(tmp_path) as active:  # of the same authority, which is in the folder
@@ -267,7 +271,7 @@ async def test_a_standby_sends_us_to_the_active_node_and_we_go(
 @pytest.mark.row("B02")
 @pytest.mark.parametrize("status", [301, 302, 303])
 async def test_a_redirect_that_would_turn_a_write_into_a_read_is_not_followed(
-    server: Server, client: OpenBao, status: int
+    server: ScriptedOpenBao, client: OpenBao, status: int
 ) -> None:
     server.says(f"POST {ROLE}", status, location=f"{server.bao.server}{ROLE}")
     async with client.session(server.bao, server.pair, soon()) as session:
@@ -277,7 +281,7 @@ async def test_a_redirect_that_would_turn_a_write_into_a_read_is_not_followed(
 
 
 @pytest.mark.row("B02")
-async def test_a_403_names_the_scripts_and_an_echo_of_ours_is_cut_out(server: Server, client: OpenBao) -> None:
+async def test_a_403_names_the_scripts_and_an_echo_of_ours_is_cut_out(server: ScriptedOpenBao, client: OpenBao) -> None:
     server.says(f"POST {LOGIN}", 403, {"errors": [f"permission denied for {JWT}"]})
     error = await refusal(client, server)
     assert error.passing, "OpenBao answers so, too, while it cannot reach the API server"
@@ -303,13 +307,13 @@ async def test_a_403_names_the_scripts_and_an_echo_of_ours_is_cut_out(server: Se
 
 @pytest.mark.row("B02")
 @pytest.mark.parametrize("answer", [{"auth": {}}, {"auth": None}, {}, [], b"not json"])
-async def test_a_login_without_a_token_is_an_error(server: Server, client: OpenBao, answer: Any) -> None:
+async def test_a_login_without_a_token_is_an_error(server: ScriptedOpenBao, client: OpenBao, answer: Any) -> None:
     server.says(f"POST {LOGIN}", 200, answer)
     assert "without a token" in str(await refusal(client, server))
 
 
 async def test_a_token_that_is_not_taken_back_is_only_logged(
-    server: Server, client: OpenBao, caplog: pytest.LogCaptureFixture
+    server: ScriptedOpenBao, client: OpenBao, caplog: pytest.LogCaptureFixture
 ) -> None:
     server.says(f"POST {REVOKE_SELF}", 500, {"errors": ["busy"]})
     async with client.session(server.bao, server.pair, soon()):
@@ -320,7 +324,9 @@ async def test_a_token_that_is_not_taken_back_is_only_logged(
 
 @pytest.mark.row("B03")
 @pytest.mark.parametrize("lacking", ["ca.crt", "tls.crt", "tls.key"])
-async def test_all_three_parts_of_the_certificate_or_nothing(server: Server, client: OpenBao, lacking: str) -> None:
+async def test_all_three_parts_of_the_certificate_or_nothing(
+    server: ScriptedOpenBao, client: OpenBao, lacking: str
+) -> None:
     for pair in ({k: v for k, v in server.pair.items() if k != lacking}, {**server.pair, lacking: b""}):
         assert lacking in str(await refusal(client, server, pair=pair))
     assert "cannot be used" in str(await refusal(client, server, pair={**server.pair, lacking: b"rubbish"}))
@@ -329,7 +335,7 @@ async def test_all_three_parts_of_the_certificate_or_nothing(server: Server, cli
 
 @pytest.mark.row("B03")
 async def test_another_authority_is_not_trusted_and_plain_http_not_spoken(
-    server: Server, client: OpenBao, tmp_path: Path
+    server: ScriptedOpenBao, client: OpenBao, tmp_path: Path
 ) -> None:
     other = authority(tmp_path / "other", "ca")
     error = await refusal(client, server, pair={**server.pair, "ca.crt": other.certificate.read_bytes()})
@@ -348,7 +354,7 @@ async def test_another_authority_is_not_trusted_and_plain_http_not_spoken(
 
 @pytest.mark.row("B03")
 async def test_an_authority_that_was_renewed_under_its_name_is_another_one(
-    server: Server, client: OpenBao, tmp_path: Path
+    server: ScriptedOpenBao, client: OpenBao, tmp_path: Path
 ) -> None:
     renewed = authority(tmp_path / "renewed", "ca")
     assert (await refusal(client, server, pair={**server.pair, "ca.crt": renewed.certificate.read_bytes()})).untrusted
@@ -364,7 +370,7 @@ async def test_a_companys_intermediate_authority_is_enough(client: OpenBao, tmp_
 
 
 @pytest.mark.row("B03")
-async def test_nobody_there_and_a_silent_server_are_errors_in_time(server: Server, client: OpenBao) -> None:
+async def test_nobody_there_and_a_silent_server_are_errors_in_time(server: ScriptedOpenBao, client: OpenBao) -> None:
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         nobody = Bao(server=f"https://127.0.0.1:{free.getsockname()[1]}")
@@ -381,7 +387,7 @@ async def test_nobody_there_and_a_silent_server_are_errors_in_time(server: Serve
 
 
 @pytest.mark.row("B03")
-async def test_an_answer_that_only_drips_is_given_up_in_time(server: Server, client: OpenBao) -> None:
+async def test_an_answer_that_only_drips_is_given_up_in_time(server: ScriptedOpenBao, client: OpenBao) -> None:
     """Each byte arrives within the socket timeout, but the whole response is too slow."""
     server.says(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
     server.drip = 0.3
@@ -393,7 +399,9 @@ async def test_an_answer_that_only_drips_is_given_up_in_time(server: Server, cli
 
 
 @pytest.mark.row("B03")
-async def test_a_certificate_that_has_expired_is_said_to_be(server: Server, client: OpenBao, tmp_path: Path) -> None:
+async def test_a_certificate_that_has_expired_is_said_to_be(
+    server: ScriptedOpenBao, client: OpenBao, tmp_path: Path
+) -> None:
     ended = expired(server.ca)
     error = await refusal(client, server, pair={**server.pair, "tls.crt": ended[0], "tls.key": ended[1]})
     assert "client certificate that has expired" in str(error) or "certificate expired" in str(error)
@@ -402,14 +410,14 @@ async def test_a_certificate_that_has_expired_is_said_to_be(server: Server, clie
 
 
 @pytest.mark.row("B03")
-async def test_an_endless_answer_is_cut_off(server: Server, client: OpenBao) -> None:
+async def test_an_endless_answer_is_cut_off(server: ScriptedOpenBao, client: OpenBao) -> None:
     server.says(f"GET {ROLE}", 200, b"x" * (2 << 20))
     assert "longer than 1 MiB" in str(await refusal(client, server))
 
 
 @pytest.mark.row("B03")
 async def test_nothing_around_us_changes_who_we_are(
-    server: Server, client: OpenBao, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    server: ScriptedOpenBao, client: OpenBao, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """Environment, home folder, proxies and trust stores could redirect a request or change its identity."""
     home = tmp_path / "home"
@@ -441,7 +449,7 @@ async def test_nothing_around_us_changes_who_we_are(
 
 @pytest.mark.row("B03")
 def test_the_key_is_a_file_without_a_name_and_only_while_it_is_read(
-    server: Server, monkeypatch: pytest.MonkeyPatch
+    server: ScriptedOpenBao, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The file never has a name, so a killed process leaves nothing behind."""
     seen: list[tuple[str, int, int]] = []
@@ -470,7 +478,9 @@ def test_the_key_is_a_file_without_a_name_and_only_while_it_is_read(
 
 @pytest.mark.row("B02")
 @pytest.mark.parametrize("content", [None, b"", b"\n", b"\xff\xfe"])
-async def test_a_token_that_cannot_be_read_is_an_error(server: Server, tmp_path: Path, content: bytes | None) -> None:
+async def test_a_token_that_cannot_be_read_is_an_error(
+    server: ScriptedOpenBao, tmp_path: Path, content: bytes | None
+) -> None:
     file = tmp_path / "jwt"
     if content is not None:
         file.write_bytes(content)
@@ -480,7 +490,7 @@ async def test_a_token_that_cannot_be_read_is_an_error(server: Server, tmp_path:
     assert server.asked == []
 
 
-async def test_the_token_is_read_for_each_login(server: Server, tmp_path: Path) -> None:
+async def test_the_token_is_read_for_each_login(server: ScriptedOpenBao, tmp_path: Path) -> None:
     file = tmp_path / "jwt"
     client = OpenBao(file)
     for each in ("one", "two"):
@@ -492,7 +502,7 @@ async def test_the_token_is_read_for_each_login(server: Server, tmp_path: Path) 
 
 @pytest.mark.parametrize("where", ["login", "read"])
 async def test_a_cancelled_session_gives_its_token_back_all_the_same(
-    server: Server, client: OpenBao, where: str
+    server: ScriptedOpenBao, client: OpenBao, where: str
 ) -> None:
     server.delay = 0.4
 

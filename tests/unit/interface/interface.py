@@ -1,7 +1,7 @@
 """Lists the public interface of this checkout, one item a line.
 
 At a release, store it: `python -m tests.unit.interface.interface > tests/unit/interface/releases/COMMIT.txt`.
-Metrics are read from their page, which `tests/telemetry` compares with what the programs serve.
+Metrics are read from their page, which a test on the whole stack compares with what the programs serve.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from activities.cluster import Cluster
-from tests.support.fakes.scripted_apiserver import Server, serving
+from tests.support.fakes.scripted_apiserver import ScriptedApiServer, serving
 from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, secret, until
 from tests.support.watcher.running import running
 from watcher.checkpoint import FINGERPRINTS, NAME
@@ -16,7 +16,7 @@ from watcher.workqueue import Rates
 from workflows.registry import REGISTRY
 
 NAMES = "abcdefghijkl"
-Installation = tuple[Server, Cluster]
+Installation = tuple[ScriptedApiServer, Cluster]
 
 
 @pytest.fixture
@@ -28,7 +28,7 @@ async def installation() -> AsyncIterator[Installation]:
         yield server, cluster
 
 
-async def cold_start(server: Server, cluster: Cluster) -> list[str]:
+async def cold_start(server: ScriptedApiServer, cluster: Cluster) -> list[str]:
     signaller = Recorder()
     async with running(Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=Rates(cold=200), namespace="own")):
         await until(lambda: len(signaller.signals) == len(NAMES) and server.of("leases").said)

@@ -12,7 +12,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from aiohttp import web
 
-from tests.support.fakes.scripted_apiserver import Server, refusal, saying, serving, silent
+from tests.support.fakes.scripted_apiserver import ScriptedApiServer, refusal, saying, serving, silent
 from tests.support.watcher.objects import (
     Object,
     Recorder,
@@ -44,7 +44,7 @@ RATES = Rates(fold=0.02, fold_child=0.02, hold=0, cold=50, first_pause=0.05, lon
 
 
 class Rig:
-    def __init__(self, server: Server, engine: Engine, signaller: Recorder) -> None:
+    def __init__(self, server: ScriptedApiServer, engine: Engine, signaller: Recorder) -> None:
         self.server = server
         self.engine = engine
         self.signaller = signaller

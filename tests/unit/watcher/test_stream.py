@@ -12,7 +12,16 @@ import pytest
 from aiohttp import web
 
 from activities.cluster import Cluster
-from tests.support.fakes.scripted_apiserver import Server, client, ended, gone, refusal, saying, serving, silent
+from tests.support.fakes.scripted_apiserver import (
+    ScriptedApiServer,
+    client,
+    ended,
+    gone,
+    refusal,
+    saying,
+    serving,
+    silent,
+)
 from tests.support.watcher.objects import Object, order, until
 from watcher.stream import Pace, Stream
 from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
@@ -37,7 +46,7 @@ class Ledger:
 
 
 class Rig:
-    def __init__(self, server: Server, cluster: Cluster) -> None:
+    def __init__(self, server: ScriptedApiServer, cluster: Cluster) -> None:
         self.server = server
         self.cluster = cluster
         self.ledger = Ledger()
