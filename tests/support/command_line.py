@@ -73,3 +73,15 @@ async def run(
         text = f"$ c5c3-orders {' '.join(words)}\n{said.out}{said.err}(exit {said.code})\n"
         await asyncio.to_thread((Path(pages) / f"{page or words[0]}-{columns or 'piped'}.txt").write_text, text)
     return said
+
+
+def found(said: Output, *words: str) -> dict[str, Any]:
+    """The doctor's one check whose text has these words."""
+    matching = [each for each in said.json["checks"] if all(word in each["text"] for word in words)]
+    assert len(matching) == 1, (words, [each["text"] for each in said.json["checks"] if each["state"] != "ok"])
+    (check,) = matching
+    return dict(check)
+
+
+def failed(said: Output) -> list[str]:
+    return [each["text"] for each in said.json["checks"] if each["state"] == "fail"]

@@ -11,7 +11,6 @@ import base64
 import hashlib
 import json
 import secrets
-import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -25,7 +24,8 @@ from deploy.local import kube
 from deploy.local.parts import mariadb, openbao, planes
 from deploy.openbao.bootstrap import Bootstrap
 from deploy.openbao.layout import Tenant, tenant_store
-from tests.support.stack.stage import TARGET, Object, Placed, Stage, condition, until
+from tests.support.audit import requests
+from tests.support.stack.stage import TARGET, Object, Placed, Stage, condition, only_in_outages, until
 
 ORDERS = "mariadbdatabases.c5c3.io"
 DATABASES = "databases.k8s.mariadb.com"
@@ -140,17 +140,9 @@ class Database(Placed):
         return {"apiVersion": "c5c3.io/v1alpha1", "kind": "MariaDBDatabase", "metadata": meta, "spec": spec}
 
     async def settles(self, seconds: float = 60) -> Object:
-        """Waits until the order is Ready and has had no signal for the coalescing period.
-
-        External Secrets may fetch twice, because it sees its own writes late.
-        """
+        """Waits until the order is Ready and quiet. External Secrets may fetch twice, as it sees its writes late."""
         await self.is_ready(seconds)
-        length, since, deadline = 0, time.monotonic(), time.monotonic() + seconds
-        while time.monotonic() < since + 6:
-            assert time.monotonic() < deadline, "the order does not come to rest"
-            if (now := (await self.handle.describe()).history_length) != length:
-                length, since = now, time.monotonic()
-            await asyncio.sleep(0.2)
+        await self.quiet()
         return await self.is_ready(seconds)
 
     async def reads(self, type_: str, *reasons: str, seconds: float = 60) -> Object:
@@ -178,9 +170,6 @@ class Database(Placed):
         mark = {"metadata": {"annotations": {"force-sync": secrets.token_hex(4)}}}
         await self.estate.patch(EXTERNALS, f"{self.prefix}-credentials", mark)
 
-    async def resync(self) -> Object:
-        return dict(await self.handle.execute_update("resync_now", result_type=dict))
-
     async def annotate(self, **annotations: str | None) -> None:
         change = {"metadata": {"annotations": annotations}}
         await kube.patch(self.stage.stack, self.cluster, ORDERS, self.namespace, self.name, change)
@@ -202,7 +191,7 @@ class Database(Placed):
         assert await self.secret() is None
         assert (await self.estate.role(self.role), await self.estate.leases(self.role)) == (None, [])
         assert (await self.users(), await self.has_schema()) == (set(), False)
-        await until(self.open_runs, lambda runs: not runs, 30)
+        await until(self.open_runs, lambda runs: not runs)
 
     # -- MariaDB itself -------------------------------------------------------------------------------------------
 
@@ -246,19 +235,18 @@ class Database(Placed):
 
 
 class Witness:
-    """Reads OpenBao's audit log from now on."""
+    """Reads OpenBao's audit log from now on. OpenBao logs each response before it sends it."""
 
     def __init__(self, stage: Stage) -> None:
         self._file = openbao.audit_log(stage.stack)
         self._from = self._file.stat().st_size
 
-    async def asked(self, who: str = US, settle: float = 0.3) -> list[str]:
+    async def asked(self, who: str = US) -> list[str]:
         """Every request by this login, as `operation path`, in order; refused ones end in `!`."""
-        return [what for _, what in await self.moments(who, settle)]
+        return [what for _, what in await self.moments(who)]
 
-    async def moments(self, who: str = US, settle: float = 0.3) -> list[tuple[float, str]]:
+    async def moments(self, who: str = US) -> list[tuple[float, str]]:
         """Like `asked`, with the time of each response in epoch seconds."""
-        await asyncio.sleep(settle)
         found = []
         with self._file.open("rb") as log:
             log.seek(self._from)
@@ -277,12 +265,27 @@ class Witness:
         return found
 
 
+def removed_in(stage: Stage, since: float, name: str) -> list[str]:
+    """The deletions and patches of an order's children, in the order of the API server's audit log."""
+    return [
+        f"{one.verb} {one.resource}"
+        for one in requests(stage.stack, "management", since)
+        if name in one.name and one.verb in ("delete", "patch") and "status" not in one.resource
+    ]
+
+
 LOGIN, LOGOUT = "update auth/kubernetes/management/login", "update auth/token/revoke-self"
+
+
+def logged_out(asked: list[str]) -> bool:
+    """True if every session among these requests has revoked its token."""
+    return asked.count(LOGIN) == asked.count(LOGOUT)
 
 
 @asynccontextmanager
 async def sealed(stage: Stage) -> AsyncIterator[None]:
     """Keeps OpenBao running but sealed."""
+    only_in_outages("seals OpenBao")
     await asyncio.to_thread(openbao.connection(stage.stack).client().sys.seal)
     try:
         yield

@@ -21,6 +21,7 @@ from deploy.local import processes, stack
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
 from deploy.local.parts import keystone, mariadb, operator, temporal
+from tests.support.stack import leaks
 from tests.support.stack.collector import collector
 from tests.support.stack.services import Service
 from tests.support.stack.stage import CP, Object, Order, Plane, Stage, unique
@@ -46,8 +47,11 @@ def instance() -> str:
 
 
 @pytest_asyncio.fixture(scope="session", loop_scope="session")
-async def real_stack() -> AsyncIterator[Stage]:
-    """The stage. An unavailable part is a test error, never a skip."""
+async def real_stack(request: pytest.FixtureRequest) -> AsyncIterator[Stage]:
+    """The stage. An unavailable part is a test error, never a skip.
+
+    The session ends with a search for secrets, except in `make prove`, whose histories are too many.
+    """
     traces: list[bytes] = []
     with collector(traces) as address, pytest.MonkeyPatch.context() as environment:
         environment.setenv("C5C3_STACK_OTLP", address)
@@ -59,6 +63,9 @@ async def real_stack() -> AsyncIterator[Stage]:
             stage.provoke(began, time.time())  # a server briefly refuses all requests after it starts
             stage.secrets |= await asyncio.to_thread(_secrets, here)
             yield stage
+            if not any(item.get_closest_marker("prove") for item in request.session.items):
+                await _mend(stage)
+                await leaks.search(stage)
 
 
 @pytest_asyncio.fixture(autouse=True)

@@ -10,6 +10,7 @@ import asyncio
 import base64
 import hashlib
 import re
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 import yaml
@@ -49,6 +50,21 @@ def catalog(*interfaces: str, type_: str = "registry", **more: object) -> Object
 def account(project: str, *roles: str, create: bool = True, **more: object) -> Object:
     """An account block that works in this project."""
     return {"project": {"name": project, "create": create}, **({"roles": list(roles)} if roles else {}), **more}
+
+
+def whole(register: Callable[..., Service], stem: str, **where: object) -> Service:
+    """An unplaced registration with everything: two endpoints, a created project and two roles."""
+    return register(
+        stem,
+        catalog=catalog("public", "internal"),
+        account=lambda name: account(f"{name}-project", "member", "reader"),
+        **where,
+    )
+
+
+def with_account(register: Callable[..., Service], stem: str) -> Service:
+    """An unplaced registration with an account alone."""
+    return register(stem, account=lambda name: account(f"{name}-project", "member"))
 
 
 @dataclass
@@ -176,7 +192,7 @@ class Service(Placed):
 
     async def left(self) -> dict[str, Object]:
         """The objects of a deleted order. On a new stack, the garbage collector needs 30 s for the delivered Secret."""
-        return await until(self.objects, lambda found: set(found) != {f"Secret/{self.name}-credentials"}, 30)
+        return await until(self.objects, lambda found: set(found) != {f"Secret/{self.name}-credentials"})
 
     async def children(self) -> set[str]:
         """The children's names, without claims and without objects onto which External Secrets copied our labels."""
@@ -255,7 +271,7 @@ class Service(Placed):
         if self.account is not None:
             assert await self.user_rows() == []
             assert project_stays or await self.project_rows() == []
-        await until(self.open_runs, lambda runs: not runs, 30)
+        await until(self.open_runs, lambda runs: not runs)
 
     # -- state in Temporal ----------------------------------------------------------------------------------------
 
@@ -267,14 +283,6 @@ class Service(Placed):
             total += (await handle.describe()).history_length
         return total
 
-    async def quiet(self, seconds: float = 2) -> None:
-        """Waits until the history has stopped growing. Coalescing may delay a child's last event by seconds."""
-        length, still = -1, 0
-        while still < 2 * seconds:
-            await asyncio.sleep(0.5)
-            now = (await self.handle.describe()).history_length
-            length, still = (length, still + 1) if now == length else (now, 0)
-
     # -- audit log ------------------------------------------------------------------------------------------------
 
     def asked(self, audit: Audit, mark: int) -> list[Request]:
@@ -282,6 +290,15 @@ class Service(Placed):
         names = (self.prefix, f"keystoneservice-name={self.name}", f"/{self.name}", f"={self.name}-credentials")
         every = audit.since(mark, OPERATOR)
         return [one for one in every if one.name.startswith(self.prefix) or any(text in one.uri for text in names)]
+
+    async def asked_until(self, audit: Audit, mark: int, verb: str, resource: str, name: str) -> list[Request]:
+        """Like `asked`, once this request has succeeded. The API server logs a request after its response."""
+
+        async def asked() -> list[Request]:
+            return self.asked(audit, mark)
+
+        last = (verb, resource, name, 200)
+        return await until(asked, lambda found: last in [(one.verb, one.resource, one.name, one.code) for one in found])
 
 
 def decoded(secret: Object | None) -> dict[str, str]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import json
 import os
 import secrets
 import time
@@ -39,6 +40,8 @@ FINALIZER = "c5c3.io/keystoneproject-teardown"
 TARGET = "edge-1"
 PROVOKED = "provoked"
 """The instance's file of periods in which a test provoked refusals. Later audits read it."""
+FOLD = 5.0
+"""Seconds for which the watcher may hold back the event of a child."""
 PATIENCE = 60.0
 SLACK = float(os.environ.get("C5C3_E2E_SLACK", "3"))
 """The factor by which time limits exceed the needs of an idle machine. It does not slow down a passing test."""
@@ -60,6 +63,13 @@ async def until(
             return seen
         assert time.monotonic() < deadline, f"not as awaited after {seconds * SLACK:.0f} s: {str(seen)[:1500]}"
         await polling.pause(began, pause)
+
+
+def only_in_outages(action: str) -> None:
+    """Fails a test that would disturb the stack which the tests outside tests/e2e/outages and tests/prove share."""
+    test = os.environ.get("PYTEST_CURRENT_TEST", "")
+    if "tests/e2e/" in test and "tests/e2e/outages/" not in test:
+        raise AssertionError(f"a test that {action} belongs in tests/e2e/outages")
 
 
 def was_provoked(stack: Stack, at: float) -> bool:
@@ -138,6 +148,30 @@ class Placed:
     async def describe(self) -> Object:
         return dict(await self.handle.query("describe", result_type=dict))
 
+    async def resync(self) -> Object:
+        """Returns the result of a whole new reconciliation."""
+        return dict(await self.handle.execute_update("resync_now", result_type=dict))
+
+    async def update(self, name: str) -> Object:
+        """Runs an update through Temporal's command line, and returns its result."""
+        words = ("workflow", "update", "execute", "--workflow-id", self.workflow_id, "--name", name, "--output", "json")
+        return dict(json.loads(await self.stage.command(*words))["result"])
+
+    async def quiet(self) -> None:
+        """Waits until the watcher holds back no event, for tests that count reconciliations or requests afterwards.
+
+        This is no proof that nothing happens. `resync` is.
+        """
+        length, since = 0, time.monotonic()
+
+        async def seconds_unchanged() -> float:
+            nonlocal length, since
+            if (now := (await self.handle.describe()).history_length) != length:
+                length, since = now, time.monotonic()
+            return time.monotonic() - since
+
+        await until(seconds_unchanged, lambda seconds: seconds > FOLD + 1)
+
     async def runs(self) -> list[WorkflowExecution]:
         """Every run under its id, the newest first, as visibility lists them."""
         query = f'WorkflowId = "{self.workflow_id}"'
@@ -148,9 +182,16 @@ class Placed:
         return [run for run in await self.runs() if run.close_time is None]
 
     async def passes(self) -> int:
-        """The number of reconciliations that the newest run has begun."""
-        first = {"admit", "examine"}
-        return len([name for name in await self.steps() if name in first])
+        """The number of reconciliations that its runs have begun. A run may continue as new after any of them."""
+        count, handle = 0, self.handle
+        while True:
+            events = (await handle.fetch_history()).events
+            names = [event.activity_task_scheduled_event_attributes.activity_type.name for event in events]
+            count += names.count("admit") + names.count("examine")
+            previous = events[0].workflow_execution_started_event_attributes.continued_execution_run_id
+            if not previous:
+                return count
+            handle = self.stage.temporal.get_workflow_handle(self.workflow_id, run_id=previous)
 
     async def steps(self) -> list[str]:
         """The activities of its newest run, in the order in which they were scheduled."""
@@ -230,7 +271,7 @@ class Order(Placed):
         """No child, no project, no run is left of a deleted order."""
         assert await self.children() == []
         assert await self.rows() == []
-        await until(self.open_runs, lambda runs: not runs, 30)
+        await until(self.open_runs, lambda runs: not runs)
 
 
 @dataclass
@@ -282,6 +323,7 @@ class Stage:
         await asyncio.to_thread(send)
 
     async def kill(self, *parts: str) -> None:
+        only_in_outages("kills a part")
         await asyncio.gather(*(stacks.kill_part(self.stack, part) for part in parts))
 
     async def start(self, *parts: str) -> None:
@@ -290,6 +332,7 @@ class Stage:
     @asynccontextmanager
     async def without(self, *parts: str) -> AsyncIterator[None]:
         """Stops the parts for the duration of the block, and always restarts them."""
+        only_in_outages("stops a part")
         self.away.update(parts)
         await asyncio.gather(*(stacks.stop_part(self.stack, part) for part in parts))
         try:

@@ -14,7 +14,19 @@ from dataclasses import dataclass, field
 from deploy.local import kube
 from deploy.local.parts import openbao
 from tests.support.stack.services import KORC, RESOURCES, SECRETS, decoded
-from tests.support.stack.stage import CP, PATIENCE, PLANES, TARGET, Object, Placed, Plane, Stage, condition, until
+from tests.support.stack.stage import (
+    CP,
+    PATIENCE,
+    PLANES,
+    TARGET,
+    Object,
+    Placed,
+    Plane,
+    Stage,
+    condition,
+    only_in_outages,
+    until,
+)
 
 CHILD_RESOURCES = RESOURCES | {"ApplicationCredential": f"applicationcredentials.{KORC}"}
 _CHILDREN = {
@@ -180,6 +192,7 @@ class Tenant:
 @asynccontextmanager
 async def allowing(stage: Stage, *roles: str, assigned: bool = True) -> AsyncIterator[None]:
     """Within the block the stack's plane allows only these roles in team-a, or does not assign that namespace."""
+    only_in_outages("edits the stack's plane")
     where = (stage.stack, "management", PLANES, CP.namespace, CP.name)
     before = ((await kube.get(*where)) or {})["spec"]["namespaceAssignments"]
     entries = [each for each in before if each["namespace"] != "team-a" or "targetClusterRef" in each]

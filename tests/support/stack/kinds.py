@@ -1,0 +1,40 @@
+"""One order of every kind on each cluster where the kind lives."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from tests.support.stack.databases import estate
+from tests.support.stack.services import Service, account, catalog
+from tests.support.stack.stage import CP, Placed, Stage, unique
+from tests.support.stack.tenants import Tenant
+from workflows.registry import REGISTRY
+
+
+def kinds_and_clusters() -> set[tuple[str, str]]:
+    """Each kind of the registry with each cluster where it lives."""
+    at_home = {(kind.name, "management") for kind in REGISTRY}
+    return at_home | {(kind.name, "target") for kind in REGISTRY if kind.on_targets}
+
+
+@asynccontextmanager
+async def orders_of_every_kind(stage: Stage) -> AsyncIterator[list[Placed]]:
+    """The orders are Ready within the block, and gone after it."""
+    async with estate(stage) as ground:
+        name = unique("service")
+        orders: list[Placed] = [Service(stage, name, "team-a", CP, catalog("public"), account(name, "member"))]
+        for cluster in ("management", "target"):
+            orders += Tenant(stage, unique("tenant"), cluster=cluster).orders
+            orders.append(ground.database(unique("database"), cluster=cluster, policy="Delete"))
+        assert {(order.body["kind"], order.cluster) for order in orders} == kinds_and_clusters()
+        try:
+            await asyncio.gather(*(order.place() for order in orders))
+            for order in orders:
+                await order.is_ready(120)
+            yield orders
+        finally:
+            await asyncio.gather(*(order.delete() for order in orders))
+            for order in orders:
+                await order.gone(120)

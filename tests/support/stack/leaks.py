@@ -1,0 +1,95 @@
+"""Searches everything that people can read on a stack for secret values (row T07).
+
+The values are those that the tests have seen, those of the stack's bootstrap, and those in the clusters now. Histories,
+logs and traces cover the whole session. The histories include every status that a deleted order ever had.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import re
+import urllib.parse
+import urllib.request
+
+from deploy.local import kube
+from deploy.local.parts import openbao
+from tests.support.stack.services import decoded
+from tests.support.stack.stage import Stage
+from workflows.registry import REGISTRY
+
+FINDINGS = "leaks"
+"""The instance's file of findings, one per line. It exists once a session has searched the instance."""
+CLUSTERS = ("management", "target")
+SECRET_KEYS = ("password", "application_credential_secret", "clouds.yaml", "tls.key", "token")
+SHORTEST = 9
+"""Shorter values are words that tests wrote into Secrets. They also occur in messages."""
+KEYSTONE_TOKEN = b"gAAAAA"
+"""The prefix of every Keystone token."""
+
+
+async def readable(stage: Stage) -> dict[str, bytes]:
+    """Everything that people can read, by place."""
+    orders, events = [], []
+    for cluster in CLUSTERS:
+        events += await kube.items(stage.stack, cluster, "events")
+        for kind in REGISTRY.definitions(on_target=cluster == "target"):
+            orders += await kube.items(stage.stack, cluster, f"{kind.plural}.{kind.group}")
+    runs = [run.raw_info.SerializeToString() async for run in stage.temporal.list_workflows()]
+    return {
+        "histories": b"\n".join((await stage.histories()).values()),
+        "visibility": b"\n".join(runs),
+        "worker's log": stage.log("worker").encode(),
+        "watcher's log": stage.log("watcher").encode(),
+        "traces": b"\n".join(stage.traces),
+        "metrics": await metrics(stage, "worker") + await metrics(stage, "watcher"),
+        "orders": json.dumps(orders).encode(),
+        "events": json.dumps(events).encode(),
+    }
+
+
+async def metrics(stage: Stage, program: str) -> bytes:
+    """A program's response to a scrape."""
+
+    def read() -> bytes:
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"http://127.0.0.1:{stage.stack.ports[program]}/metrics", timeout=60) as response:
+            return bytes(response.read())
+
+    return await asyncio.to_thread(read)
+
+
+async def secret_values(stage: Stage) -> set[str]:
+    """The stage's list, OpenBao's root token, and the secret values in the Secrets of both clusters."""
+    values = {*stage.secrets, openbao.connection(stage.stack).token}
+    for cluster in CLUSTERS:
+        for secret in await kube.items(stage.stack, cluster, "secrets"):
+            data = decoded({"data": {key: secret.get("data", {}).get(key, "") for key in SECRET_KEYS}})
+            values.update(data.values())
+            values.update(re.findall(r'(?:password|_secret): "?([^"\n]+)', data["clouds.yaml"]))
+    return {value for value in values if len(value) >= SHORTEST}
+
+
+def leaks(places: dict[str, bytes], values: set[str]) -> list[str]:
+    """One sentence for each place that holds a value or a Keystone token. The sentences contain no value."""
+    forms = {form for value in values for form in _spellings(value)}
+    found = [f"a token of Keystone is in the {place}" for place, text in places.items() if KEYSTONE_TOKEN in text]
+    for place, text in places.items():
+        if any(form in text for form in forms):
+            found.append(f"a secret value is in the {place}")
+    return found
+
+
+def _spellings(value: str) -> set[bytes]:
+    """The value verbatim, JSON-escaped, URL-encoded and base64-encoded."""
+    raw = value.encode()
+    return {raw, json.dumps(value)[1:-1].encode(), urllib.parse.quote(value).encode(), base64.b64encode(raw)}
+
+
+async def search(stage: Stage) -> None:
+    """Fails if a secret has leaked. The findings also go to a file, because a repeated test gets a new stack."""
+    found = leaks(await readable(stage), await secret_values(stage))
+    with (stage.stack.folder / FINDINGS).open("a") as file:
+        file.writelines(f"{sentence}\n" for sentence in found)
+    assert not found, found
