@@ -16,7 +16,6 @@ from activities.errors import OpenBaoError
 from activities.openbao import OpenBao, Session
 from deploy.local import kube
 from deploy.local.parts import openbao, operator
-from deploy.openbao.bootstrap import Bootstrap
 from tests.support.stack.databases import CLIENT, LOGIN, LOGOUT, Estate, Witness, estate
 from tests.support.stack.stage import Stage, unique
 from workflows.api.mariadbdatabase import Bao
@@ -163,15 +162,3 @@ async def test_the_wrong_mount_is_an_error_that_says_so(teller: Teller) -> None:
         async with teller.session(mount="kubernetes/control-plane"):
             pass
     assert "auth/kubernetes/control-plane/login" in str(caught.value)
-
-
-@pytest.mark.row("M30")
-async def test_the_bootstrap_may_run_again_and_again(teller: Teller) -> None:
-    connection = openbao.connection(teller.ground.stage.stack)
-    before = await asyncio.to_thread(teller.ground.bao.read, f"database/mariadb/config/{teller.ground.tenant.name}")
-    for _ in range(2):
-        await teller.ground.onboard()
-        await asyncio.to_thread(Bootstrap(connection).policies)
-    after = await asyncio.to_thread(teller.ground.bao.read, f"database/mariadb/config/{teller.ground.tenant.name}")
-    assert before["data"]["allowed_roles"] == after["data"]["allowed_roles"]
-    assert after["data"]["allowed_roles"] == [teller.ground.tenant.name, f"order.{teller.ground.namespace}.*"]

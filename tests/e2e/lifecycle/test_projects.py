@@ -17,7 +17,7 @@ Place = Callable[..., Order]
 
 
 @pytest.mark.row("P01")
-async def test_an_order_becomes_a_project_in_keystone_and_goes_without_a_trace(place: Place) -> None:
+async def test_an_order_becomes_a_project_and_goes_without_a_trace(place: Place) -> None:
     order = await place().place()
     live = await order.is_ready()
 
@@ -43,7 +43,7 @@ async def test_an_order_becomes_a_project_in_keystone_and_goes_without_a_trace(p
         claims = {"c5c3.io/claims": "project"} if child["metadata"]["name"].startswith("c5c3-claim-") else {}
         assert child["metadata"]["labels"] == order.labels | claims
         assert "ownerReferences" not in child["metadata"]
-    assert await order.asked() is None, "the probe outlived its answer"
+    await until(order.asked, lambda probe: probe is None)  # K-ORC releases the deleted probe
 
     await order.delete()
     await order.gone()

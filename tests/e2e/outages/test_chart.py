@@ -17,15 +17,13 @@ from tests.support.archives import unpack
 from tests.support.audit import Audit
 from tests.support.deploy.helm import PRODUCT, Helm, merged
 from tests.support.deploy.installed import ASSIGNED, RELEASES, SYSTEM, Installed, installed
-from tests.support.stack.databases import estate
-from tests.support.stack.services import Service, account, catalog
+from tests.support.stack.kinds import orders_of_every_kind
 from tests.support.stack.stage import ORDERS, Order, Stage
 from watcher.settings import WatcherSettings
 from watcher.uninstall import orders_left
 
 pytestmark = pytest.mark.timeout(2400)
 Place = Callable[..., Order]
-Register = Callable[..., Service]
 RELEASE, _ = RELEASES["management"]
 CRDS = "customresourcedefinitions.apiextensions.k8s.io"
 
@@ -37,21 +35,12 @@ async def product(real_stack: Stage, helm: Helm, tmp_path_factory: pytest.TempPa
 
 
 @pytest.mark.row("O03")
-async def test_orders_of_every_kind_become_ready_under_the_charts_alone(
-    product: Installed, place: Place, register: Register
-) -> None:
+async def test_orders_of_every_kind_become_ready_under_the_charts_alone(product: Installed) -> None:
     """On both clusters. No request of the programs is refused."""
     logs = {cluster: Audit(product.stack, cluster) for cluster in RELEASES}
     marks = {cluster: log.mark() for cluster, log in logs.items()}
-    here, there = place("chart"), place("chart", cluster="target", namespace=ASSIGNED)
-    service = register("chart", catalog=catalog("public"), account=lambda name: account(f"{name}-project", "member"))
-    await asyncio.gather(*(order.place() for order in (here, there, service)))
-    async with estate(product.stage) as ground:
-        database = await ground.database("chart").place()
-        await asyncio.gather(*(order.is_ready() for order in (here, there, service, database)))
-    for order in (here, there, service):
-        await order.delete()
-    await asyncio.gather(*(order.gone(120) for order in (here, there, service)))
+    async with orders_of_every_kind(product.stage):
+        pass
     for cluster, log in logs.items():
         user = f"system:serviceaccount:{SYSTEM}:c5c3-operator"
         asked = log.since(marks[cluster], user)

@@ -1,14 +1,14 @@
-"""kill -9 of the worker at many points, and of every service that worker and watcher depend on."""
+"""kill -9 of the worker at many points, and of the watcher, Temporal and the API servers."""
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 import pytest
 
-from deploy.local import kube
+from tests.support.stack.services import Service, whole
 from tests.support.stack.stage import Order, Stage, until
 
 pytestmark = pytest.mark.timeout(1800)
@@ -16,9 +16,10 @@ Place = Callable[..., Order]
 
 REFUSES = 60
 """Seconds for which a restarted server may refuse all requests, until it has loaded RBAC."""
+Register = Callable[..., Service]
 
 
-async def exactly_one_of_everything(orders: list[Order]) -> None:
+async def one_project_each(orders: list[Order]) -> None:
     """In Keystone one project each, in the cluster one Project and one claim each, in Temporal one open run each."""
     for order in orders:
         (row,) = await order.rows()
@@ -26,74 +27,9 @@ async def exactly_one_of_everything(orders: list[Order]) -> None:
         assert live is not None
         assert live["status"]["projectID"] == row["id"]
         # K-ORC may take a moment to let a probe go that was deleted before its project was made.
-        children = await until(order.children, lambda found: len(found) == 2, 30)
+        children = await until(order.children, lambda found: len(found) == 2)
         assert children[0]["metadata"]["name"] == order.child
-        assert len(await until(order.open_runs, lambda runs: len(runs) == 1, 15)) == 1
-
-
-@pytest.mark.row("T09")
-async def test_a_worker_killed_at_any_step_loses_and_duplicates_nothing(real_stack: Stage, place: Place) -> None:
-    """Orders begin one after the other, so that each kill finds them at different steps; likewise their deletions."""
-    orders = [place("killed") for _ in range(12)]
-
-    async def spread(act: Callable[[Order], object], seconds: float) -> None:
-        for order in orders:
-            await act(order)  # type: ignore[misc]
-            await asyncio.sleep(seconds)
-
-    async def murder(*moments: float) -> None:
-        for pause in moments:
-            await asyncio.sleep(pause)
-            await real_stack.kill("worker")
-            await real_stack.start("worker")
-
-    await asyncio.gather(spread(lambda order: order.place(), 0.25), murder(1.5, 1.0))
-    await asyncio.gather(*(order.is_ready(150) for order in orders))
-    await exactly_one_of_everything(orders)
-    for order in orders:
-        (live,) = [await order.live()]
-        assert "rror" not in str((live or {}).get("status")), "no error may be left in the conditions"
-
-    await asyncio.gather(spread(lambda order: order.delete(), 0.25), murder(1.5))
-    await asyncio.gather(*(order.gone(150) for order in orders))
-    for order in orders:
-        await order.left_nothing()
-
-
-@pytest.mark.row("T10")
-async def test_orders_written_while_the_watcher_is_dead_are_served(real_stack: Stage, place: Place) -> None:
-    changed, deleted = await place("before").place(), await place("before").place()
-    await asyncio.gather(changed.is_ready(), deleted.is_ready())
-    await real_stack.kill("watcher")
-    created = place("meanwhile")
-    try:
-        await created.place()
-        await deleted.delete()
-        await asyncio.sleep(2)
-        assert await created.status() == {"observedGeneration": -1}
-    finally:
-        await real_stack.start("watcher")
-    await asyncio.gather(created.is_ready(), deleted.gone())
-    await deleted.left_nothing()
-    await exactly_one_of_everything([changed, created])
-
-
-@pytest.mark.row("T10")
-async def test_orders_written_while_temporal_is_dead_are_served(real_stack: Stage, place: Place) -> None:
-    kept, deleted = await place("before").place(), await place("before").place()
-    await asyncio.gather(kept.is_ready(), deleted.is_ready())
-    await real_stack.kill("temporal")
-    created = place("meanwhile")
-    try:
-        await created.place()
-        await deleted.delete()
-        await asyncio.sleep(2)
-        assert await created.status() == {"observedGeneration": -1}
-    finally:
-        await real_stack.start("temporal")
-    await asyncio.gather(created.is_ready(90), deleted.gone(90))
-    await deleted.left_nothing()
-    await exactly_one_of_everything([kept, created])
+        assert len(await until(order.open_runs, lambda runs: len(runs) == 1)) == 1
 
 
 @pytest.mark.row("T10")
@@ -106,7 +42,6 @@ async def test_orders_written_while_the_api_servers_die_are_served(real_stack: S
     await real_stack.kill("management")
     try:
         await edge.place()
-        await asyncio.sleep(2)
     finally:
         await real_stack.start("management")
         real_stack.provoke(began, time.time() + REFUSES)
@@ -121,24 +56,84 @@ async def test_orders_written_while_the_api_servers_die_are_served(real_stack: S
         real_stack.provoke(began, time.time() + REFUSES)
     late = await place("late", cluster="target").place()
     await late.is_ready(120)
-    await exactly_one_of_everything([kept, edge, home, late])
+    await one_project_each([kept, edge, home, late])
     await edge.delete()
     await edge.gone(90)
     await edge.left_nothing()
 
 
-async def test_a_controller_that_is_away_is_waited_for(real_stack: Stage, place: Place) -> None:
-    """K-ORC is killed between probe and project. The order reports the wait and resumes when K-ORC is back."""
-    order = place("away")
-    await real_stack.kill("korc")
+async def exactly_one_of_everything(service: Service, generation: int) -> None:
+    """Checks Keystone, the cluster, OpenBao and Temporal, and that no error message remains."""
+    live = await service.is_ready()
+    (row,), (user,), (project,) = await asyncio.gather(
+        service.service_rows(), service.user_rows(), service.project_rows()
+    )
+    said = live["status"]
+    assert said["catalog"]["serviceID"] == row["id"]
+    assert (said["account"]["userID"], said["account"]["projectID"]) == (user["id"], project["id"])
+    assert said["account"]["passwordGeneration"] == generation
+    assert len(await service.stage.keystone.endpoints(service=row["id"])) == 2
+    assert await service.role_names() == {"member", "reader"}
+    assert set(await until(service.passwords, lambda found: set(found) == {generation})) == {generation}
+    children = await until(service.children, lambda found: not any("probe" in name for name in found))
+    assert len(children) == 13, sorted(children)
+    assert len(await until(service.open_runs, lambda runs: len(runs) == 1)) == 1
+    assert await service.logs_in() is not None
+    assert "rror" not in str(said), "an error is left in the conditions"
+
+
+@pytest.mark.row("T09", "A11")
+async def test_a_worker_killed_at_any_step_loses_and_duplicates_nothing(real_stack: Stage, register: Register) -> None:
+    """Four are made, four rotated and four deleted, one after the other, so that each kill finds them elsewhere."""
+    made, rotated, deleted = ([whole(register, stem) for _ in range(4)] for stem in ("made", "rotated", "deleted"))
+    await asyncio.gather(*(service.place() for service in (*rotated, *deleted)))
+    await asyncio.gather(*(service.is_ready() for service in (*rotated, *deleted)))
+
+    async def spread(acts: list[Awaitable[object]]) -> None:
+        for act in acts:
+            await act
+            await asyncio.sleep(0.5)
+
+    async def murder(*moments: float) -> None:
+        for pause in moments:
+            await asyncio.sleep(pause)
+            await real_stack.kill("worker")
+            await real_stack.start("worker")
+
+    await asyncio.gather(
+        spread([service.place() for service in made]),
+        spread([service.nudge() for service in rotated]),
+        spread([service.delete() for service in deleted]),
+        murder(0.8, 0.7, 1.0),
+    )
+    for service in rotated:
+        await until(service.live, lambda live: (live or {})["status"]["account"]["passwordGeneration"] == 2, 120)
+    await asyncio.gather(*(service.is_ready(120) for service in (*made, *rotated)))
+    await asyncio.gather(*(exactly_one_of_everything(service, 1) for service in made))
+    await asyncio.gather(*(exactly_one_of_everything(service, 2) for service in rotated))
+    await asyncio.gather(*(service.gone(120) for service in deleted))
+    await asyncio.gather(*(service.left_nothing() for service in deleted))
+
+
+@pytest.mark.row("T10")
+async def test_registrations_written_while_watcher_and_temporal_are_dead_are_served(
+    real_stack: Stage, register: Register
+) -> None:
+    """One is made, one deleted, one edited and one rotated in the meantime."""
+    deleted, edited, rotated = (whole(register, "before") for _ in range(3))
+    created = whole(register, "meanwhile")
+    await asyncio.gather(*(each.place() for each in (deleted, edited, rotated)))
+    await asyncio.gather(*(each.is_ready() for each in (deleted, edited, rotated)))
+    await real_stack.kill("watcher", "temporal")
     try:
-        await order.place()
-        said = await order.reads("ProbingForCollision")
-        assert "K-ORC has not reported on it yet" in said["message"]
-        probe = await kube.get(real_stack.stack, "management", "projects.openstack.k-orc.cloud", "openstack",
-                               order.probe)  # fmt: skip
-        assert probe is not None
+        await asyncio.gather(created.place(), deleted.delete(), rotated.nudge(), edited.edit(catalog=None))
+        assert (await created.live() or {}).get("status") == {"observedGeneration": -1}
     finally:
-        await real_stack.start("korc")
-    await order.is_ready(90)
-    await exactly_one_of_everything([order])
+        await real_stack.start("temporal")
+        await real_stack.start("watcher")
+    await asyncio.gather(created.is_ready(90), edited.is_ready(90), deleted.gone(90))
+    await deleted.left_nothing()
+    await exactly_one_of_everything(created, 1)
+    await until(rotated.live, lambda live: (live or {})["status"]["account"]["passwordGeneration"] == 2)
+    await exactly_one_of_everything(rotated, 2)
+    assert await edited.service_rows() == []

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import re
-import urllib.request
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 
@@ -21,6 +20,7 @@ from tests.support.deploy.prometheus import Prometheus, running, shortened
 from tests.support.deploy.telemetry_files import alerts, dashboard, documented, named_in
 from tests.support.stack.databases import ORDERS as DATABASES
 from tests.support.stack.databases import Database, Estate, estate, sealed
+from tests.support.stack.leaks import metrics
 from tests.support.stack.stage import CHILDREN, CP, Object, Stage, unique, until
 
 pytestmark = pytest.mark.timeout(900)
@@ -43,17 +43,6 @@ class Scene:
     stage: Stage
     prometheus: Prometheus
     served: dict[str, str]
-
-
-async def served(stage: Stage, program: str) -> str:
-    """A program's response to a scrape."""
-
-    def read() -> str:
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(f"http://127.0.0.1:{stage.stack.ports[program]}/metrics", timeout=10) as answer:
-            return str(answer.read().decode())
-
-    return await asyncio.to_thread(read)
 
 
 async def fails_to_ask_openbao(database: Database) -> None:
@@ -93,7 +82,7 @@ async def scene(real_stack: Stage, ground: Estate, tmp_path_factory: pytest.Temp
                 await prometheus.fires(
                     "C5C3OrderStuck", "C5C3TeardownStuck", "C5C3OpenBaoUnreachable", "C5C3ChildrenWithoutOrder"
                 )
-                texts = await asyncio.gather(*(served(real_stack, program) for program in targets))
+                texts = [(await metrics(real_stack, program)).decode() for program in targets]
                 yield Scene(real_stack, prometheus, dict(zip(targets, texts, strict=True)))
                 await real_stack.delete("management", CHILDREN, CP.namespace, stray["metadata"]["name"])
             await prometheus.is_silent("C5C3OrderStuck", "C5C3TeardownStuck", "C5C3ChildrenWithoutOrder", seconds=120)
@@ -163,4 +152,4 @@ async def test_a_watcher_that_is_gone_is_an_alarm_until_it_is_back(scene: Scene)
     finally:
         await scene.stage.start("watcher")
     await scene.prometheus.is_silent("C5C3NoActiveWatcher")
-    assert await until(lambda: scene.prometheus.query('c5c3_orders{ready="False"} > 0'), bool, 30), "it counts anew"
+    assert await until(lambda: scene.prometheus.query('c5c3_orders{ready="False"} > 0'), bool), "it counts anew"

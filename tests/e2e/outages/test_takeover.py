@@ -63,8 +63,8 @@ async def test_an_order_of_the_reference_operator_is_carried_on_without_a_write(
         assert before is not None
         assert live_before is not None
 
-    await until(order.open_runs, lambda runs: len(runs) == 1, 30)
-    await until(order.describe, lambda found: bool(found["ready"]), 30)
+    await until(order.open_runs, lambda runs: len(runs) == 1)
+    await until(order.describe, lambda found: bool(found["ready"]))
     after, live_after = await order.managed(), await order.live()
     assert after is not None
     assert live_after is not None

@@ -1,4 +1,4 @@
-"""Keystone is unreachable while K-ORC creates: latches are cleared without harming foreign projects.
+"""Keystone is unreachable while K-ORC creates or deletes. Latches are cleared without harming foreign projects.
 
 A real latch needs a K-ORC with a cached token. It treats list errors as "nothing found", so the probe reports the name
 as free. The create then fails without an HTTP status, which K-ORC treats as a misconfiguration.
@@ -7,20 +7,16 @@ as free. The create then fails without an HTTP status, which K-ORC treats as a m
 from __future__ import annotations
 
 import asyncio
-import socket
-import ssl
-import threading
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from pathlib import Path
+from collections.abc import AsyncIterator, Callable
 
 import pytest
+import pytest_asyncio
 
 from deploy.local import kube
-from deploy.local.authority import LOCAL_NAMES, authority, issue
 from tests.support.audit import requests
-from tests.support.stack.stage import Object, Order, Stage, condition, until
+from tests.support.stack.services import Service, account
+from tests.support.stack.stage import FINALIZER, Object, Order, Plane, Stage, condition, unique, until
 
 pytestmark = pytest.mark.timeout(1800)
 Place = Callable[..., Order]
@@ -36,7 +32,6 @@ async def latched(order: Order) -> Object:
             condition(child, "Progressing").get("status") == "False"
             and condition(child, "Progressing").get("reason") == "InvalidConfiguration"
         ),
-        60,
     )
     assert found is not None
     return found
@@ -48,6 +43,7 @@ async def warm(stage: Stage, place: Place) -> None:
     await order.is_ready()
 
 
+@pytest.mark.prove
 @pytest.mark.row("P05")
 @pytest.mark.row("S29")
 async def test_an_outage_heals_by_itself_and_never_onto_a_stranger(real_stack: Stage, place: Place) -> None:
@@ -92,23 +88,6 @@ async def test_an_outage_heals_by_itself_and_never_onto_a_stranger(real_stack: S
 
 
 @pytest.mark.row("P05")
-async def test_a_refused_certificate_heals_by_itself(real_stack: Stage, place: Place, tmp_path: Path) -> None:
-    """Something answers on Keystone's port with a certificate of an unknown authority, until Keystone is back."""
-    await warm(real_stack, place)
-    order = place("distrusts")
-    port = real_stack.stack.ports["keystone"]
-    async with real_stack.without("keystone"):
-        with impostor(port, tmp_path):
-            await order.place()
-            await latched(order)
-            assert "x509" in (await order.reads("ProjectFailed"))["message"]
-    await order.is_ready(150)
-    healed = await order.managed()
-    assert healed is not None
-    assert "c5c3.io/korc-transport-unlatched-at" in healed["metadata"]["annotations"]
-
-
-@pytest.mark.row("P05")
 async def test_a_refused_clearing_is_said_and_heals_with_the_right(real_stack: Stage, place: Place) -> None:
     await warm(real_stack, place)
     order = place("forbidden")
@@ -124,13 +103,10 @@ async def test_a_refused_clearing_is_said_and_heals_with_the_right(real_stack: S
             await latched(order)
             said = await order.reads("TransportErrorRetryFailed")
             assert "403" in said["message"] or "Forbidden" in said["message"]
-            await asyncio.sleep(20)
-            refused = [
-                request
-                for request in requests(real_stack.stack, "management", began)
-                if (request.name, request.code) == (order.child, 403)
-            ]
-            assert 1 <= len(refused) <= 5, "a refusal is tried again after growing pauses, not in a loop"
+            waits = await until(order.describe, lambda found: bool(found.get("nextLookSeconds")))
+            assert waits["nextLookSeconds"] >= 10, "a refusal is tried again after a pause, not in a loop"
+            asked = requests(real_stack.stack, "management", began)
+            assert (order.child, 403) in [(request.name, request.code) for request in asked]
     finally:
         await kube.patch(real_stack.stack, "management", ROLE, None, "c5c3-orders", {"rules": role["rules"]})
         real_stack.provoke(began, time.time() + 3)
@@ -139,34 +115,70 @@ async def test_a_refused_clearing_is_said_and_heals_with_the_right(real_stack: S
     assert len(await order.rows()) == 1
 
 
-@contextmanager
-def impostor(port: int, folder: Path) -> Iterator[None]:
-    """A TLS server with an untrusted certificate. Every handshake fails."""
-    pair = issue(authority(folder, "another-ca"), folder, "impostor", LOCAL_NAMES)
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(pair.certificate, pair.key)
-    listener = socket.create_server(("127.0.0.1", port))
-    listener.settimeout(0.2)
-    stop = threading.Event()
+async def test_a_role_withdrawn_during_an_outage_is_revoked_afterwards(
+    real_stack: Stage, register: Callable[..., Service]
+) -> None:
+    service = await register("withdrawn", account=lambda name: account(name, "member", "reader")).place()
+    await service.is_ready()
+    async with real_stack.without("keystone"):
+        await service.edit(account={"roles": ["reader"]})
+        await until(service.conditions, lambda found: "stays granted" in found["AccountReady"]["message"])
+    await service.is_ready(120)
+    assert await service.role_names() == {"reader"}
+    assert not [name for name in await service.children() if name.endswith("-probe")]
 
-    def serve() -> None:
-        while not stop.is_set():
-            try:
-                connection, _ = listener.accept()
-            except TimeoutError:
-                continue
-            try:
-                connection.settimeout(2)
-                with context.wrap_socket(connection, server_side=True):
-                    pass
-            except OSError:
-                connection.close()
 
-    thread = threading.Thread(target=serve)
-    thread.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        thread.join()
-        listener.close()
+async def asks_to_wait(order: Order) -> Object:
+    """Waits until the deletion is blocked and `Ready` reports the cause."""
+    found = await until(
+        order.live, lambda live: condition(live, "Ready").get("message", "").startswith("Deletion waits")
+    )
+    assert found is not None
+    return found
+
+
+@pytest_asyncio.fixture
+async def own_plane(real_stack: Stage) -> AsyncIterator[Plane]:
+    """A plane that a test may break: the local one's spec under another name."""
+    plane = Plane(unique("cp"), unique("plane"))
+    spec: Object = {
+        "infrastructure": {"database": {"clusterRef": {"name": "mariadb"}}},
+        "services": {"keystone": {"mode": "Managed"}},
+    }
+    await real_stack.plane(plane, spec, "team-b")
+    yield plane
+    await real_stack.drop_plane(plane)
+
+
+@pytest.mark.row("P09")
+async def test_deletion_is_patient_with_a_plane_and_fails_open_without(
+    real_stack: Stage, place: Place, own_plane: Plane
+) -> None:
+    """One order of a plane that stays and one of a plane that goes, both deleted while Keystone does not answer."""
+    patient, orphan = place("patient"), place("orphan", namespace="team-b", plane=own_plane)
+    await asyncio.gather(patient.place(), orphan.place())
+    await asyncio.gather(patient.is_ready(), orphan.is_ready())
+    rows = [*await patient.rows(), *await orphan.rows()]
+    assert len(rows) == 2
+
+    async with real_stack.without("keystone"):
+        await asyncio.gather(patient.delete(), orphan.delete())
+        for order in (patient, orphan):
+            live = await asks_to_wait(order)
+            assert order.child in condition(live, "Ready")["message"]
+            assert FINALIZER in live["metadata"]["finalizers"]
+
+        # The status includes K-ORC's message.
+        await until(patient.live, lambda live: "connection refused" in condition(live, "Ready").get("message", ""))
+
+        await real_stack.delete("management", "controlplanes.c5c3.io", own_plane.namespace, own_plane.name)
+        await orphan.gone()
+        left = await orphan.managed()
+        assert left is not None
+        assert "deletionTimestamp" in left["metadata"], "the deletes are issued all the same"
+        assert await patient.live() is not None
+
+    await patient.gone(150)
+    await patient.left_nothing()
+    await until(orphan.managed, lambda child: child is None, 150)
+    assert await orphan.rows() == []

@@ -22,13 +22,12 @@ from tests.support.stack.services import (
     catalog,
     login_of,
     slug,
+    whole,
 )
 from tests.support.stack.stage import PLANES, Object, Plane, Stage, condition, unique, until
 
 pytestmark = pytest.mark.timeout(600)
 Register = Callable[..., Service]
-
-CONTROLLERS = ("korc", "standin-roleassignment")
 OTHER = "http://elsewhere.example.org:8080/v2"
 
 
@@ -46,64 +45,6 @@ async def own_plane(real_stack: Stage) -> AsyncIterator[Plane]:
         for one in await kube.items(real_stack.stack, "management", RESOURCES[kind], plane.namespace):
             await real_stack.delete("management", RESOURCES[kind], plane.namespace, one["metadata"]["name"])
     await real_stack.drop_plane(plane)
-
-
-def whole(register: Register, stem: str, *, plane: Plane | None = None) -> Service:
-    where = {"plane": plane, "namespace": "team-b"} if plane else {}
-    return register(
-        stem,
-        catalog=catalog("public", "internal"),
-        account=lambda name: account(f"{name}-project", "member", "reader"),
-        **where,
-    )
-
-
-@pytest.mark.row("S13", "C10")
-async def test_what_is_not_declared_any_more_goes_and_the_block_waits_until_it_is_gone(
-    real_stack: Stage, register: Register
-) -> None:
-    """The spec changes while the controllers are down. Both blocks report their wait, then become Ready."""
-    service, blocks = whole(register, "swept"), whole(register, "blocks")
-    await asyncio.gather(service.place(), blocks.place())
-    await asyncio.gather(service.is_ready(), blocks.is_ready())
-    assert service.catalog is not None
-    kept = {"interface": "public", "url": OTHER}
-    async with real_stack.without(*CONTROLLERS):
-        await asyncio.gather(
-            service.edit(catalog={"endpoints": [kept]}, account={"roles": ["member"]}), blocks.edit(account=None)
-        )
-        said = await service.reads("catalog", "WaitingForCatalog")
-        assert "endpoint" in said["message"]
-        said = await service.reads("account", "WaitingForServiceAccounts")
-        assert slug("reader") in said["message"]
-        said = await blocks.reads("account", "WaitingForServiceAccounts")
-        assert condition(await blocks.live(), "CatalogReady")["reason"] == "CatalogRegistered", "blocks are apart"
-        await asyncio.sleep(2)
-        for each in (service, blocks):
-            assert condition(await each.live(), "Ready")["status"] == "False"
-
-    live = await service.is_ready(90)
-    (row,) = await service.service_rows()
-    (endpoint,) = await real_stack.keystone.endpoints(service=row["id"])
-    assert (endpoint["interface"], endpoint["url"]) == ("public", OTHER)
-    assert live["status"]["catalog"]["endpoints"] == [{"interface": "public", "id": endpoint["id"]}]
-    assert await service.role_names() == {"member"}
-    assert not {name for name in await service.objects() if slug("reader") in name or "internal" in name}
-    assert await service.passwords() != {}, "a sweep leaves the password"
-    assert await service.logs_in() is not None
-
-    await blocks.is_ready(90)
-    assert await blocks.children() == {"Service/service", "Endpoint/endpoint-public", "Endpoint/endpoint-internal"}
-    assert (await blocks.consumer(), await blocks.stored()) == (None, None)
-    assert (await blocks.user_rows(), await blocks.project_rows()) == ([], [])
-    assert "account" not in ((await blocks.live()) or {})["status"]
-
-    # The other block goes, and the first comes back in the same edit.
-    await blocks.edit(catalog=None, account=blocks.account)
-    live = await blocks.is_ready(90)
-    assert await blocks.service_rows() == []
-    assert "catalog" not in live["status"]
-    assert await blocks.logs_in() is not None
 
 
 async def paused(stage: Stage, service: Service, value: str | None) -> None:
@@ -156,7 +97,7 @@ async def test_a_child_that_a_backup_brings_back_goes_by_itself(real_stack: Stag
     assert role is not None
     await service.edit(account={"roles": ["member"]})
     await service.is_ready(90)
-    await service.quiet()
+    await service.quiet()  # an event that is still held back would also cause the sweep
     meta = {key: role["metadata"][key] for key in ("name", "namespace", "labels")}
     body = {"apiVersion": role["apiVersion"], "kind": role["kind"], "metadata": meta, "spec": role["spec"]}
     audit = Audit(real_stack.stack)
@@ -171,8 +112,8 @@ async def test_a_child_that_a_backup_brings_back_goes_by_itself(real_stack: Stag
     async def there() -> bool:
         return f"Role/{meta['name'].removeprefix(service.prefix)}" in await service.objects()
 
-    await until(taken, lambda found: found, 30)
-    await until(there, lambda found: not found, 30)
+    await until(taken, lambda found: found)
+    await until(there, lambda found: not found)
     await service.is_ready()
 
 
@@ -186,8 +127,11 @@ async def test_a_namespace_that_is_taken_off_the_list_freezes_and_goes_on_when_i
         change = {"spec": {"korc": {"serviceRegistrations": {"allowedNamespaces": list(namespaces)}}}}
         await kube.patch(real_stack.stack, "management", PLANES, own_plane.namespace, own_plane.name, change)
 
-    frozen, leaves = whole(register, "frozen", plane=own_plane), whole(register, "leaves", plane=own_plane)
-    late = whole(register, "late", plane=own_plane)
+    frozen, leaves = (
+        whole(register, "frozen", plane=own_plane, namespace="team-b"),
+        whole(register, "leaves", plane=own_plane, namespace="team-b"),
+    )
+    late = whole(register, "late", plane=own_plane, namespace="team-b")
     await asyncio.gather(frozen.place(), leaves.place())
     ready, _ = await asyncio.gather(frozen.is_ready(), leaves.is_ready())
     before, delivered = await frozen.objects(), await frozen.consumer()
@@ -202,7 +146,7 @@ async def test_a_namespace_that_is_taken_off_the_list_freezes_and_goes_on_when_i
     changed = [{"interface": "public", "url": OTHER}]
     await frozen.edit(catalog={"endpoints": changed}, account={"roles": ["member"]})
     await frozen.nudge()
-    await asyncio.sleep(5)
+    await frozen.resync()
     now = await frozen.objects()
     assert set(now) == set(before)
     assert {name: each.get("spec") for name, each in now.items()} == {
@@ -240,25 +184,25 @@ async def test_a_role_that_does_not_exist_is_waited_for_and_said_to_be_missing(
     service = register("roles", account=lambda name: account(f"{name}-project", "member", missing))
     await service.place()
     said = await service.reads("account", "WaitingForServiceAccounts")
-    await until(service.live, lambda live: missing in condition(live, "AccountReady")["message"], 20)
+    await until(service.live, lambda live: missing in condition(live, "AccountReady")["message"])
     assert "may not exist" not in said["message"]
-    roles = await until(service.role_names, lambda names: "member" in names, 20)
+    roles = await until(service.role_names, lambda names: "member" in names)
     assert roles == {"member"}, "one role that is missing keeps no other from being bound"
 
     name = f"{service.prefix}role-{slug(missing)}"
     where = (real_stack.stack, "management", RESOURCES["Role"], "openstack", name)
-    found = await until(lambda: kube.get(*where), lambda seen: bool(condition(seen, "Available")), 20)
+    found = await until(lambda: kube.get(*where), lambda seen: bool(condition(seen, "Available")))
     assert found is not None
     assert found["spec"]["import"] == {"filter": {"name": missing}}
     long_ago = (datetime.now(UTC) - timedelta(minutes=3)).strftime("%Y-%m-%dT%H:%M:%SZ")
     aged = [{**each, "lastTransitionTime": long_ago} for each in found["status"]["conditions"]]
     await kube.patch(*where, {"status": {"conditions": aged}}, "status")
-    live = await until(service.live, lambda live: "may not exist" in condition(live, "AccountReady")["message"], 20)
+    live = await until(service.live, lambda live: "may not exist" in condition(live, "AccountReady")["message"])
     assert missing in condition(live, "AccountReady")["message"]
 
     role = await real_stack.keystone.create("roles", name=missing)
     try:
-        await service.is_ready(40)
+        await service.is_ready()
         assert await service.role_names() == {"member", missing}
         token = await service.logs_in()
         assert token is not None
@@ -276,20 +220,21 @@ async def test_deletion_is_patient_with_a_plane_and_fails_open_without(
     """K-ORC's credentials for managed children fail. The order waits, reports why, and goes with its plane."""
     here, secret = real_stack.stack, f"{own_plane.name}-admin-password-cloud"
     ca = keystone.authority_pair(here).certificate.read_text()
-    patient, orphan = whole(register, "patient", plane=own_plane), whole(register, "orphan", plane=own_plane)
+    patient, orphan = (
+        whole(register, "patient", plane=own_plane, namespace="team-b"),
+        whole(register, "orphan", plane=own_plane, namespace="team-b"),
+    )
     await asyncio.gather(patient.place(), orphan.place())
     await asyncio.gather(patient.is_ready(), orphan.is_ready())
     broken = planes.clouds_yaml(here, password=unique("not-the-password"))
     await kube.apply(here, "management", [planes.secret(own_plane.namespace, secret, clouds_yaml=broken, cacert=ca)])
     await patient.delete()
-    live = await until(
-        patient.live, lambda live: "401" in condition(live, "Ready").get("message", "") or live is None, 60
-    )
+    live = await until(patient.live, lambda live: "401" in condition(live, "Ready").get("message", "") or live is None)
     assert live is not None, "it was released although its children are there"
     assert FINALIZER in live["metadata"]["finalizers"]
     message = condition(live, "Ready")["message"]
     assert f"{patient.prefix}endpoint-" in message
-    told = await until(patient.describe, lambda told: any("401" in each for each in told["left"]), 20)
+    told = await until(patient.describe, lambda told: any("401" in each for each in told["left"]))
     assert told["phase"] == "being torn down"
     assert len(await patient.user_rows()) == 1
 
@@ -301,7 +246,7 @@ async def test_deletion_is_patient_with_a_plane_and_fails_open_without(
     await kube.apply(here, "management", [planes.secret(own_plane.namespace, secret, clouds_yaml=broken, cacert=ca)])
     await real_stack.delete("management", PLANES, own_plane.namespace, own_plane.name)
     await orphan.delete()
-    await orphan.gone(30)
+    await orphan.gone()
     left = {name: each for name, each in (await orphan.objects()).items() if not name.startswith("Lease/")}
     assert {"User/user", "Service/service"} <= set(left)
     assert [name for name, each in left.items() if "deletionTimestamp" not in each["metadata"]] == []

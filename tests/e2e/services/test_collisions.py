@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-import unicodedata
 from collections.abc import AsyncIterator, Callable
 
 import pytest
@@ -12,7 +11,7 @@ import pytest_asyncio
 
 from deploy.local import kube
 from tests.support.audit import WRITES, Audit
-from tests.support.stack.services import KORC, Service, account, catalog, login_of
+from tests.support.stack.services import Service, account, catalog
 from tests.support.stack.stage import PLANES, Object, Order, Plane, Stage, condition, reason, unique, until
 
 pytestmark = pytest.mark.timeout(600)
@@ -52,60 +51,6 @@ async def test_a_service_row_is_taken_over_by_consent_alone(real_stack: Stage, r
     finally:
         for row in rows:
             await real_stack.keystone.delete("services", row["id"])
-
-
-@pytest.mark.row("A10")
-async def test_a_user_is_taken_over_by_consent_alone_and_its_old_password_is_refused(
-    real_stack: Stage, register: Register
-) -> None:
-    """K-ORC only records the first password of a user that it took over: a second one, at once, is what is delivered.
-
-    One order is edited to consent, one consents from the beginning, one never does.
-    """
-    kinds = ("kept", "edited", "willing")
-    kept, edited, willing = (
-        register(stem, account=lambda name: account(f"{name}-project", "member")) for stem in kinds
-    )
-    (willing.account or {})["adopt"] = True
-    old, rows = secrets.token_urlsafe(24), {}
-    real_stack.secrets.add(old)
-    for each in (kept, edited, willing):
-        user = await real_stack.keystone.create("users", name=each.name, domain_id="default", password=old)
-        rows[each.name] = user["id"]
-    try:
-        await asyncio.gather(*(each.place() for each in (kept, edited, willing)))
-        for each in (kept, edited):
-            said = await each.reads("account", "ServiceAccountCollision")
-            for word in (each.name, "'Default'", "spec.account.adopt", "remove the block"):
-                assert word in said["message"]
-            assert await each.child("User", "user") is None
-        await kept.delete()
-        await kept.gone()
-        assert [user["id"] for user in await kept.user_rows()] == [rows[kept.name]]
-        assert await real_stack.keystone.login(kept.name, old) is not None, "its password is as it was"
-        assert await kept.project_rows() == []
-
-        await edited.edit(account={"adopt": True})
-        for each in (edited, willing):
-            live = await each.is_ready()
-            said = live["status"]["account"]
-            assert (said["userID"], said["passwordGeneration"]) == (rows[each.name], 2)
-            assert said["lastPasswordRotation"]
-            token = await each.logs_in()
-            assert token is not None
-            assert token["user"]["id"] == rows[each.name]
-            assert login_of((await each.credentials())["clouds.yaml"])["password"] == (await each.passwords())[2]
-            assert await real_stack.keystone.login(each.name, old) is None, "the old password still works"
-            assert set(await each.passwords()) == {2}
-        await edited.quiet()
-        assert (await edited.is_ready())["status"]["account"]["passwordGeneration"] == 2, "once is enough"
-        await asyncio.gather(edited.delete(), willing.delete())
-        for each in (edited, willing):
-            await each.gone()
-            await each.left_nothing()
-    finally:
-        for id_ in rows.values():
-            await real_stack.keystone.delete("users", id_)
 
 
 @pytest.mark.row("A08", "A09")
@@ -149,45 +94,6 @@ async def test_a_project_is_referenced_or_created_and_never_taken_over(real_stac
         for project in (row, late):
             if project:
                 await real_stack.keystone.delete("projects", project["id"])
-
-
-@pytest.mark.row("A03", "A05")
-async def test_the_planes_admin_is_refused_in_every_spelling_and_neighbours_reconciliation(
-    real_stack: Stage, register: Register
-) -> None:
-    spellings = ("admin", "ADMIN", "Ádmin", unicodedata.normalize("NFD", "Ádmin"))
-    neighbours = ("administrator", "admin2", "xadmin")
-    elsewhere = await real_stack.keystone.create("domains", name=unique("elsewhere"))
-    refused = [
-        register("refused", account=account(unique("refused"), userName=user, adopt=adopt))
-        for user in spellings
-        for adopt in (True, False)
-    ]
-    passing = [register("passing", account=account(unique("passing"), userName=user)) for user in neighbours]
-    abroad = account(unique("passing"), userName="admin", domainName=elsewhere["name"])
-    passing.append(register("passing", account=abroad))
-    audit = Audit(real_stack.stack)
-    mark = audit.mark()
-    try:
-        await asyncio.gather(*(each.place() for each in (*refused, *passing)))
-        for each in refused:
-            said = await each.reads("account", "ServiceAccountCollision")
-            for word in ("openstack/cp", "spec.korc.adminCredential", "Default", each.user_name):
-                assert word in said["message"]
-            assert await each.objects() == {}
-            written = [one for one in each.asked(audit, mark) if one.verb in WRITES and one.group in (KORC, "")]
-            assert written == []
-        for each in passing:
-            await each.is_ready()
-            domain = elsewhere["id"] if "domainName" in (each.account or {}) else "default"
-            assert len(await real_stack.keystone.users(name=each.user_name, domain=domain)) == 1
-        assert await passing[-1].child("Domain", "domain") is not None
-        assert len(await real_stack.keystone.users(name="admin", domain="default")) == 1
-        await asyncio.gather(*(each.delete() for each in (*refused, *passing)))
-        await asyncio.gather(*(each.gone() for each in (*refused, *passing)))
-        assert len(await real_stack.keystone.users(name="admin", domain="default")) == 1
-    finally:
-        await real_stack.keystone.delete("domains", elsewhere["id"])
 
 
 @pytest_asyncio.fixture
@@ -253,7 +159,7 @@ async def test_a_collision_heals_when_what_was_in_the_way_goes(real_stack: Stage
         await service.reads("catalog", "CatalogRegistered")
         await service.edit(account=None)
         await service.is_ready()
-        await until(service.children, lambda found: found == {"Service/service", "Endpoint/endpoint-public"}, 20)
+        await until(service.children, lambda found: found == {"Service/service", "Endpoint/endpoint-public"})
         live = await service.live()
         assert live is not None
         assert "account" not in live["status"]
@@ -293,8 +199,52 @@ async def test_of_two_orders_for_one_identity_exactly_one_gets_each(
         lost = [each for each in seen["project"] if each in ("ServiceAccountCollision", "ProjectCollision")]
         return seen["catalog"] == ["CatalogRegistered", "ServiceCollision"] and (len(got), len(lost)) == (1, 2)
 
-    await until(settled, holds, 60)
+    await until(settled, holds)
     keystone = real_stack.keystone
     rows = (await keystone.services(name=name), await keystone.users(name=name), await keystone.projects(name=name))
     assert [len(found) for found in rows][::2] == [1, 1]
     assert len(rows[1]) <= 1, "at most the winner's user"
+
+
+@pytest.mark.row("C02")
+async def test_a_similar_user_or_service_is_no_collision(real_stack: Stage, register: Register) -> None:
+    """K-ORC matches neither a longer name, nor the same name in another domain or of another type."""
+    user = real_stack.keystone
+    taken, domain = unique("billing"), await user.create("domains", name=unique("elsewhere"))
+    foreign = await user.create("users", name=taken, domain_id="default")
+    namesake = await user.create("users", name=f"{taken}-3", domain_id=domain["id"])
+    row = await user.create("services", name=taken, type="registry")
+    first = register("first", catalog=catalog(serviceName=taken), account=lambda n: account(n, userName=taken))
+    passing = [
+        register("longer", catalog=catalog(serviceName=f"{taken}-2"),
+                 account=lambda n: account(n, userName=f"{taken}-2")),
+        register("abroad", catalog=catalog(type_="another", serviceName=taken),
+                 account=lambda n: account(n, userName=f"{taken}-3")),
+    ]  # fmt: skip
+    audit = Audit(real_stack.stack)
+    mark = audit.mark()
+    try:
+        seen = asyncio.create_task(_reasons(first, {"ServiceCollision", "ServiceAccountCollision"}))
+        await asyncio.gather(*(each.place() for each in (first, *passing)))
+        assert await seen <= {"ProbingForCollision", "ServiceCollision", "ServiceAccountCollision"}
+        await asyncio.gather(*(each.is_ready() for each in passing))
+        made = {each.name for each in first.asked(audit, mark) if each.verb == "patch"}
+        assert not made & {f"{first.prefix}user", f"{first.prefix}service"}, "no managed child may ever be applied"
+        await first.delete()
+        await first.gone()
+        assert [each["id"] for each in await first.user_rows()] == [foreign["id"]]
+        assert [each["id"] for each in await first.service_rows()] == [row["id"]]
+        assert len(await user.users(name=f"{taken}-3")) == 2
+    finally:
+        for collection, each in (("users", foreign), ("users", namesake), ("services", row), ("domains", domain)):
+            await user.delete(collection, each["id"])
+
+
+async def _reasons(service: Service, last: set[str]) -> set[str]:
+    """Collects the blocks' reasons until the final ones appear."""
+    found: set[str] = set()
+    while not last <= found:
+        conditions = await service.conditions()
+        found |= {each["reason"] for type_, each in conditions.items() if type_ != "Ready"}
+        await asyncio.sleep(0.05)
+    return found

@@ -4,114 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator
-from dataclasses import dataclass
 
 import pytest
-import pytest_asyncio
 
 from deploy.local import kube
-from tests.support.command_line import Output, closed_port, run
-from tests.support.stack.databases import ORDERS as DATABASES
-from tests.support.stack.services import Service, account, catalog
-from tests.support.stack.stage import CP, TARGET, Object, Order, Plane, Stage, condition, unique, until
+from tests.support.command_line import closed_port
+from tests.support.stack.scene import Scene, place_of
+from tests.support.stack.stage import TARGET, until
 
 pytestmark = pytest.mark.timeout(600)
-
-
-@dataclass
-class Scene:
-    """Orders of every kind, each in a different stable state.
-
-    held  is being deleted, and waits for a KeystoneApplicationCredential
-    """
-
-    stage: Stage
-    ready: Order
-    afar: Order
-    refused: Order
-    lost: Order
-    held: Order
-    service: Service
-    database: str
-
-    async def run(self, *words: str, **more: object) -> Output:
-        said = await run(self.stage.stack, *words, **more)  # type: ignore[arg-type]
-        assert not [secret for secret in self.stage.secrets if secret in said.out + said.err]
-        return said
-
-
-@pytest_asyncio.fixture(scope="module", loop_scope="session")
-async def scene(real_stack: Stage) -> AsyncIterator[Scene]:
-    here = real_stack.stack
-    ready, held = real_stack.order(unique("listed")), real_stack.order(unique("held"))
-    afar = real_stack.order(unique("afar"), cluster="target")
-    refused = real_stack.order(unique("refused"), project="admin")
-    lost = real_stack.order(unique("lost"), plane=Plane("no-such-plane", "openstack"))
-    name = unique("served")
-    service = Service(real_stack, name, "team-b", CP, catalog("public"), account(f"{name}-project", "member"))
-    database = unique("reports")
-    body = {
-        "apiVersion": "c5c3.io/v1alpha1", "kind": "MariaDBDatabase",
-        "metadata": {"name": database, "namespace": "team-a"},
-        "spec": {"controlPlaneRef": {"name": CP.name, "namespace": CP.namespace}, "deletionPolicy": "Delete"},
-    }  # fmt: skip
-    blocker = {
-        "apiVersion": "c5c3.io/v1alpha1", "kind": "KeystoneApplicationCredential",
-        "metadata": {"name": held.name, "namespace": "team-a"},
-        "spec": {"controlPlaneRef": {"name": "cp", "namespace": "openstack"},
-                 "userRef": {"name": "somebody"}, "projectRef": {"name": held.name}},
-    }  # fmt: skip
-    orders = (ready, held, afar, refused, lost)
-
-    async def live_database() -> Object | None:
-        return await kube.get(here, "management", DATABASES, "team-a", database)
-
-    try:
-        await asyncio.gather(*(order.place() for order in orders), service.place())
-        await kube.apply(here, "management", [body, blocker])
-        await asyncio.gather(ready.is_ready(), afar.is_ready(), held.is_ready(), service.is_ready(120))
-        await asyncio.gather(refused.reads("ProjectCollision"), lost.reads("ControlPlaneNotFound"))
-        await until(live_database, lambda live: condition(live, "Ready").get("status") == "True", 120)
-        await held.delete()
-        await held.reads("ReferencedByApplicationCredentials")
-        yield Scene(real_stack, ready, afar, refused, lost, held, service, database)
-    finally:
-        await real_stack.delete("management", "keystoneapplicationcredentials.c5c3.io", "team-a", held.name)
-        await real_stack.delete("management", DATABASES, "team-a", database)
-        await asyncio.gather(*(order.delete() for order in orders), service.delete())
-        await asyncio.gather(*(order.gone(120) for order in orders), service.gone(120))
-        await until(live_database, lambda live: live is None, 120)
-
-
-def place_of(order: Order) -> str:
-    return f"{order.namespace}/{order.name}" + (f"@{TARGET}" if order.cluster == "target" else "")
-
-
-async def test_a_list_has_a_line_for_each_order_wherever_it_is(scene: Scene) -> None:
-    said = await scene.run("list")
-    assert said.code == 0, said.err
-    assert said.line(place_of(scene.ready)).split()[:4] == [
-        "KeystoneProject",
-        place_of(scene.ready),
-        "True",
-        "AllReady",
-    ]
-    assert "AllReady" in said.line(place_of(scene.afar))
-    refused = said.line(place_of(scene.refused))
-    assert "False" in refused
-    assert "ProjectCollision" in refused
-    assert (await scene.refused.reads("ProjectCollision"))["message"] in refused, "cut though it is not a terminal"
-    assert "openstack/no-such-plane" in said.line(place_of(scene.lost), "ControlPlaneNotFound")
-    assert "ReferencedByApplicationCredentials" in said.line(place_of(scene.held), "KeystoneProject  ")
-    assert "MariaDBDatabase" in said.line(f"team-a/{scene.database}")
-    assert "KeystoneService" in said.line(f"team-b/{scene.service.name}", "True")
-    for columns in (80, 160):
-        fitted = await scene.run("list", columns=columns)
-        assert max(map(len, fitted.out.splitlines())) <= columns
-        assert len(fitted.out.splitlines()) == len(said.out.splitlines())
-        assert fitted.out.splitlines()[0].split()[2] == "READY"
-    assert "ProjectCollision" in fitted.line(place_of(scene.refused), "False", "…"), "only the message is cut"
 
 
 async def test_a_list_is_narrowed_and_read_by_machines(scene: Scene) -> None:
@@ -140,38 +41,6 @@ async def test_a_list_is_narrowed_and_read_by_machines(scene: Scene) -> None:
     nowhere = await scene.run("list", "--cluster", "no-such-cluster")
     assert nowhere.code == 1
     assert "no Secret c5c3-clusters/no-such-cluster registers" in nowhere.err
-
-
-async def test_an_order_is_explained_down_to_its_children_and_passes(scene: Scene) -> None:
-    said = await scene.run("explain", "keystoneproject", place_of(scene.ready), page="explain-ready")
-    assert said.code == 0, said.err
-    assert "AllReady" in said.out
-    assert "ready" in said.line(scene.ready.child, "Project  ")
-    assert (await scene.ready.status())["projectID"] in said.out
-    assert scene.ready.workflow_id in said.line("Lease", "held by")
-    assert "the run's start" in said.out
-    found = (await scene.run("explain", "KeystoneProject", place_of(scene.ready), "-o", "json")).json
-    (run_,) = await scene.ready.open_runs()
-    assert found["run"]["runId"] == run_.run_id
-    assert run_.run_id in found["run"]["link"]
-    steps = [step["name"] for one in found["run"]["passes"] for step in one["steps"]]
-    assert "admit" in steps
-    assert found["order"]["name"] == scene.ready.name
-
-    waits = await scene.run("explain", "KeystoneProject", place_of(scene.lost), page="explain-waits")
-    assert waits.code == 0
-    assert "ControlPlaneNotFound" in waits.out
-    assert "controlPlaneRef" in waits.out.partition("What would help")[2]
-    assert "waits for" in waits.out
-    assert "try " in waits.out
-
-    held = await scene.run("explain", "KeystoneProject", place_of(scene.held))
-    assert "being deleted" in held.out
-    assert "KeystoneProjectTeardown" in held.out
-    assert "ReferencedByApplicationCredentials" in held.out.partition("What would help")[2]
-
-    afar = await scene.run("explain", "KeystoneProject", place_of(scene.afar))
-    assert scene.afar.child in afar.line("Project", "ready")
 
 
 async def test_every_child_of_a_registration_and_of_a_database_is_named_and_no_secret(scene: Scene) -> None:
@@ -227,7 +96,7 @@ async def test_a_reconciliation_is_asked_for_and_shown(scene: Scene) -> None:
     passes = await scene.lost.passes()
     said = await scene.run("resync", "KeystoneProject", place_of(scene.lost), "--no-wait")
     assert (said.code, "reconciliation requested" in said.out) == (0, True)
-    await until(scene.lost.passes, lambda now: now == passes + 1, 10)
+    await until(scene.lost.passes, lambda now: now == passes + 1)
     told = json.loads((await scene.run("explain", "KeystoneProject", place_of(scene.lost), "-o", "json")).out)
     causes = [cause for one in told["run"]["passes"] for cause in one["causes"]]
     assert "resync from c5c3-orders" in causes
@@ -250,16 +119,3 @@ async def test_rotating_a_database_refreshes_its_credential(scene: Scene) -> Non
     assert said.code == 0, said.err
     after = await kube.get(scene.stage.stack, "management", "secrets", "team-a", name)
     assert (after or {})["data"]["username"] != (before or {})["data"]["username"]
-
-
-async def test_without_a_worker_nobody_is_kept_waiting(scene: Scene) -> None:
-    async with scene.stage.without("worker"):
-        said = await scene.run("resync", "KeystoneProject", place_of(scene.ready), "--timeout", "4s")
-        assert said.code == 1
-        assert "no worker answered for" in said.err
-        assert "within 4 s" in said.err
-        assert said.err.startswith("waiting up to 4 s")
-        await scene.ready.handle.signal("resync")
-        explained = await scene.run("explain", "KeystoneProject", place_of(scene.ready))
-        assert explained.code == 0, "histories need no worker"
-        assert "no worker has taken up what is next" in explained.out

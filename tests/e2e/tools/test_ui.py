@@ -61,7 +61,7 @@ async def test_a_database_that_waits_shows_what_for(real_stack: Stage, tmp_path:
         async def waits() -> bool:
             return bool((await handle.query("describe", result_type=dict)).get("nextLookSeconds"))
 
-        await until(waits, bool, 15)
+        await until(waits, bool)
         where = await page(real_stack, order.workflow_id)
         words = ("DatabaseReady True DatabaseProvisioned", "DeliveryReady False DeliveryRefused")
         await window.shows(f"{where}/user-metadata", "is serving", *words, "next look in 600 s")

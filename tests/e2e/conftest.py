@@ -1,0 +1,30 @@
+"""Fixtures and ordering for the tests on the whole stack."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.stack.databases import estate
+from tests.support.stack.scene import staged
+
+SEARCH = Path(__file__).parent / "lifecycle" / "test_secrets.py"
+
+
+def pytest_collection_modifyitems(items):
+    """The search for secrets runs last, because it reads what the life cycles have left."""
+    items.sort(key=lambda item: item.path == SEARCH)
+
+
+@pytest.fixture
+async def ground(real_stack):
+    """A plane for the test's databases. They are deleted afterwards, so OpenBao's log shows only one test's orders."""
+    async with estate(real_stack) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+async def scene(real_stack):
+    async with staged(real_stack) as made:
+        yield made

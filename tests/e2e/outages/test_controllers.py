@@ -1,0 +1,186 @@
+"""Orders while K-ORC is stopped: they report their wait, keep what works, and resume.
+
+C5C3_E2E_PICTURES   a folder for the two UI screenshots; the source of those in `docs/images`
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from activities.clusters import connect_management
+from deploy.local import kube
+from tests.support.stack import browser
+from tests.support.stack.services import (
+    Service,
+    account,
+    catalog,
+    slug,
+    whole,
+)
+from tests.support.stack.stage import Order, Stage, condition, until
+from workflows.api.kinds import KINDS
+
+pytestmark = pytest.mark.timeout(900)
+Place = Callable[..., Order]
+Register = Callable[..., Service]
+CONTROLLERS = ("korc", "standin-roleassignment")
+OTHER = "http://elsewhere.example.org:8080/v2"
+
+
+async def test_a_controller_that_is_away_is_waited_for(real_stack: Stage, place: Place) -> None:
+    """K-ORC is killed between probe and project. The order reports the wait and resumes when K-ORC is back."""
+    order = place("away")
+    await real_stack.kill("korc")
+    try:
+        await order.place()
+        said = await order.reads("ProbingForCollision")
+        assert "K-ORC has not reported on it yet" in said["message"]
+        probe = await kube.get(real_stack.stack, "management", "projects.openstack.k-orc.cloud", "openstack",
+                               order.probe)  # fmt: skip
+        assert probe is not None
+    finally:
+        await real_stack.start("korc")
+    await order.is_ready(90)
+    assert len(await order.rows()) == 1
+
+
+@pytest.mark.row("A12", "A19")
+async def test_a_new_password_is_a_new_secret_and_nothing_is_ready_before_it_is_applied(
+    real_stack: Stage, register: Register
+) -> None:
+    """K-ORC is down after the rotation request, so reconciliations leave the order between two generations."""
+    service = await register("reports", account=lambda name: account(f"{name}-project", "member")).place()
+    await service.is_ready()
+    first, (old,) = await service.child("Secret", "password-v1"), (await service.passwords()).values()
+    async with real_stack.without("korc"):
+        await service.nudge()
+        said = await service.reads("account", "WaitingForServiceAccounts")
+        for word in ("assword", "password-v2"):
+            assert word in said["message"]
+        second = await service.child("Secret", "password-v2")
+        for _ in range(3):
+            await service.resync()
+        assert await service.child("Secret", "password-v1") == first, "the old one is never edited"
+        assert await service.child("Secret", "password-v2") == second, "there is one new value"
+        assert set(await service.passwords()) == {1, 2}
+        user = await service.child("User", "user")
+        assert user is not None
+        assert user["spec"]["resource"]["passwordRef"] == f"{service.prefix}password-v2"
+        assert user["status"]["resource"]["appliedPasswordRef"] == f"{service.prefix}password-v1"
+        assert (await service.credentials())["password"] == old, "what works is not taken away"
+        assert await service.logs_in() is not None
+        assert condition(await service.live(), "AccountReady")["reason"] == "WaitingForServiceAccounts"
+    await service.is_ready(90)
+    passwords = await until(service.passwords, lambda found: set(found) == {2})
+    assert (await service.credentials())["password"] == passwords[2] != old
+    await service.resync()
+    assert await service.passwords() == passwords
+
+
+@pytest.mark.parametrize(("kind", "suffix"), [("Project", "project"), ("Endpoint", "endpoint-public")])
+async def test_an_overdue_refresh_is_requested_again(
+    real_stack: Stage, register: Callable[..., Service], kind: str, suffix: str
+) -> None:
+    order = register("refresh", catalog=catalog("public"), account=account)
+    await order.place()
+    await order.is_ready()
+    child = await order.child(kind, suffix)
+    assert child is not None
+    condition(child, "Progressing").update(
+        status="True",
+        reason="Progressing",
+        message="Resource status will be refreshed",
+        lastTransitionTime="2020-01-01T00:00:00Z",
+    )
+    meta, cluster = child["metadata"], await connect_management(kube.kubeconfig(real_stack.stack, "management"))
+    async with real_stack.without("korc"):  # a running K-ORC would react to this write itself
+        await cluster.patch(KINDS[kind], meta["namespace"], meta["name"], {"status": child["status"]}, sub="status")
+        await cluster.close()
+        await until(lambda: order.child(kind, suffix), lambda live: not condition(live, "Progressing"))
+    await order.is_ready()
+
+
+@pytest.mark.row("S13", "C10")
+async def test_what_is_not_declared_any_more_goes_and_the_block_waits_until_it_is_gone(
+    real_stack: Stage, register: Register
+) -> None:
+    """The spec changes while the controllers are down. Both blocks report their wait, then become Ready."""
+    service, blocks = whole(register, "swept"), whole(register, "blocks")
+    await asyncio.gather(service.place(), blocks.place())
+    await asyncio.gather(service.is_ready(), blocks.is_ready())
+    assert service.catalog is not None
+    kept = {"interface": "public", "url": OTHER}
+    async with real_stack.without(*CONTROLLERS):
+        await asyncio.gather(
+            service.edit(catalog={"endpoints": [kept]}, account={"roles": ["member"]}), blocks.edit(account=None)
+        )
+        said = await service.reads("catalog", "WaitingForCatalog")
+        assert "endpoint" in said["message"]
+        said = await service.reads("account", "WaitingForServiceAccounts")
+        assert slug("reader") in said["message"]
+        said = await blocks.reads("account", "WaitingForServiceAccounts")
+        assert condition(await blocks.live(), "CatalogReady")["reason"] == "CatalogRegistered", "blocks are apart"
+        for each in (service, blocks):
+            await each.resync()
+            assert condition(await each.live(), "Ready")["status"] == "False"
+
+    live = await service.is_ready(90)
+    (row,) = await service.service_rows()
+    (endpoint,) = await real_stack.keystone.endpoints(service=row["id"])
+    assert (endpoint["interface"], endpoint["url"]) == ("public", OTHER)
+    assert live["status"]["catalog"]["endpoints"] == [{"interface": "public", "id": endpoint["id"]}]
+    assert await service.role_names() == {"member"}
+    assert not {name for name in await service.objects() if slug("reader") in name or "internal" in name}
+    assert await service.passwords() != {}, "a sweep leaves the password"
+    assert await service.logs_in() is not None
+
+    await blocks.is_ready(90)
+    assert await blocks.children() == {"Service/service", "Endpoint/endpoint-public", "Endpoint/endpoint-internal"}
+    assert (await blocks.consumer(), await blocks.stored()) == (None, None)
+    assert (await blocks.user_rows(), await blocks.project_rows()) == ([], [])
+    assert "account" not in ((await blocks.live()) or {})["status"]
+
+    # The other block goes, and the first comes back in the same edit.
+    await blocks.edit(catalog=None, account=blocks.account)
+    live = await blocks.is_ready(90)
+    assert await blocks.service_rows() == []
+    assert "catalog" not in live["status"]
+    assert await blocks.logs_in() is not None
+
+
+@pytest.mark.row("T08")
+async def test_the_ui_shows_what_an_order_waits_for(real_stack: Stage, place: Place, tmp_path: Path) -> None:
+    """In a browser: an order that waits for its Keystone, and the same order when it is Ready."""
+    order = place("reporting")
+    images = Path(os.environ.get("C5C3_E2E_PICTURES") or tmp_path)
+    page = f"{real_stack.stack.ports['temporal-ui']}/namespaces/default/workflows"
+    async with browser.opened() as window:
+        async with real_stack.without("korc"):
+            await order.place()
+            said = await order.reads("ProbingForCollision")
+            (run,) = await until(order.open_runs, lambda runs: len(runs) == 1)
+            where = f"http://127.0.0.1:{page}/{browser.quoted(run.id)}/{run.run_id}"
+            await until(order.describe, lambda found: bool(found.get("nextLookSeconds")))
+            words = said["message"][:40]
+            await window.shows(f"{where}/pending-activities", "settle", f"ProbingForCollision: {words}", "next look in")
+            # In Markdown the name's quotes are typographic ones.
+            waits = (
+                "is serving",
+                "ProjectReady False ProbingForCollision",
+                order.name,
+                "exists already is not known yet",
+            )
+            await window.shows(f"{where}/user-metadata", *waits, "next look in 10 s")
+            await window.picture(images / "temporal-waiting.png")
+        await order.is_ready(90)
+        (run,) = await order.open_runs()
+        where = f"http://127.0.0.1:{page}/{browser.quoted(run.id)}/{run.run_id}"
+        await until(order.describe, lambda found: bool(found["ready"]))
+        await window.shows(f"{where}/search-attributes", "OrderReason", "AllReady", "openstack/cp")
+        await window.shows(f"{where}/user-metadata", "is serving", "ProjectReady True ProjectProvisioned", order.name)
+        await window.picture(images / "temporal-ready.png")
