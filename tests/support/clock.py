@@ -1,6 +1,8 @@
 """Virtual time: the event loop advances the product's clock instead of waiting.
 
-A story of hours runs in milliseconds, with deterministic timing.
+A story of hours runs in milliseconds, with deterministic timing. The clock advances whenever the loop has nothing to
+read, so nothing may be in transit outside the loop. Work for threads is therefore done in the loop. HTTP clients reach
+the loop's own servers over socket pairs, because the kernel may deliver a TCP packet late. Other ports refuse.
 """
 
 from __future__ import annotations
@@ -8,12 +10,18 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import datetime
+import errno
+import functools
+import random
 import selectors
+import socket
 import sys
 import time
-from collections.abc import Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, TypeVar
 from unittest import mock
+
+import aiohappyeyeballs
 
 Answer = TypeVar("Answer")
 
@@ -40,10 +48,64 @@ class _Clock(selectors.DefaultSelector):
         return ready
 
 
+class _Loop(asyncio.SelectorEventLoop):
+    """A loop without threads whose clients and servers are connected directly."""
+
+    def __init__(self, clock: _Clock) -> None:
+        super().__init__(clock)
+        self._listeners: dict[int, tuple[asyncio.Server, Any]] = {}
+
+    async def create_server(self, protocol_factory: Any, *address: Any, **options: Any) -> Any:
+        server = await super().create_server(protocol_factory, *address, **options)
+        self._listeners[server.sockets[0].getsockname()[1]] = server, protocol_factory
+        return server
+
+    async def connect_directly(self, addr_infos: Any, **_: Any) -> socket.socket:
+        """Replaces aiohttp's TCP connect."""
+        server, protocol_factory = self._listeners.get(addr_infos[0][4][1], (None, None))
+        if server is None or not server.is_serving():
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
+        near, far = socket.socketpair()
+        await self.connect_accepted_socket(protocol_factory, far)
+        return near
+
+    def run_in_executor(self, executor: Any, func: Any, *args: Any) -> Any:
+        future = self.create_future()
+        try:
+            future.set_result(func(*args))
+        except Exception as error:
+            future.set_exception(error)
+        return future
+
+
+def virtual(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
+    """Runs an async test on the virtual clock. Every jitter has its largest value, so that times are exact.
+
+    An async fixture would live on the real loop. The test's fixtures return async context managers instead, and the
+    test receives their values.
+    """
+
+    async def entered(fixtures: dict[str, Any]) -> None:
+        async with contextlib.AsyncExitStack() as stack:
+            for name, fixture in fixtures.items():
+                if isinstance(fixture, contextlib.AbstractAsyncContextManager):
+                    fixtures[name] = await stack.enter_async_context(fixture)
+            await test(**fixtures)
+
+    @functools.wraps(test)
+    def run_test(**fixtures: Any) -> None:
+        with mock.patch.object(random, "uniform", max):
+            run(entered(fixtures))
+
+    return run_test
+
+
 def run(story: Coroutine[Any, Any, Answer]) -> Answer:
     """Runs a coroutine to completion on its own loop and clock."""
     clock = _Clock()
-    with _read_from(clock), asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(clock)) as runner:
+    loop = _Loop(clock)
+    connections = mock.patch.object(aiohappyeyeballs, "start_connection", loop.connect_directly)
+    with _read_from(clock), connections, asyncio.Runner(loop_factory=lambda: loop) as runner:
         return runner.run(story)
 
 

@@ -12,26 +12,9 @@ from deploy.local import kube
 from deploy.local.part import Stack
 from deploy.local.parts.crds import load
 from deploy.local.parts.operator import manifests
-from tests import ROOT
-from tests.api.admission.api import Api, Object
+from tests.api.admission.api import Api
+from tests.support.admission.definitions import definitions, policies
 from tests.support.programs import alone
-
-DEPLOY = ROOT / "deploy"
-
-
-def definitions() -> list[Object]:
-    """Every CustomResourceDefinition that this repository writes: installed, upstream's, and the local stack's."""
-    files = sorted(
-        [*DEPLOY.glob("crds/*.yaml"), *DEPLOY.glob("crds/upstream/*.yaml"), *DEPLOY.glob("local/crds/*.yaml")]
-    )
-    found = load(*files)
-    return [one for one in found if one["kind"] == "CustomResourceDefinition"]
-
-
-def policies() -> list[Object]:
-    """The admission policies and their bindings, beside the definitions whose kinds they guard."""
-    found = load(*sorted(DEPLOY.glob("crds/*.yaml")))
-    return [one for one in found if one["kind"].startswith("ValidatingAdmissionPolicy")]
 
 
 @pytest_asyncio.fixture(scope="session", loop_scope="session")

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from tests.api.admission.api import Api, plural_path
-from tests.unit.workflows.services.test_registration import FULL, everything, registration
+from tests.support.registration import FULL, everything, registration
 from workflows.keystoneservice.kind import KIND
 from workflows.keystoneservice.manifests import Body, Registration
 

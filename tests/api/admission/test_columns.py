@@ -9,7 +9,7 @@ from unittest.mock import ANY
 import pytest
 
 from tests.api.admission.api import TABLE, Api, Object, plural_path
-from tests.api.admission.conftest import DEPLOY, definitions
+from tests.support.admission.definitions import DEPLOY, definitions
 
 CONDITION = {"status": "True", "reason": "AllReady", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}
 READY = {"type": "Ready", **CONDITION}

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from tests.api.admission.api import Answer, Api, Object, plural_path
-from tests.api.admission.corpus import Case, all_cases, look
+from tests.support.admission.corpus import Case, all_cases, look
 
 # Admission and defaulting run in full, nothing is stored.
 DRY = {"dryRun": "All", "fieldValidation": "Ignore"}

@@ -8,7 +8,7 @@ import yaml
 from deploy.local.parts import planes
 from deploy.local.parts.crds import load
 from tests.api.admission.api import Api, Object, plural_path
-from tests.api.admission.conftest import DEPLOY
+from tests.support.admission.definitions import DEPLOY
 from tests.support.pages import blocks, pages
 
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")

@@ -9,7 +9,7 @@ import pytest
 
 from deploy.local.parts.crds import load
 from tests.api.admission.api import Api, Object, plural_path
-from tests.api.admission.conftest import DEPLOY
+from tests.support.admission.definitions import DEPLOY
 
 REFS = {"userRef": {"name": "x"}, "projectRef": {"name": "x"}}
 SPECS: dict[str, Object] = {

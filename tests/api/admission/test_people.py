@@ -8,10 +8,11 @@ import pytest
 
 from tests.api.admission.api import Api, Object
 from tests.api.admission.test_deploy import ORDERS, SERVICES, VERBS, allowed, path_of
-from tests.unit.deploy.test_definitions import DEFINITIONS
+from tests.support.admission.definitions import definitions
 
 READ = {"get", "list", "watch"}
-OURS = [name.removesuffix(".c5c3.io") for name in DEFINITIONS if name.endswith(".c5c3.io")]
+NAMES = dict.fromkeys(each["metadata"]["name"] for each in definitions())
+OURS = [name.removesuffix(".c5c3.io") for name in NAMES if name.endswith(".c5c3.io")]
 GRANTED = {
     "view": dict.fromkeys(ORDERS, READ),
     "edit": {plural: set(VERBS) for plural in ORDERS},

@@ -119,18 +119,17 @@ async def test_an_order_that_goes_without_our_finalizer_is_left_alone(
     signaller = Mine(place.namespace)
     made = await place.order(finalizers=["example.com/foreign"])
     await place.delete(KEYSTONE_PROJECT, made)
-    async with watching(await operator(api_stack, tmp_path), signaller):
+    async with watching(await operator(api_stack, tmp_path), signaller) as engine:
         await until(lambda: signaller.signals)
         assert not signaller.started(place.ref()), "nothing is started for it after a cold start"
         await place.patch(KEYSTONE_PROJECT, "reporting", {"metadata": {"labels": {"a": "b"}}})
-        await quiet(signaller)
-        assert not any(start for _, _, start in signaller.signals)
         held = await place.management.get(KEYSTONE_PROJECT, place.namespace, "reporting")
         assert held
         assert held["metadata"]["finalizers"] == ["example.com/foreign"]
         await place.patch(KEYSTONE_PROJECT, "reporting", {"metadata": {"finalizers": None}})
-        await quiet(signaller)
-    assert not any(start for _, _, start in signaller.signals)
+        await place.order("later")  # on the same watch, so the earlier events have arrived before this one
+        await until(lambda: place.ref("later") in signaller.signalled and place.ref() not in engine.queue.unsent)
+    assert not signaller.started(place.ref())
 
 
 async def test_the_operators_rights_are_enough_to_start(api_stack: Stack, tmp_path: Path) -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from deploy.local.part import Stack
+from tests.support.registration import FULL, everything
 from tests.support.watcher.objects import service, until
 from tests.support.watcher.place import (
     NAMESPACE,
@@ -23,7 +24,6 @@ from tests.support.watcher.place import (
     watching,
     woken,
 )
-from tests.unit.workflows.services.test_registration import FULL, everything
 from watcher.workqueue import Rates
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, KINDS, KORC_PROJECT, KORC_USER, PUSH_SECRET, SECRET

@@ -116,7 +116,7 @@ async def test_a_released_lease_is_nobodys(api_stack: Stack, lease: Lease, monke
     monkeypatch.setattr(checks, "_RENEWED_WITHIN", 600.0)
     await lease.renew(holder="")
     async with cluster_of(kube.kubeconfig(api_stack, "management", "operator")) as cluster:
-        await asyncio.wait_for(check_cluster(cluster, WorkerSettings(), REGISTRY), 10)
+        await asyncio.wait_for(check_cluster(cluster, WorkerSettings(), REGISTRY), 120)
 
 
 async def test_kinds_that_are_not_served(api_stack: Stack) -> None:

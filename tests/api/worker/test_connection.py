@@ -9,9 +9,9 @@ from pathlib import Path
 from deploy.local import authority, kube
 from deploy.local.authority import Pair
 from deploy.local.part import Stack
+from tests.support.worker.connecting import KEY, ca, client, front, other
 from tests.support.worker.front import Front
 from tests.support.worker.program import Program, free_port
-from tests.temporal.worker.test_connection import KEY, ca, client, front, other
 
 __all__ = ["ca", "client", "front", "other"]  # fixtures
 

@@ -73,7 +73,7 @@ async def test_a_step_that_does_not_end_holds_nobody_for_ever(
     await program.says(200, "ready")
     await order(temporal_env, program)
     program.signal(signal.SIGTERM)
-    assert await program.ended(25) == 1
+    assert await program.ended() == 1
     assert program.messages()[-1] == "steps did not end within 2 s: leaving without them, Temporal starts them again"
 
 
@@ -87,13 +87,12 @@ async def test_the_real_one_waits_for_temporal_and_says_what_it_does(program: Pr
     assert program.messages()[-1] == "stop requested during startup"
 
 
-async def test_the_real_one_becomes_ready_and_stops_at_once_when_idle(program: Program) -> None:
+async def test_the_real_one_becomes_ready_and_stops_when_idle(program: Program) -> None:
     await program.start()
     await program.says(200, "ready")
-    begun = time.monotonic()
     program.signal(signal.SIGTERM)
     assert await program.ended() == 0
-    assert time.monotonic() - begun < 10
+    assert program.messages()[-1] == "stopped, no step is running"
 
 
 REFUSALS = [

@@ -93,6 +93,7 @@ def serving(folder: Path, *hosts: str, intermediate: bool = False) -> Iterator[S
 
     class Handler(http.server.BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
+        disable_nagle_algorithm = True  # or each body waits 40 ms for the acknowledgement of its headers
 
         def _serve(self) -> None:
             raw = self.rfile.read(int(self.headers.get("Content-Length") or 0))
@@ -131,7 +132,7 @@ def serving(folder: Path, *hosts: str, intermediate: bool = False) -> Iterator[S
     context.verify_mode = ssl.CERT_REQUIRED
     listener.socket = context.wrap_socket(listener.socket, server_side=True)
     made.port = listener.server_address[1]
-    threading.Thread(target=listener.serve_forever, daemon=True).start()
+    threading.Thread(target=listener.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True).start()
     yield made
     listener.shutdown()
     listener.server_close()

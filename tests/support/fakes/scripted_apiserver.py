@@ -194,3 +194,31 @@ async def serving() -> AsyncIterator[tuple[ScriptedApiServer, Cluster]]:
 
 def client(url: str, name: str = "") -> Cluster:
     return Cluster(name, Transport(url))
+
+
+class Mute:
+    """Accepts connections, but does not respond until the test allows it."""
+
+    def __init__(self) -> None:
+        self.asked = 0
+        self.answers = False
+
+    async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        while await reader.readline():
+            while (await reader.readline()).strip():
+                pass
+            self.asked += 1
+            if self.answers:
+                body = json.dumps({"metadata": {"name": "reporting"}}).encode()
+                writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+        writer.close()
+
+
+@asynccontextmanager
+async def mute() -> AsyncIterator[tuple[Mute, str]]:
+    server = Mute()
+    listening = await asyncio.start_server(server.serve, "127.0.0.1", 0)
+    try:
+        yield server, f"http://127.0.0.1:{listening.sockets[0].getsockname()[1]}"
+    finally:
+        listening.close()

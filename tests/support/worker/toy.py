@@ -31,11 +31,11 @@ class Toy:
 
 @workflow.defn(name="Sleepy")
 class Sleepy:
-    """Runs one step for the starting signal, and two more in sequence some seconds later."""
+    """Runs one step for the starting signal, and two more in sequence ten minutes later."""
 
     @workflow.run
     async def run(self) -> None:
-        for pause in (0, 8, 0):
+        for pause in (0, 600, 0):
             await workflow.sleep(pause)
             await workflow.execute_activity("touch", start_to_close_timeout=timedelta(seconds=25))
 

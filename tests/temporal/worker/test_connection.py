@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import pytest_asyncio
 from temporalio.client import Client
 from temporalio.testing import WorkflowEnvironment
 
@@ -19,6 +18,7 @@ from deploy.local.authority import LOCAL_NAMES, Pair
 from tests.support.encodings import SAVED
 from tests.support.flows.flow import until
 from tests.support.temporal import temporal_program
+from tests.support.worker.connecting import KEY, ca, client, first_hint, front, other
 from tests.support.worker.front import Front, picky
 from tests.support.worker.slow_worker import touch
 from tests.support.worker.toy import Toy
@@ -26,31 +26,9 @@ from worker import assembly, temporal
 from worker.settings import ConnectionSettings, WorkerSettings
 from worker.temporal import TemporalUnusable, connect
 
-KEY = "s3cret-of-the-api"
+__all__ = ["ca", "client", "front", "other"]  # fixtures
+
 NAMESPACE = "orders.a1b2c"
-
-
-@pytest.fixture
-def ca(tmp_path: Path) -> Pair:
-    return authority.authority(tmp_path, "ca")
-
-
-@pytest.fixture
-def other(tmp_path: Path) -> Pair:
-    """An unrelated CA."""
-    return authority.authority(tmp_path, "other")
-
-
-@pytest.fixture
-def client(ca: Pair, tmp_path: Path) -> Pair:
-    return authority.issue(ca, tmp_path, "client")
-
-
-@pytest_asyncio.fixture
-async def front(temporal_env: WorkflowEnvironment, ca: Pair, tmp_path: Path) -> Front:
-    """TLS alone, not up yet."""
-    target = temporal_env.client.service_client.config.target_host
-    return Front(target, authority.issue(ca, tmp_path, "server", LOCAL_NAMES))
 
 
 def settings(front: Front, ca: Pair, **more: Any) -> ConnectionSettings:
@@ -100,9 +78,8 @@ async def test_tls_where_there_is_none(temporal_env: WorkflowEnvironment, front:
 async def test_no_tls_where_it_is_spoken(front: Front, caplog: pytest.LogCaptureFixture) -> None:
     """This looks like a server that is still starting, so the client waits and logs a hint."""
     async with front.up():
-        with pytest.raises(TimeoutError):
-            await asyncio.wait_for(connect(ConnectionSettings(temporal_address=front.address), identity="test"), 8)
-    assert "(if it speaks TLS, set C5C3_TEMPORAL_TLS=true)" in caplog.messages[0]
+        hint = await first_hint(ConnectionSettings(temporal_address=front.address), caplog)
+    assert "(if it speaks TLS, set C5C3_TEMPORAL_TLS=true)" in hint
 
 
 async def test_a_client_certificate_lets_in(
@@ -113,9 +90,8 @@ async def test_a_client_certificate_lets_in(
     async with front.up():
         found = await connect(settings(front, ca, **pair(client)), identity="test")
         assert (await found.count_workflows()).count >= 0
-        with pytest.raises(TimeoutError):
-            await asyncio.wait_for(connect(settings(front, ca), identity="test"), 4)
-    assert "(if it asks for a client certificate, check C5C3_TEMPORAL_TLS_CERT)" in caplog.messages[0]
+        hint = await first_hint(settings(front, ca), caplog)
+    assert "(if it asks for a client certificate, check C5C3_TEMPORAL_TLS_CERT)" in hint
 
 
 async def test_a_client_certificate_that_is_missing_wrong_or_expired(
@@ -219,7 +195,7 @@ async def test_a_running_worker_is_given_what_was_rotated(
     front.accepts = other
     (tmp_path / "ended").unlink()
     async with front.up():
-        await until(lambda: worker.client is not found, 30)
+        await until(lambda: worker.client is not found)
         await worker.client.get_workflow_handle(handle.id).signal("changed")
         await asyncio.wait_for(worker.client.get_workflow_handle(handle.id).result(), 60)
         assert (tmp_path / "ended").exists()

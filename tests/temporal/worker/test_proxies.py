@@ -17,7 +17,7 @@ from yarl import URL
 from activities import proxies
 from activities.errors import ClusterError
 from tests.support.fakes.openbao import serving
-from tests.unit.activities.test_kubeconfig import config, logs_in, target
+from tests.support.kubeconfigs import config, logs_in, target
 from worker.settings import ConnectionSettings
 from worker.temporal import TemporalUnusable, connect
 

@@ -24,8 +24,7 @@ from activities.errors import ClusterError, OpenBaoError
 from activities.openbao import OpenBao
 from activities.window import Window
 from tests.support.fakes.openbao import LOGIN, serving
-from tests.support.fakes.scripted_apiserver import client
-from tests.unit.activities.test_silence import mute
+from tests.support.fakes.scripted_apiserver import client, mute
 from worker import assembly
 from worker.core_metrics import CoreMetrics
 from worker.settings import WorkerSettings
@@ -94,8 +93,10 @@ async def test_a_silent_cluster_occupies_only_its_share(temporal_env: WorkflowEn
 
 @pytest.mark.parametrize("delay", [0, 10], ids=["healthy", "slow"])
 async def test_openbao_turns_orders_away_only_while_it_is_slow(
-    temporal_env: WorkflowEnvironment, tmp_path: Path, delay: int
+    temporal_env: WorkflowEnvironment, tmp_path: Path, delay: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    if not delay:
+        monkeypatch.setattr(slots, "SLOW_SECONDS", 60.0)  # a busy machine must not make OpenBao slow
     (tmp_path / "token").write_text("jwt")
     openbao = OpenBao(tmp_path / "token")
     with serving(tmp_path) as server:

@@ -6,8 +6,9 @@ import asyncio
 import io
 import json
 import logging
+import socket
 import sys
-import time
+import threading
 import uuid
 from collections import Counter
 from collections.abc import AsyncIterator
@@ -190,7 +191,14 @@ async def test_spans_reach_a_collector(collector: tuple[str, list[ExportTraceSer
     assert "c5c3-test" in [a.value.string_value for a in spans.resource.attributes if a.key == "service.name"]
 
 
-def test_without_a_collector_spans_have_ids_and_cost_nothing_more() -> None:
+@pytest.fixture
+def one_retry(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The exporter retries a batch once and without a pause, instead of for three seconds."""
+    monkeypatch.setattr("opentelemetry.exporter.otlp.common.http._MAX_RETRIES", 2)
+    monkeypatch.setattr("opentelemetry.exporter.otlp.common.http._OTLPHTTPClient._compute_backoff", lambda *_: 0)
+
+
+def test_without_a_collector_spans_have_ids_and_cost_nothing_more(one_retry) -> None:
     with telemetry.tracer_provider(None, Resource.create({})).get_tracer("test").start_as_current_span("ring") as span:
         assert span.get_span_context().is_valid
         assert not span.is_recording()
@@ -201,16 +209,20 @@ def test_without_a_collector_spans_have_ids_and_cost_nothing_more() -> None:
         mine.shutdown()
 
 
-def test_a_collector_that_is_not_there_holds_nobody_up() -> None:
-    provider = telemetry.tracer_provider("http://127.0.0.1:9", Resource.create({}))
-    with provider.get_tracer("test").start_as_current_span("ring"):
-        pass
-    begun = time.monotonic()
-    provider.shutdown()
-    assert time.monotonic() - begun < 10
+def test_a_silent_collector_holds_nobody_up(caplog, monkeypatch) -> None:
+    """A span ends without waiting for its export, and a shutdown gives the export up."""
+    monkeypatch.setattr(spans, "_SECONDS", 0.2)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        provider = telemetry.tracer_provider(f"http://127.0.0.1:{silent.getsockname()[1]}", Resource.create({}))
+        with provider.get_tracer("test").start_as_current_span("ring"):
+            pass
+        provider.shutdown()
+    (lost,) = caplog.records
+    assert "takes no traces" in lost.getMessage()
+    assert lost.thread != threading.get_ident()
 
 
-def test_a_collector_that_is_not_there_costs_one_line(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_collector_that_is_not_there_costs_one_line(caplog, one_retry) -> None:
     """And one when it is back: nothing in between, however many batches were lost."""
     port = free_port()
     provider = telemetry.tracer_provider(f"http://127.0.0.1:{port}", Resource.create({}))

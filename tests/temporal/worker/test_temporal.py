@@ -11,6 +11,7 @@ import pytest
 from temporalio.testing import WorkflowEnvironment
 
 from tests.support.temporal import temporal_program
+from tests.support.worker.connecting import first_hint
 from worker.settings import ConnectionSettings
 from worker.temporal import TemporalUnusable, check_search_attributes, connect
 
@@ -47,9 +48,9 @@ async def test_a_search_attribute_of_another_type(temporal_env: WorkflowEnvironm
 
 
 async def test_waits_for_a_server_and_says_so(caplog: pytest.LogCaptureFixture) -> None:
-    with caplog.at_level(logging.WARNING), pytest.raises(TimeoutError):
-        await asyncio.wait_for(connect(ConnectionSettings(temporal_address="127.0.0.1:9"), identity="test"), 1.5)
-    assert "waiting for Temporal at 127.0.0.1:9, retrying in 1 s" in caplog.messages[0]
+    with caplog.at_level(logging.WARNING):
+        hint = await first_hint(ConnectionSettings(temporal_address="127.0.0.1:9"), caplog)
+    assert "waiting for Temporal at 127.0.0.1:9, retrying in 1 s" in hint
 
 
 async def test_the_cause_of_a_failed_connection_is_in_words() -> None:

@@ -9,7 +9,6 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 
-import pytest
 from opentelemetry import trace
 from opentelemetry.sdk.trace import ReadableSpan
 from temporalio import activity
@@ -23,7 +22,7 @@ from temporalio.testing import ActivityEnvironment, WorkflowEnvironment
 from tests.support.telemetry import Told
 from tests.support.worker.toy import Sleepy, Toy
 from tests.temporal.worker.test_temporal import settings_for
-from worker import assembly, tracing, tracing_workflow
+from worker import assembly, tracing
 from worker.settings import WorkerSettings
 from worker.temporal import connect
 from worker.tracing_workflow import HEADER
@@ -63,7 +62,7 @@ async def send_signal(client: Client, queue: str, order: str, passes: int) -> tu
 
 
 async def steps_ended(told: Told, count: int) -> list[ReadableSpan]:
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(60):
         while len(found := [s for s in told.exporter.get_finished_spans() if s.name == "touch"]) < count:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
     return found
@@ -119,7 +118,9 @@ async def test_a_signal_from_outside_starts_a_trace_of_its_own(temporal_env: Wor
 async def test_retries_stay_in_the_trace_and_only_failures_are_errors(
     temporal_env: WorkflowEnvironment, told: Told
 ) -> None:
-    benign = ApplicationError("still waiting", category=ApplicationErrorCategory.BENIGN)
+    benign = ApplicationError(
+        "still waiting", category=ApplicationErrorCategory.BENIGN, next_retry_delay=timedelta(milliseconds=10)
+    )
     async with serving(temporal_env, Steps(ValueError("broken"), benign)) as (client, queue):
         handle, signal_trace = await send_signal(client, queue, f"KeystoneProject:a/{uuid.uuid4().hex[:8]}", 1)
         await handle.result()
@@ -130,15 +131,16 @@ async def test_retries_stay_in_the_trace_and_only_failures_are_errors(
 
 
 async def test_a_reconciliation_long_after_the_signal_is_a_trace_of_its_own(
-    temporal_env: WorkflowEnvironment, told: Told, monkeypatch: pytest.MonkeyPatch
+    clock_env: WorkflowEnvironment, told: Told
 ) -> None:
     """A poll caused it, not the signal. Its steps still share one trace."""
-    monkeypatch.setattr(tracing_workflow, "_SAME_RECONCILIATION", timedelta(seconds=5))
-    async with serving(temporal_env, Steps()) as (client, queue):
+    async with serving(clock_env, Steps()) as (client, queue):
         with _watcher.start_as_current_span("ring") as span:
             signal_trace = span.get_span_context().trace_id
             order = f"KeystoneProject:team-a/{uuid.uuid4().hex[:8]}"
             handle = await client.start_workflow(Sleepy.run, id=order, task_queue=queue, start_signal="changed")
+        await steps_ended(told, 1)
+        await clock_env.fast_forward(handle, timedelta(minutes=11))
         await handle.result()
     traces = [s.context.trace_id for s in await steps_ended(told, 3) if s.context]
     assert traces[0] == signal_trace

@@ -17,6 +17,7 @@ from aiohttp import web
 from activities import clusters
 from activities.cluster import Cluster, Object
 from activities.clusters import REGISTRATION_LABEL, Clusters, connect_target
+from tests.support import clock
 from workflows.api.kinds import KORC_PROJECT, Kind
 
 
@@ -101,6 +102,7 @@ class Registrations:
         return
 
 
+@clock.virtual
 async def test_a_client_that_was_replaced_is_closed_once_no_step_has_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(clusters, "_RECHECK_SECONDS", 0)
     monkeypatch.setattr(clusters, "_LEFT_SECONDS", 0.2)

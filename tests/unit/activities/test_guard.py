@@ -19,6 +19,7 @@ from activities.clusters import Clusters
 from activities.errors import Moved
 from activities.guard import WriteGuard
 from activities.openbao import OpenBao
+from tests.support import clock
 from tests.support.runner import Runner
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, Kind
@@ -83,6 +84,7 @@ _PROJECTS = Runner(_CLUSTERS)
     ],
     ids=lambda each: getattr(each, "__name__", each),
 )
+@clock.virtual
 async def test_a_guard_is_lent_when_the_step_begins_however_long_it_reads_first(
     monkeypatch: pytest.MonkeyPatch, kind: str, step: Callable[[StepInput], Awaitable[Any]]
 ) -> None:

@@ -28,11 +28,10 @@ from deploy.local.authority import authority
 from tests.support.encodings import SAVED
 from tests.support.fakes import scripted_apiserver as scripted
 from tests.support.fakes.openbao import ScriptedOpenBao, serving
+from tests.support.kubeconfigs import TOKEN, config, encoded, logs_in, target
 from watcher.settings import WatcherSettings
 from watcher.uninstall import orders_left
 from workflows.api.kinds import KEYSTONE_PROJECT
-
-TOKEN = "s3cret"
 
 
 @pytest.fixture(scope="module")
@@ -41,35 +40,6 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ScriptedOpenBao
     with serving(tmp_path_factory.mktemp("server")) as made:
         made.says("GET /version", 200, {"gitVersion": "v1"})
         yield made
-
-
-def encoded(content: bytes) -> str:
-    return base64.b64encode(content).decode()
-
-
-def config(server: ScriptedOpenBao, cluster: Object | None = None, user: Object | None = None) -> Object:
-    ca, certificate, key = map(encoded, server.pair.values())
-    cluster = {"server": server.bao.server, "certificate-authority-data": ca, **(cluster or {})}
-    user = {"client-certificate-data": certificate, "client-key-data": key, "token": TOKEN, **(user or {})}
-    return {
-        "apiVersion": "v1",
-        "current-context": "x",
-        "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
-        "clusters": [{"name": "c", "cluster": cluster}],
-        "users": [{"name": "u", "user": user}],
-    }
-
-
-async def target(content: Object) -> Cluster:
-    return await connect_target("edge", json.dumps(content, indent="\t").encode())
-
-
-async def logs_in(server: ScriptedOpenBao, cluster: Cluster, token: str = TOKEN) -> None:
-    try:
-        assert await cluster.server_version() == "v1"
-    finally:
-        await cluster.close()
-    assert server.asked[-1].headers["Authorization"] == f"Bearer {token}"
 
 
 def secret(name: str = "edge", **data: bytes) -> Object:

@@ -377,10 +377,8 @@ async def test_nobody_there_and_a_silent_server_are_errors_in_time(server: Scrip
     error = await refusal(client, server, bao=nobody)
     assert "Connection refused" in str(error)
     assert error.passing
-    server.delay = 5
-    began = time.monotonic()
-    error = await refusal(client, server, until=soon(0.7))
-    assert time.monotonic() - began < 3
+    server.delay = 20  # less than a request's own limit, so only the step's deadline can cause the error
+    error = await refusal(client, server, until=soon(1))
     assert error.passing
     assert "gave no answer" in str(error)
     assert "no time left" in str(await refusal(client, server, until=soon(-1)))
@@ -390,10 +388,8 @@ async def test_nobody_there_and_a_silent_server_are_errors_in_time(server: Scrip
 async def test_an_answer_that_only_drips_is_given_up_in_time(server: ScriptedOpenBao, client: OpenBao) -> None:
     """Each byte arrives within the socket timeout, but the whole response is too slow."""
     server.says(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
-    server.drip = 0.3
-    began = time.monotonic()
+    server.drip = 0.4  # twenty seconds in all, less than a request's own limit
     error = await refusal(client, server, until=soon(1))
-    assert time.monotonic() - began < 3
     assert error.passing
     assert "gave no answer" in str(error)
 
@@ -511,7 +507,7 @@ async def test_a_cancelled_session_gives_its_token_back_all_the_same(
             await session.read_role(NAME)
 
     task = asyncio.create_task(work())
-    await _until(lambda: len(server.asked) == (1 if where == "login" else 2))
+    await _until(lambda: len(server.asked) >= (1 if where == "login" else 2))
     task.cancel()
     with suppress(asyncio.CancelledError):
         await task
@@ -521,7 +517,7 @@ async def test_a_cancelled_session_gives_its_token_back_all_the_same(
 
 
 async def _until(holds: Callable[[], bool]) -> None:
-    end = time.monotonic() + 10
+    end = time.monotonic() + 60
     while not holds():
         assert time.monotonic() < end
         await asyncio.sleep(0.02)

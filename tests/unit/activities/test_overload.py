@@ -12,6 +12,7 @@ from aiohttp import web
 from temporalio.exceptions import ApplicationError
 
 from activities.errors import ClusterError, Overloaded, at_boundary
+from tests.support import clock
 from tests.support.fakes.scripted_apiserver import refusal, saying, serving, silent
 from tests.support.watcher.objects import order
 from watcher.program import _raise_file_limit
@@ -43,6 +44,7 @@ async def test_nothing_is_sent_during_a_pause(source: str) -> None:
         assert (len(server.requests), server.of("secrets").requests) == (1, [])
 
 
+@clock.virtual
 async def test_a_short_pause_is_waited_out() -> None:
     async with serving() as (server, cluster):
         server.lists.append(busy("0.1"))

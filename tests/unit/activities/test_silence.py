@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
@@ -16,38 +14,12 @@ from temporalio.exceptions import ApplicationError
 from activities import cluster as requests
 from activities.clusters import connect_management
 from activities.errors import ClusterError, at_boundary
-from tests.support.fakes.scripted_apiserver import client
+from tests.support import clock
+from tests.support.fakes.scripted_apiserver import client, mute
 from workflows.api.kinds import KEYSTONE_PROJECT
 
 
-class Mute:
-    """Accepts connections, but does not respond until the test allows it."""
-
-    def __init__(self) -> None:
-        self.asked = 0
-        self.answers = False
-
-    async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        while await reader.readline():
-            while (await reader.readline()).strip():
-                pass
-            self.asked += 1
-            if self.answers:
-                body = json.dumps({"metadata": {"name": "reporting"}}).encode()
-                writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
-        writer.close()
-
-
-@asynccontextmanager
-async def mute() -> AsyncIterator[tuple[Mute, str]]:
-    server = Mute()
-    listening = await asyncio.start_server(server.serve, "127.0.0.1", 0)
-    try:
-        yield server, f"http://127.0.0.1:{listening.sockets[0].getsockname()[1]}"
-    finally:
-        listening.close()
-
-
+@clock.virtual
 async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
     """Two hundred orders on that cluster do not delay others, and one request detects its recovery."""
     monkeypatch.setattr(requests, "REQUEST_SECONDS", 0.3)
@@ -74,6 +46,7 @@ async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: 
         await cluster.close()
 
 
+@clock.virtual
 async def test_the_management_cluster_is_always_asked(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(requests, "REQUEST_SECONDS", 0.1)
     async with mute() as (server, url):
@@ -120,6 +93,7 @@ async def test_a_login_that_has_ended_is_read_anew(tmp_path: Path) -> None:
         await cluster.close()
 
 
+@clock.virtual
 async def test_an_activity_is_not_retried_during_a_long_silence(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(requests, "REQUEST_SECONDS", 0.05)
     async with mute() as (_, url):

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import asynccontextmanager
 
 import pytest
-import pytest_asyncio
 
 from activities import watches
 from activities.errors import ClusterError
 from activities.watches import Event, Watches
+from tests.support import clock
 from workflows.api.kinds import KORC_PROJECT, KORC_USER, Kind
 
 PLACE = (KORC_PROJECT, "openstack")
@@ -55,7 +56,8 @@ def server() -> Server:
     return Server()
 
 
-@pytest_asyncio.fixture
+@pytest.fixture
+@asynccontextmanager
 async def shared(server: Server) -> AsyncIterator[Watches]:
     shared = Watches(server.watch)
     yield shared
@@ -73,6 +75,7 @@ class Listener:
         self.heard.append(int(told["object"]["metadata"]["resourceVersion"]))
 
 
+@clock.virtual
 async def test_all_that_wait_in_a_place_share_one_watch(server: Server, shared: Watches) -> None:
     one, other, elsewhere = Listener(), Listener(), Listener()
     shared.subscribe(*PLACE, "10", one)
@@ -83,6 +86,7 @@ async def test_all_that_wait_in_a_place_share_one_watch(server: Server, shared: 
     assert one.heard == other.heard == elsewhere.heard == [11, 13]
 
 
+@clock.virtual
 async def test_each_hears_what_came_since_its_own_version_and_nothing_older(server: Server, shared: Watches) -> None:
     """The object may have changed since the step's write, and the watch may lag behind that write."""
     early, late, ahead = Listener(), Listener(), Listener()
@@ -95,6 +99,7 @@ async def test_each_hears_what_came_since_its_own_version_and_nothing_older(serv
     assert len(server.opened) == 1
 
 
+@clock.virtual
 async def test_one_who_asks_for_what_was_before_begins_another(
     server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -110,6 +115,7 @@ async def test_one_who_asks_for_what_was_before_begins_another(
     assert [version for _, _, version in server.opened] == ["10", "9", "10"]
 
 
+@clock.virtual
 async def test_it_is_kept_for_the_next_one_and_then_ends(
     server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -125,6 +131,7 @@ async def test_it_is_kept_for_the_next_one_and_then_ends(
     assert server.open == []
 
 
+@clock.virtual
 async def test_nobody_goes_deaf_when_a_watch_ends(
     server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -139,6 +146,7 @@ async def test_nobody_goes_deaf_when_a_watch_ends(
     assert [version for _, _, version in server.opened] == ["10", "11", ""]
 
 
+@clock.virtual
 async def test_what_one_cannot_take_the_others_hear(server: Server, shared: Watches) -> None:
     def fails(_: Event) -> None:
         raise ValueError("an object like no other")
@@ -150,6 +158,7 @@ async def test_what_one_cannot_take_the_others_hear(server: Server, shared: Watc
     assert heard.heard == [11, 12]
 
 
+@clock.virtual
 async def test_a_silent_watch_is_reopened_only_while_it_is_used(
     server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -166,6 +175,7 @@ async def test_a_silent_watch_is_reopened_only_while_it_is_used(
     assert server.opened[1] == ("Project", "openstack", "11")
 
 
+@clock.virtual
 async def test_unused_watches_are_limited(server: Server, shared: Watches, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watches, "_MOST_UNUSED", 2)
     shared.subscribe(*PLACE, "10", Listener())

@@ -21,7 +21,7 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from activities.cluster import Object
 from activities.clusters import BadKubeconfig
 from activities.errors import ClusterError
-from tests.temporal.replay import record
+from tests import ROOT
 from worker.cli import FILES, children, explain, kubeconfig, orders, remedies, runs, show
 from worker.cli.__main__ import main
 from worker.cli.doctor.rights import Right, needed_at_home, needed_on_target
@@ -31,6 +31,7 @@ from workflows.reconcile.naming import order_named, ownership_labels
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
+HISTORIES = ROOT / "tests" / "temporal" / "replay" / "histories"
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 UNTRUE = ("ERROR", "FAILED", "COLLISION", "WAITING", "PROBING", "REFUSED", "NOT", "UNAVAILABLE", "RETRY", "REFERENCED")
 
@@ -208,7 +209,7 @@ def test_a_service_shows_its_application_credential_and_not_its_password() -> No
 
 
 async def passes(name: str) -> list[runs.Reconciliation]:
-    text = (record.FOLDER / f"{name}.json").read_text()
+    text = (HISTORIES / f"{name}.json").read_text()
     history = WorkflowHistory.from_json(json.loads(text)["events"][0]["workflowExecutionStartedEventAttributes"]["workflowId"], text)  # fmt: skip  # noqa: E501
     client: Any = SimpleNamespace(data_converter=pydantic_data_converter)
     return await runs.reconciliations_of(client, history.events)
@@ -227,7 +228,7 @@ async def test_passes_are_read_off_real_histories() -> None:
     torn = [step for one in await passes("is-deleted-2") for step in one.steps]
     assert torn[0].name == "examine"
     assert any(step.outcome.startswith("left: ") for step in torn)
-    for file in record.FOLDER.glob("*.json"):
+    for file in HISTORIES.glob("*.json"):
         found = await passes(file.stem)
         assert found or "activityTaskScheduled" not in file.read_text(), (
             "only a run that has just begun has made no pass"

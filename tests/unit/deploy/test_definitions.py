@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
+from activities.cluster import Object
 from deploy.local.parts.crds import load
-from tests.api.admission.api import Object
-from tests.api.admission.conftest import DEPLOY, definitions
-from tests.api.admission.corpus import Case, all_cases
+from tests.support.admission.corpus import Case, all_cases
+from tests.support.admission.definitions import DEPLOY, definitions
 
 DEFINITIONS = {d["metadata"]["name"]: d for d in definitions()}
 RIGHTS = [DEPLOY / "rbac" / f"{cluster}.yaml" for cluster in ("management", "target")]

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import signal
 import socket
 import sys
 from collections.abc import Iterator
@@ -10,8 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from deploy.local import processes, stack
+from deploy.local import ports, processes, stack
 from deploy.local.part import Part, PartError, Process, Stack, say
+from tests.support import clock
+from tests.support.flows.flow import until
 
 SERVER = (
     "import sys, http.server as h;"
@@ -111,18 +115,21 @@ async def test_a_process_that_runs_on_but_answers_no_more_is_replaced(
     parts: Parts, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """As an operator does that gave up on an API server which was away for too long."""
-    hung = (
-        "import socket, sys, time; s = socket.create_server(('127.0.0.1', int(sys.argv[1]))); time.sleep(1); s.close();"
+    hangs_on_signal = (
+        "import signal, socket, sys, time; signal.signal(signal.SIGUSR1, lambda *_: s.close());"
+        "s = socket.create_server(('127.0.0.1', int(sys.argv[1]))); time.sleep(600)"
     )
-    parts.are(Fake("a", code=hung + "time.sleep(600)"))
+    parts.are(Fake("a", code=hangs_on_signal))
     monkeypatch.setattr(stack, "ADOPTION", 0.3)
     found = await stack.up("t")
     before = note(found, "a").pid
-    await asyncio.sleep(1.2)
+    os.kill(before, signal.SIGUSR1)
+    await until(lambda: ports.is_free(found.ports["a"]))
     await stack.up("t")
     assert note(found, "a").pid != before
 
 
+@clock.virtual
 async def test_a_taken_port_is_one_sentence_with_a_remedy(parts: Parts) -> None:
     parts.are(Fake("a"))
     port = stack.open_stack("t").ports["a"]
@@ -153,7 +160,12 @@ async def test_a_process_that_dies_on_a_full_disk_is_one_sentence(
 
 
 async def test_a_process_that_never_answers_is_given_up(parts: Parts) -> None:
-    silent = Fake("a", code="import time; print('thinking', flush=True); time.sleep(60)")
+    class Silent(Fake):
+        async def ready(self, stack: Stack) -> bool:
+            await until(lambda: any("thinking" in log.read_text() for log in stack.folder.rglob("a.log")))
+            return False
+
+    silent = Silent("a", code="import time; print('thinking', flush=True); time.sleep(60)")
     silent.patience = 0.5
     parts.are(silent)
     with pytest.raises(PartError, match=r"(?s)did not answer within.*thinking"):
@@ -235,7 +247,7 @@ async def test_down_during_up_wins(parts: Parts) -> None:
     silent = Fake("a", code="import time; time.sleep(60)")
     parts.are(silent)
     rising = asyncio.create_task(stack.up("t"))
-    await asyncio.sleep(0.5)
+    await until(lambda: "a starts" in events and processes.running(stack.open_stack("t"), "a"))
     await stack.down("t")
     with pytest.raises(PartError, match=r"taken down meanwhile|ended while it started"):
         await rising

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 
 import pytest
 
 from activities.cluster import Cluster
+from tests.support import clock
 from tests.support.fakes.scripted_apiserver import ScriptedApiServer, serving
 from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, secret, until
 from tests.support.watcher.running import running
@@ -20,6 +22,7 @@ Installation = tuple[ScriptedApiServer, Cluster]
 
 
 @pytest.fixture
+@asynccontextmanager
 async def installation() -> AsyncIterator[Installation]:
     async with serving() as (server, cluster):
         server.objects = [ready(order(name, name, finalizers=["c5c3.io/keystoneproject-teardown"])) for name in NAMES]
@@ -35,6 +38,7 @@ async def cold_start(server: ScriptedApiServer, cluster: Cluster) -> list[str]:
     return [each.name for each in signaller.signalled]
 
 
+@clock.virtual
 async def test_every_sort_of_change_goes_first(installation: Installation) -> None:
     server, _ = installation
     server.of("secrets").objects = [secret("g-credentials", namespace="g")]
@@ -48,12 +52,14 @@ async def test_every_sort_of_change_goes_first(installation: Installation) -> No
     assert set((await cold_start(*installation))[:6]) == set("ghijkl")
 
 
+@clock.virtual
 async def test_an_unchanged_checkpoint_is_not_written(installation: Installation) -> None:
     await cold_start(*installation)
     await cold_start(*installation)
     assert len(installation[0].of("leases").said) == 1
 
 
+@clock.virtual
 async def test_without_a_usable_checkpoint_recent_writes_and_lost_children_go_first(installation: Installation) -> None:
     server, _ = installation
     server.of("leases").objects = [{"metadata": {"name": NAME, "annotations": {FINGERPRINTS: "x"}}}]

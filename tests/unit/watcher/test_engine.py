@@ -6,12 +6,15 @@ import asyncio
 import base64
 import json
 import logging
+import time
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 from aiohttp import web
 
+from tests.support import clock
 from tests.support.fakes.scripted_apiserver import ScriptedApiServer, refusal, saying, serving, silent
 from tests.support.watcher.objects import (
     Object,
@@ -66,6 +69,7 @@ def registration(name: str, url: str, *, created: str = "", **data: str) -> Obje
 
 
 @pytest.fixture
+@asynccontextmanager
 async def rig() -> AsyncIterator[Rig]:
     """Not started, so that tests can fill the servers first."""
     async with serving() as (server, cluster):
@@ -73,6 +77,7 @@ async def rig() -> AsyncIterator[Rig]:
         yield Rig(server, Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=RATES, pace=PACE), signaller)
 
 
+@clock.virtual
 async def test_a_cold_start_signals_every_order_and_every_run_whose_order_is_gone(rig: Rig) -> None:
     rig.server.objects = [ready(order("done")), order("young")]
     rig.signaller.open = [ref("gone"), ref("done"), ref("elsewhere", cluster="edge-9")]
@@ -86,6 +91,7 @@ async def test_a_cold_start_signals_every_order_and_every_run_whose_order_is_gon
 
 
 @pytest.mark.row("T13")
+@clock.virtual
 async def test_orders_written_while_temporal_is_down_are_signalled_afterwards(rig: Rig) -> None:
     rig.signaller.refusing = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
     rig.signaller.open = [ref("gone")]
@@ -101,6 +107,7 @@ async def test_orders_written_while_temporal_is_down_are_signalled_afterwards(ri
         await until(lambda: health.why_not_ready() == [])
 
 
+@clock.virtual
 async def test_a_cluster_that_returns_from_a_long_outage_has_its_orders_signalled(rig: Rig) -> None:
     far = ref("far", cluster="edge-1")
     async with serving() as (target, _):
@@ -115,6 +122,7 @@ async def test_a_cluster_that_returns_from_a_long_outage_has_its_orders_signalle
     assert set(rig.signaller.signalled[before:]) == {far}
 
 
+@clock.virtual
 async def test_each_source_wakes_its_orders_on_both_clusters(rig: Rig) -> None:
     async with serving() as (target, _), running(rig.engine):
         rig.server.of("secrets").objects = [registration("edge-1", target.url)]
@@ -130,6 +138,7 @@ async def test_each_source_wakes_its_orders_on_both_clusters(rig: Rig) -> None:
     assert set(rig.signaller.signalled) == {ref("far", cluster="edge-1")}
 
 
+@clock.virtual
 async def test_a_bad_registration_disturbs_nobody_and_is_read_again_when_corrected(
     rig: Rig, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -157,6 +166,7 @@ async def test_a_bad_registration_disturbs_nobody_and_is_read_again_when_correct
                 assert rig.engine.engaged["bad"]
 
 
+@clock.virtual
 async def test_a_registration_that_is_replaced_while_it_is_read_is_read_again(
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -180,6 +190,7 @@ async def test_a_registration_that_is_replaced_while_it_is_read_is_read_again(
     await asyncio.wait([task])
 
 
+@clock.virtual
 async def test_a_cluster_that_is_removed_is_left_alone_and_others_go_on(rig: Rig) -> None:
     secrets = rig.server.of("secrets")
     async with serving() as (target, _):
@@ -199,6 +210,7 @@ async def test_a_cluster_that_is_removed_is_left_alone_and_others_go_on(rig: Rig
             await until(lambda: rig.signaller.signalled.count(ref("far", cluster="edge-1")) == 2)
 
 
+@clock.virtual
 async def test_a_cluster_that_is_registered_twice_is_served_as_the_older_registration(
     rig: Rig, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -225,6 +237,7 @@ async def test_a_cluster_that_is_registered_twice_is_served_as_the_older_registr
             assert not rig.engine.snapshot().doubles
 
 
+@clock.virtual
 async def test_who_has_a_database_on_a_cluster_is_signalled_when_it_is_heard_again(rig: Rig) -> None:
     """Objects deleted there in the meantime appear in none of our lists."""
     keystone = {"services": {"keystone": {"targetClusterRef": {"name": "edge-1"}}}}
@@ -239,6 +252,7 @@ async def test_who_has_a_database_on_a_cluster_is_signalled_when_it_is_heard_aga
             await until(lambda: rig.signaller.signalled.count(ours) == 2)
 
 
+@clock.virtual
 async def test_a_write_to_a_registration_that_says_the_same_starts_nothing_anew(rig: Rig) -> None:
     secrets = rig.server.of("secrets")
     async with serving() as (target, _):
@@ -255,6 +269,7 @@ async def test_a_write_to_a_registration_that_says_the_same_starts_nothing_anew(
 
 
 @pytest.mark.row("T13")
+@clock.virtual
 async def test_health_names_the_stream_that_is_stale(rig: Rig) -> None:
     async with running(rig.engine):
         await until(lambda: rig.engine.stale(30) == [])
@@ -272,6 +287,23 @@ async def test_health_names_the_stream_that_is_stale(rig: Rig) -> None:
         await until(lambda: health.why_not_ready() == [])
 
 
+@pytest.mark.row("T12")
+@clock.virtual
+async def test_silent_watches_are_replaced_before_readiness_fails(rig: Rig) -> None:
+    """With the product's own limits."""
+    for source in sources_of(REGISTRY):
+        rig.server.of(source.kind.plural).usual = silent
+    async with running(Engine(rig.engine._management, rig.signaller, "c5c3-clusters", REGISTRY)) as replica:
+        health = Health(engine=replica)
+        await until(lambda: rig.server.versions)
+        rig.server.objects = [order("meanwhile")]
+        for _ in range(200):
+            await asyncio.sleep(1)
+            assert health.why_not_ready() == []
+    assert rig.signaller.started(ref("meanwhile"))
+
+
+@clock.virtual
 async def test_a_dead_target_cluster_is_a_metric_and_no_outage(rig: Rig) -> None:
     rig.server.of("secrets").objects = [registration("dead", "http://127.0.0.1:9")]
     async with running(rig.engine):
@@ -284,6 +316,7 @@ async def test_a_dead_target_cluster_is_a_metric_and_no_outage(rig: Rig) -> None
         await until(lambda: ref("near") in rig.signaller.signalled)
 
 
+@clock.virtual
 async def test_kinds_that_are_not_installed_are_no_outage(rig: Rig) -> None:
     for plural in ("keystoneroleassignments", "keystoneapplicationcredentials"):
         rig.server.of(plural).always = lambda: web.Response(status=404, text="404 page not found\n")
@@ -294,6 +327,7 @@ async def test_kinds_that_are_not_installed_are_no_outage(rig: Rig) -> None:
 
 
 @pytest.mark.row("S21")
+@clock.virtual
 async def test_registrations_are_served_at_home_and_without_external_secrets_too(rig: Rig) -> None:
     for plural in ("pushsecrets", "externalsecrets"):
         rig.server.of(plural).always = lambda: web.Response(status=404, text="404 page not found\n")
@@ -318,6 +352,7 @@ async def test_registrations_are_served_at_home_and_without_external_secrets_too
     assert set(rig.signaller.signalled) == {service()}
 
 
+@clock.virtual
 async def test_an_api_server_that_was_away_is_heard_again(rig: Rig) -> None:
     async with running(rig.engine):
         await until(lambda: rig.engine.stale(30) == [])
@@ -333,6 +368,7 @@ async def test_an_api_server_that_was_away_is_heard_again(rig: Rig) -> None:
         await until(lambda: ref("meanwhile") in rig.signaller.signalled)
 
 
+@clock.virtual
 async def test_orders_are_signalled_again_when_a_kind_is_listed_late(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     """An order may have become Ready and lost its project meanwhile, which no list would show."""
     monkeypatch.setattr(engine, "HELD_SECONDS", 0.3)
@@ -347,6 +383,7 @@ async def test_orders_are_signalled_again_when_a_kind_is_listed_late(rig: Rig, m
         await until(lambda: rig.signaller.signalled == [ref("served"), ref("served")])
 
 
+@clock.virtual
 async def test_no_order_is_signalled_at_a_start_before_its_children_are_listed(rig: Rig) -> None:
     rig.server.objects = [ready(order("served")), order("waits")]
     projects = rig.server.of("projects")
@@ -360,6 +397,7 @@ async def test_no_order_is_signalled_at_a_start_before_its_children_are_listed(r
         assert len(rig.signaller.signalled) == 2
 
 
+@clock.virtual
 async def test_an_order_whose_run_somebody_ended_is_signalled_without_an_event(
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -392,6 +430,7 @@ async def test_an_order_whose_run_somebody_ended_is_signalled_without_an_event(
     assert rig.signaller.signalled.count(ref("over")) == 1, "nothing is left to do for it, and its run ended"
 
 
+@clock.virtual
 async def test_a_run_that_is_not_listed_for_a_moment_is_not_missed(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     """Visibility lags, so a run that just started or continued as new may be missing from the list."""
     rig.server.objects = [ready(order("served"))]
@@ -416,6 +455,7 @@ async def test_a_run_that_is_not_listed_for_a_moment_is_not_missed(rig: Rig, mon
     assert rig.signaller.signalled == [ref("served")]
 
 
+@clock.virtual
 async def test_runs_are_counted_and_a_loss_that_the_count_hides_is_found_later(
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -431,6 +471,7 @@ async def test_runs_are_counted_and_a_loss_that_the_count_hides_is_found_later(
     assert counted.call_count > 2 * listed.call_count
 
 
+@clock.virtual
 async def test_orders_that_a_cold_start_has_not_reached_are_not_reported_as_missed(
     rig: Rig, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -449,6 +490,7 @@ async def test_orders_that_a_cold_start_has_not_reached_are_not_reported_as_miss
     assert "have no run" not in caplog.text
 
 
+@clock.virtual
 async def test_a_stopped_run_is_started_again_if_its_order_exists(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(engine, "STOPPED_SECONDS", 0.02)
     rig.server.objects = [ready(order())]
@@ -459,6 +501,28 @@ async def test_a_stopped_run_is_started_again_if_its_order_exists(rig: Rig, monk
     assert rig.signaller.signalled == [ref(), ref()]
 
 
+@pytest.mark.row("S22", "T13")
+@clock.virtual
+async def test_a_storm_of_childrens_events_is_one_signal_in_five_seconds(rig: Rig) -> None:
+    """With the product's own rates."""
+    names, projects = [f"child-{number}" for number in range(200)], rig.server.of("projects")
+    rig.server.objects = [ready(order())]
+    projects.objects = [child(name, uid=name, status="True") for name in names]
+    for source in sources_of(REGISTRY):
+        rig.server.of(source.kind.plural).usual = silent  # no bookmarks
+    async with running(Engine(rig.engine._management, rig.signaller, "c5c3-clusters", REGISTRY)):
+        await asyncio.sleep(10)
+        rig.signaller.signals.clear()
+        began = time.monotonic()
+        for name in names:
+            await projects.say("MODIFIED", child(name, uid=name, status="False"))
+            await asyncio.sleep(0.09)
+        await asyncio.sleep(30)
+    assert set(rig.signaller.signalled) == {ref()}
+    assert [at - began for at, _, _ in rig.signaller.signals] == pytest.approx([0, 5, 10, 15, 20])
+
+
+@clock.virtual
 async def test_a_hundred_namespaces_are_all_watched(rig: Rig) -> None:
     assigned = ",".join(f"team-{n}" for n in range(100))
     patient = Engine(rig.engine._management, rig.signaller, "c5c3-clusters", REGISTRY)

@@ -9,6 +9,7 @@ from typing import Any, cast
 
 from activities.cluster import Cluster
 from activities.errors import ClusterError, Conflict
+from tests.support import clock
 from tests.support.watcher.objects import until
 from watcher.leader import Leader
 
@@ -83,6 +84,7 @@ class Replica:
         await asyncio.wait([self.inputs])
 
 
+@clock.virtual
 async def test_exactly_one_of_two_leads_and_keeps_leading() -> None:
     leases = Leases()
     one, two = Replica(leases, "one"), Replica(leases, "two")
@@ -95,6 +97,7 @@ async def test_exactly_one_of_two_leads_and_keeps_leading() -> None:
     await two.die()
 
 
+@clock.virtual
 async def test_the_other_takes_over_after_a_death_no_sooner_than_the_lease_says() -> None:
     leases = Leases()
     one = Replica(leases, "one")
@@ -110,6 +113,7 @@ async def test_the_other_takes_over_after_a_death_no_sooner_than_the_lease_says(
     await two.die()
 
 
+@clock.virtual
 async def test_the_other_takes_over_at_once_after_a_release() -> None:
     leases = Leases()
     one = Replica(leases, "one")
@@ -121,6 +125,7 @@ async def test_the_other_takes_over_at_once_after_a_release() -> None:
     await two.die()
 
 
+@clock.virtual
 async def test_one_that_cannot_renew_stops_leading_before_the_other_may_begin() -> None:
     leases = Leases()
     one = Replica(leases, "one")
@@ -140,6 +145,7 @@ async def test_one_that_cannot_renew_stops_leading_before_the_other_may_begin() 
     await two.die()
 
 
+@clock.virtual
 async def test_a_short_outage_costs_nobody_the_lead() -> None:
     leases = Leases()
     one = Replica(leases, "one")
@@ -153,6 +159,7 @@ async def test_a_short_outage_costs_nobody_the_lead() -> None:
     await one.die()
 
 
+@clock.virtual
 async def test_work_that_fails_is_not_hidden() -> None:
     leases = Leases()
     leader = Leader(leases.seen_by("one"), "c5c3-system", "one", duration=0.6, renew=0.1)
@@ -167,6 +174,7 @@ async def test_work_that_fails_is_not_hidden() -> None:
     raise AssertionError("the failure was swallowed")
 
 
+@clock.virtual
 async def test_the_leader_reads_its_lease_only_after_a_foreign_write() -> None:
     leases = Leases()
     one = Replica(leases, "one")
@@ -178,6 +186,7 @@ async def test_the_leader_reads_its_lease_only_after_a_foreign_write() -> None:
     await one.die()
 
 
+@clock.virtual
 async def test_an_overloaded_server_causes_no_cold_start() -> None:
     leases = Leases()
     one = Replica(leases, "one")

@@ -69,4 +69,4 @@ async def test_what_is_down_is_waited_for_and_a_sigterm_ends_the_waiting(
     assert status == 503
     assert "waiting for the management cluster" in text
     one.process.send_signal(signal.SIGTERM)
-    assert await one.ended(10) == 0
+    assert await one.ended() == 0

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-import time
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -20,10 +20,19 @@ from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 KIND = "KeystoneProject"
+NOW = datetime(2026, 1, 1, tzinfo=UTC)
+
+
+@pytest.fixture(autouse=True)
+def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
+    """The clock of the statistics. It stands still unless a test sets `elapsed`."""
+    clock = SimpleNamespace(elapsed=0.0, time=lambda: NOW.timestamp() + clock.elapsed, monotonic=lambda: clock.elapsed)
+    monkeypatch.setattr("watcher.statistics.time", clock)
+    return clock
 
 
 def ago(seconds: float) -> str:
-    return (datetime.now(UTC) - timedelta(seconds=seconds)).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return (NOW - timedelta(seconds=seconds)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def reads(found: Object, ready: str, reason: str, since: float = 0, generation: int = 1) -> Object:
@@ -73,9 +82,9 @@ def test_the_age_is_that_of_the_oldest_by_reason_and_ends_with_it() -> None:
     statistics.put(ref("two"), reads(order("two"), "False", "WaitingForProject", since=700))
     statistics.put(ref("fine"), reads(order("fine"), "True", "ProjectProvisioned", since=9000))
     ages = statistics.oldest_unready()
-    assert ages == pytest.approx({(KIND, NOT_OBSERVED): 50, (KIND, "WaitingForProject"): 700}, abs=3)
+    assert ages == pytest.approx({(KIND, NOT_OBSERVED): 50, (KIND, "WaitingForProject"): 700})
     statistics.put(ref("two"), reads(order("two"), "True", "ProjectProvisioned"))
-    assert statistics.oldest_unready()[KIND, "WaitingForProject"] == pytest.approx(300, abs=3)
+    assert statistics.oldest_unready()[KIND, "WaitingForProject"] == pytest.approx(300)
 
 
 def test_a_deletion_has_an_age_of_its_own_and_one_that_is_held_says_so() -> None:
@@ -84,17 +93,16 @@ def test_a_deletion_has_an_age_of_its_own_and_one_that_is_held_says_so() -> None
     statistics.put(ref("two"), deleted(reads(order("two"), "False", "ReferencedByRoleAssignments"), 200))
     assert statistics.oldest_unready() == {}
     expected = {(KIND, "Deleting"): 60, (KIND, "ReferencedByRoleAssignments"): 200}
-    assert statistics.oldest_deletion() == pytest.approx(expected, abs=3)
+    assert statistics.oldest_deletion() == pytest.approx(expected)
 
 
-def test_an_edited_order_counts_as_not_observed_since_it_was_heard_of(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_edited_order_counts_as_not_observed_since_it_was_heard_of(clock) -> None:
     statistics, edited = OrderStatistics(REGISTRY), reads(order(generation=2), "True", "ProjectProvisioned", since=9000)
     statistics.put(ref(), reads(order(), "True", "ProjectProvisioned", since=9000))
     statistics.put(ref(), edited)
-    now = time.time()
-    monkeypatch.setattr(time, "time", lambda: now + 40)
+    clock.elapsed = 40
     statistics.put(ref(), edited)
-    assert statistics.oldest_unready() == pytest.approx({(KIND, NOT_OBSERVED): 40}, abs=3)
+    assert statistics.oldest_unready() == pytest.approx({(KIND, NOT_OBSERVED): 40})
 
 
 def test_whatever_stands_in_a_status_makes_no_label_of_its_own() -> None:
@@ -143,12 +151,13 @@ class Took:
         return now[0] - self._before[0], now[1] - self._before[1]
 
 
-def test_a_new_orders_first_ready_is_timed_once(told: Told) -> None:
+def test_a_new_orders_first_ready_is_timed_once(told, clock) -> None:
     statistics, took = OrderStatistics(REGISTRY), Took(told)
     statistics.put(ref(), order(creationTimestamp=ago(0)))
     statistics.put(ref(), reads(order(), "False", "WaitingForProject"))
+    clock.elapsed = 7
     statistics.put(ref(), reads(order(), "True", "ProjectProvisioned"))
-    assert took() == pytest.approx((1, 0), abs=0.5)
+    assert took() == pytest.approx((1, 7))
     statistics.put(ref(), reads(order(), "False", "WaitingForProject"))
     statistics.put(ref(), reads(order(), "True", "ProjectProvisioned"))
     assert took()[0] == 1
@@ -158,7 +167,7 @@ def test_one_that_was_created_while_nobody_listened_is_timed_from_its_creation(t
     statistics, took = OrderStatistics(REGISTRY), Took(told)
     statistics.put(ref(), order(creationTimestamp=ago(90)))
     statistics.put(ref(), reads(order(), "True", "ProjectProvisioned"))
-    assert took() == pytest.approx((1, 90), abs=3)
+    assert took() == pytest.approx((1, 89)), "a second less, because timestamps are rounded down"
 
 
 @pytest.mark.parametrize("known", [("False", "WaitingForProject"), ("True", "ProjectProvisioned")])

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import random
 import time
 from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 
 import pytest
 from aiohttp import web
 
 from activities.cluster import Cluster
+from tests.support import clock
 from tests.support.fakes.scripted_apiserver import (
     ScriptedApiServer,
     client,
@@ -63,6 +64,7 @@ class Rig:
 
 
 @pytest.fixture
+@asynccontextmanager
 async def rig() -> AsyncIterator[Rig]:
     async with serving() as (server, cluster):
         rig = Rig(server, cluster)
@@ -75,11 +77,7 @@ async def rig() -> AsyncIterator[Rig]:
             await rig.target.close()
 
 
-@pytest.fixture(autouse=True)
-def _one_seed() -> None:
-    random.seed(7)
-
-
+@clock.virtual
 async def test_lists_then_watches_from_the_lists_version_with_bookmarks(rig: Rig) -> None:
     rig.server.objects = [order()]
     rig.server.watches.append(saying(("ADDED", order("new", resourceVersion="101")), then=ended))
@@ -92,6 +90,7 @@ async def test_lists_then_watches_from_the_lists_version_with_bookmarks(rig: Rig
 
 
 @pytest.mark.row("T12")
+@clock.virtual
 async def test_410_in_the_stream_lists_again(rig: Rig) -> None:
     rig.server.watches.append(saying(("ERROR", gone()), then=ended))
     rig.stream()
@@ -103,6 +102,7 @@ async def test_410_in_the_stream_lists_again(rig: Rig) -> None:
 
 
 @pytest.mark.row("T12")
+@clock.virtual
 async def test_410_on_the_request_lists_again(rig: Rig) -> None:
     rig.server.watches.append(refusal(410, "Expired", "too old resource version"))
     rig.stream()
@@ -112,29 +112,32 @@ async def test_410_on_the_request_lists_again(rig: Rig) -> None:
 
 
 @pytest.mark.row("T12")
+@clock.virtual
 async def test_410_for_ever_is_asked_with_growing_pauses(rig: Rig) -> None:
     rig.server.usual = saying(("ERROR", gone()), then=ended)
     rig.stream(Pace())
     await asyncio.sleep(4)
-    assert 3 <= rig.server.listed <= 10
+    assert rig.server.listed == 4, "at 0, 0.5, 1.5 and 3.5 s"
 
 
 @pytest.mark.row("T12")
+@clock.virtual
 async def test_a_watch_that_ends_at_once_is_begun_again_with_growing_pauses(rig: Rig) -> None:
     rig.server.usual = ended
     rig.stream(Pace())
     await asyncio.sleep(4)
-    assert 3 <= len(rig.server.versions) <= 10, "a client without pauses makes a thousand a second"
+    assert len(rig.server.versions) == 4, "at 0, 0.5, 1.5 and 3.5 s"
     assert rig.server.listed == 1
     assert set(rig.server.versions) == {"100"}
 
 
 @pytest.mark.row("T12")
+@clock.virtual
 async def test_a_server_that_is_down_is_asked_with_growing_pauses_and_heard_again(rig: Rig) -> None:
     rig.server.always = lambda: web.Response(status=503, text="upstream connect error")
     stream = rig.stream(Pace())
     await asyncio.sleep(3)
-    assert 2 <= rig.server.listed <= 10
+    assert rig.server.listed == 3, "at 0, 0.5 and 1.5 s"
     assert stream.served is None
     assert "503" in stream.trouble
     rig.server.always = None
@@ -143,6 +146,7 @@ async def test_a_server_that_is_down_is_asked_with_growing_pauses_and_heard_agai
 
 
 @pytest.mark.row("T12")
+@clock.virtual
 async def test_a_silent_stream_is_given_up_and_what_happened_meanwhile_is_heard(rig: Rig) -> None:
     rig.server.watches.append(silent)
     stream = rig.stream()
@@ -157,6 +161,7 @@ async def test_a_silent_stream_is_given_up_and_what_happened_meanwhile_is_heard(
 
 
 @pytest.mark.row("T12")
+@clock.virtual
 async def test_a_server_that_is_never_heard_on_any_watch_is_still_read(rig: Rig) -> None:
     rig.server.usual = silent
     stream = rig.stream()
@@ -166,6 +171,7 @@ async def test_a_server_that_is_never_heard_on_any_watch_is_still_read(rig: Rig)
 
 
 @pytest.mark.row("T12")
+@clock.virtual
 async def test_a_half_open_connection_grows_stale_and_is_left_behind() -> None:
     """A peer that takes requests and never answers, as after a change of the control plane's machine."""
     asked = 0
@@ -194,6 +200,7 @@ async def test_a_half_open_connection_grows_stale_and_is_left_behind() -> None:
 
 
 @pytest.mark.row("T12")
+@clock.virtual
 async def test_an_event_of_five_mebibytes_is_heard(rig: Rig) -> None:
     huge = order("huge", resourceVersion="101", annotations={"a": "x" * (5 << 20)})
     rig.server.watches.append(saying(("ADDED", huge), ("ADDED", order("small", resourceVersion="102")), then=ended))
@@ -203,6 +210,7 @@ async def test_an_event_of_five_mebibytes_is_heard(rig: Rig) -> None:
     assert rig.server.versions == ["100", "102"], "nothing was read twice"
 
 
+@clock.virtual
 async def test_an_object_as_deep_as_an_api_server_takes_one_is_heard(rig: Rig) -> None:
     """Any user can write such an object if a definition preserves unknown fields."""
     nested: Object = {}
@@ -215,6 +223,7 @@ async def test_an_object_as_deep_as_an_api_server_takes_one_is_heard(rig: Rig) -
     assert rig.ledger.events == [("ADDED", "deep"), ("ADDED", "flat")]
 
 
+@clock.virtual
 async def test_whatever_its_listener_fails_with_ends_no_stream(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     failures = [RecursionError("too deep"), OverflowError("too long")]
     listed = rig.ledger.listed
@@ -229,6 +238,7 @@ async def test_whatever_its_listener_fails_with_ends_no_stream(rig: Rig, monkeyp
     await until(lambda: len(rig.ledger.lists) == 1)
 
 
+@clock.virtual
 async def test_a_connection_cut_in_the_middle_of_an_event_hears_it_again(rig: Rig) -> None:
     async def cut(watching: object) -> None:
         await watching.response.write(b'{"type": "ADDED", "object": {"meta')  # type: ignore[attr-defined]
@@ -241,6 +251,7 @@ async def test_a_connection_cut_in_the_middle_of_an_event_hears_it_again(rig: Ri
     assert rig.server.listed == 1
 
 
+@clock.virtual
 async def test_forbidden_says_which_right_is_missing_once(rig: Rig, caplog: pytest.LogCaptureFixture) -> None:
     rig.server.always = lambda: refusal(403, "Forbidden", 'keystoneprojects.c5c3.io is forbidden: User "x" cannot list')
     with caplog.at_level(logging.WARNING):
@@ -252,6 +263,7 @@ async def test_forbidden_says_which_right_is_missing_once(rig: Rig, caplog: pyte
     await until(lambda: stream.served)
 
 
+@clock.virtual
 async def test_a_kind_that_is_not_served_is_asked_for_again_and_does_not_count(rig: Rig) -> None:
     rig.server.always = lambda: web.Response(status=404, text="404 page not found\n", content_type="text/plain")
     stream = rig.stream()
@@ -259,7 +271,7 @@ async def test_a_kind_that_is_not_served_is_asked_for_again_and_does_not_count(r
     await until(lambda: stream.served is False)
     assert not stream.counts
     await asyncio.sleep(0.7)
-    assert 2 <= rig.server.listed <= 4, "once per unserved_pause"
+    assert rig.server.listed == 3, "once per unserved_pause"
     assert rig.ledger.lists == [], "a missing kind is never read as no objects"
     rig.server.always = None
     await until(lambda: stream.served)
@@ -269,6 +281,7 @@ async def test_a_kind_that_is_not_served_is_asked_for_again_and_does_not_count(r
     assert stream.counts, "once served it counts for ever"
 
 
+@clock.virtual
 async def test_a_target_cluster_never_counts(rig: Rig) -> None:
     rig.target = client(rig.server.url, "edge-1")
     stream = rig.stream(cluster=rig.target)
@@ -277,6 +290,7 @@ async def test_a_target_cluster_never_counts(rig: Rig) -> None:
 
 
 @pytest.mark.parametrize("version", ["", None])
+@clock.virtual
 async def test_a_list_without_a_version_is_an_error_and_no_watch_follows(rig: Rig, version: str | None) -> None:
     rig.server.lists.append(web.json_response({"metadata": {"resourceVersion": version}, "items": []}))
     rig.stream()
@@ -286,6 +300,7 @@ async def test_a_list_without_a_version_is_an_error_and_no_watch_follows(rig: Ri
 
 
 @pytest.mark.parametrize("metadata", [{}, {"resourceVersion": ""}, {"resourceVersion": None}])
+@clock.virtual
 async def test_an_event_without_a_version_leaves_the_last_one(rig: Rig, metadata: Object) -> None:
     rig.server.watches.append(saying(("BOOKMARK", {"metadata": metadata}), then=ended))
     rig.stream()
@@ -293,6 +308,7 @@ async def test_an_event_without_a_version_leaves_the_last_one(rig: Rig, metadata
     assert rig.server.versions == ["100", "100"]
 
 
+@clock.virtual
 async def test_an_answer_that_is_not_json_ends_nothing(rig: Rig) -> None:
     rig.server.lists += [web.Response(text="<html>captive portal</html>"), web.json_response({"items": []})]
 
@@ -306,6 +322,7 @@ async def test_an_answer_that_is_not_json_ends_nothing(rig: Rig) -> None:
     assert stream.served
 
 
+@clock.virtual
 async def test_secrets_come_as_metadata_only(rig: Rig) -> None:
     rig.run(Stream(rig.cluster, SECRET, rig.ledger, namespace="c5c3-clusters", metadata_only=True, pace=QUICK))
     server = rig.server.of("secrets")

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import itertools
 import time
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 
 import pytest
 
+from tests.support import clock
 from tests.support.watcher.objects import Recorder, ref, until
 from watcher.index import Index
 from watcher.signals import NotTaken
@@ -27,6 +28,7 @@ class Tower:
 
 
 @pytest.fixture
+@asynccontextmanager
 async def tower(request: pytest.FixtureRequest) -> AsyncIterator[Tower]:
     tower = Tower(getattr(request, "param", Rates(first_pause=0.05, longest_pause=0.2)))
     yield tower
@@ -36,43 +38,45 @@ async def tower(request: pytest.FixtureRequest) -> AsyncIterator[Tower]:
 
 
 @pytest.mark.row("T13")
+@clock.virtual
 async def test_the_first_event_signals_at_once_and_a_storm_folds(tower: Tower) -> None:
     began = time.monotonic()
     tower.queue.enqueue([ref()])
     await until(lambda: tower.signaller.signals)
-    assert tower.signaller.signals[0][0] - began < 0.5
-    end = time.monotonic() + 1.0
+    assert tower.signaller.signals[0][0] == began
+    end = began + 0.9
     while time.monotonic() < end:
         tower.queue.enqueue([ref()])
         await asyncio.sleep(0.001)
     await until(lambda: not tower.queue.pending)
     times = [at for at, _, _ in tower.signaller.signals]
-    assert 3 <= len(times) <= 7, "five a second, the first and the last"
-    assert all(later - sooner >= 0.19 for sooner, later in itertools.pairwise(times))
+    assert [at - began for at in times] == pytest.approx([0, 0.2, 0.4, 0.6, 0.8, 1.0]), "five a second"
     assert times[-1] >= end - 0.01, "the last news is never folded into a ring that had already gone"
 
 
 @pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.4)], indirect=True)
+@clock.virtual
 async def test_an_event_of_a_child_folds_for_longer_and_other_event_does_not_wait_for_it(tower: Tower) -> None:
     began = time.monotonic()
     tower.queue.enqueue([ref()], of_child=True)
     await until(lambda: len(tower.signaller.signals) == 1)
-    assert tower.signaller.signals[0][0] - began < 0.1, "nobody was rung before: at once"
+    assert tower.signaller.signals[0][0] == began, "nobody was rung before: at once"
     tower.queue.enqueue([ref()], of_child=True)
     await asyncio.sleep(0.1)
     tower.queue.enqueue([ref()], of_child=True)
     await until(lambda: len(tower.signaller.signals) == 2)
-    assert tower.signaller.signals[1][0] - began >= 0.39
+    assert tower.signaller.signals[1][0] - began == pytest.approx(0.4)
     tower.queue.enqueue([ref()], of_child=True)
     tower.queue.enqueue([ref()])
     await until(lambda: len(tower.signaller.signals) == 3)
-    assert tower.signaller.signals[2][0] - tower.signaller.signals[1][0] < 0.2
+    assert tower.signaller.signals[2][0] - tower.signaller.signals[1][0] == pytest.approx(0.05)
     await asyncio.sleep(0.5)
     assert len(tower.signaller.signals) == 3, "one ring stands for both"
     assert not tower.queue.pending
 
 
 @pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.3)], indirect=True)
+@clock.virtual
 async def test_irrelevant_events_are_forgotten_if_the_order_is_ready_by_then(tower: Tower) -> None:
     tower.queue.enqueue([ref(), ref("slow"), ref("both")])
     await until(lambda: len(tower.signaller.signals) == 3)
@@ -85,6 +89,7 @@ async def test_irrelevant_events_are_forgotten_if_the_order_is_ready_by_then(tow
 
 
 @pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.3)], indirect=True)
+@clock.virtual
 async def test_what_is_well_by_then_is_nothing_to_an_order_that_is_ready(tower: Tower) -> None:
     tower.queue.enqueue([ref(), ref("slow")])
     await until(lambda: len(tower.signaller.signals) == 2)
@@ -97,6 +102,7 @@ async def test_what_is_well_by_then_is_nothing_to_an_order_that_is_ready(tower: 
 
 
 @pytest.mark.parametrize("tower", [Rates(fold=0.05, fold_child=0.05, hold=2.0)], indirect=True)
+@clock.virtual
 async def test_events_of_children_wait_until_something_was_said_of_their_order(tower: Tower) -> None:
     """The running reconciliation already watches the children. A signal would force a second one."""
     plane, began = ("openstack", "cp"), time.monotonic()
@@ -106,7 +112,7 @@ async def test_events_of_children_wait_until_something_was_said_of_their_order(t
     tower.queue.enqueue(map(ref, names), of_child=True, irrelevant_when_ready=True)
     tower.queue.enqueue([ref("edited")])
     await until(lambda: tower.signaller.signalled == [ref("edited")])
-    assert time.monotonic() - began < 1, "what people write does not wait"
+    assert tower.signaller.signals[0][0] == began, "what people write does not wait"
     await asyncio.sleep(0.5)
     assert len(tower.signaller.signalled) == 1
     tower.index.put(ref(), plane, ready=True)
@@ -119,6 +125,7 @@ async def test_events_of_children_wait_until_something_was_said_of_their_order(t
 
 
 @pytest.mark.parametrize("tower", [Rates(end=600)], indirect=True)
+@clock.virtual
 async def test_the_last_signal_to_a_removed_order_waits_unless_it_is_created_again(tower: Tower) -> None:
     tower.index.put(ref(), ("openstack", "cp"), unreported=True)
     tower.queue.enqueue([ref()], of_child=True)
@@ -131,6 +138,7 @@ async def test_the_last_signal_to_a_removed_order_waits_unless_it_is_created_aga
 
 
 @pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=0.1)], indirect=True)
+@clock.virtual
 async def test_an_event_while_a_minor_signal_is_refused_is_not_forgotten_with_it(tower: Tower) -> None:
     tower.signaller.refusing, tower.signaller.slow = DOWN, 0.2
     tower.queue.enqueue([ref()], of_child=True, irrelevant_when_ready=True)
@@ -144,14 +152,15 @@ async def test_an_event_while_a_minor_signal_is_refused_is_not_forgotten_with_it
 
 
 @pytest.mark.row("T13")
+@clock.virtual
 async def test_a_signal_that_temporal_refused_is_kept_and_tried_again(tower: Tower) -> None:
     tower.signaller.refusing = DOWN
     tower.queue.enqueue([ref(), ref("other")])
-    await asyncio.sleep(0.6)
+    await asyncio.sleep(0.7)
     assert tower.signaller.signals == []
     assert tower.queue.pending == 2
     assert tower.queue.oldest > 0.5
-    assert 4 <= tower.signaller.tries <= 24, "again and again, with pauses"
+    assert tower.signaller.tries == 2 * 4, "at 0, 0.2, 0.4 and 0.6 s"
     tower.signaller.refusing = None
     await until(lambda: not tower.queue.pending)
     assert sorted(tower.signaller.signalled, key=str) == [ref("other"), ref()]
@@ -159,6 +168,7 @@ async def test_a_signal_that_temporal_refused_is_kept_and_tried_again(tower: Tow
 
 
 @pytest.mark.parametrize("tower", [Rates(first_pause=60, longest_pause=60)], indirect=True)
+@clock.virtual
 async def test_when_temporal_is_back_nobody_waits_out_a_pause(tower: Tower) -> None:
     tower.signaller.refusing = DOWN
     tower.queue.enqueue([ref(f"o{n}") for n in range(20)])
@@ -169,20 +179,20 @@ async def test_when_temporal_is_back_nobody_waits_out_a_pause(tower: Tower) -> N
 
 
 @pytest.mark.parametrize("tower", [Rates(first_pause=0.2, longest_pause=0.2)], indirect=True)
+@clock.virtual
 async def test_one_order_that_temporal_refuses_does_not_hurry_or_hold_the_others(tower: Tower) -> None:
-    tower.signaller.poison, began = ref("poison"), time.monotonic()
+    tower.signaller.poison = ref("poison")
     for n in range(30):
         tower.queue.enqueue([ref("poison"), ref(f"o{n}")])
         await asyncio.sleep(0.01)
     await until(lambda: len(tower.signaller.signals) == 30)
-    assert tower.signaller.tries - 30 <= max(5, 1 + (time.monotonic() - began) / 0.1), (
-        "a pause lasts half of 0.2 s at least"
-    )
+    assert tower.signaller.tries - 30 == 2, "at 0 and 0.2 s"
     assert tower.queue.pending == 1
 
 
 @pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=10)], indirect=True)
 @pytest.mark.parametrize("everybody", [True, False])
+@clock.virtual
 async def test_an_order_that_is_refused_alone_keeps_its_growing_pause_and_says_nothing_of_temporal(
     tower: Tower, everybody: bool
 ) -> None:
@@ -201,17 +211,19 @@ async def test_an_order_that_is_refused_alone_keeps_its_growing_pause_and_says_n
 
 @pytest.mark.parametrize("tower", [Rates(per_second=40, concurrency=4)], indirect=True)
 @pytest.mark.row("T13")
+@clock.virtual
 async def test_all_signals_together_keep_to_the_rate_and_the_concurrency(tower: Tower) -> None:
     tower.signaller.slow = 0.02
     began = time.monotonic()
     tower.queue.enqueue([ref(f"o{n}") for n in range(100)])
     await until(lambda: len(tower.signaller.signals) == 100)
     took = time.monotonic() - began
-    assert took >= 1.4, "40 at once, 60 at 40 a second"
+    assert took == pytest.approx(1.5, abs=0.05), "40 at once, 60 at 40 a second"
     assert tower.signaller.most_at_once <= 4
     assert len(set(tower.signaller.signalled)) == 100
 
 
+@clock.virtual
 async def test_an_event_while_a_signal_is_on_its_way_makes_another(tower: Tower) -> None:
     tower.signaller.slow = 0.3
     tower.queue.enqueue([ref()])
@@ -221,6 +233,7 @@ async def test_an_event_while_a_signal_is_on_its_way_makes_another(tower: Tower)
     assert tower.signaller.most_at_once == 1, "never two at once for one order"
 
 
+@clock.virtual
 async def test_only_an_order_that_exists_is_started(tower: Tower) -> None:
     tower.index.put(ref(), ("openstack", "cp"))
     tower.queue.enqueue([ref(), ref("gone")])
@@ -230,6 +243,7 @@ async def test_only_an_order_that_exists_is_started(tower: Tower) -> None:
 
 
 @pytest.mark.parametrize("tower", [Rates(cold=20)], indirect=True)
+@clock.virtual
 async def test_a_cold_start_signals_the_unconverged_first_and_the_rest_gently(tower: Tower) -> None:
     began = time.monotonic()
     tower.queue.cold([ref(f"bad{n}") for n in range(15)], [ref(f"good{n}") for n in range(10)])
@@ -244,6 +258,7 @@ async def test_a_cold_start_signals_the_unconverged_first_and_the_rest_gently(to
 
 
 @pytest.mark.parametrize("tower", [Rates(cold=20)], indirect=True)
+@clock.virtual
 async def test_a_first_lists_signal_is_owed_whatever_irrelevant_events_are_forgotten_meanwhile(tower: Tower) -> None:
     """The irrelevant event's object may be healthy, but changes made while no watcher ran are unknown."""
     orders = [ref(f"o{n}") for n in range(4)]
@@ -257,6 +272,7 @@ async def test_a_first_lists_signal_is_owed_whatever_irrelevant_events_are_forgo
 
 
 @pytest.mark.parametrize("tower", [Rates(cold=5)], indirect=True)
+@clock.virtual
 async def test_an_event_of_an_order_of_the_backlog_signals_it_once(tower: Tower) -> None:
     tower.queue.cold([], [ref(f"o{n}") for n in range(3)])
     tower.queue.enqueue([ref("o2")])
@@ -265,6 +281,7 @@ async def test_an_event_of_an_order_of_the_backlog_signals_it_once(tower: Tower)
 
 
 @pytest.mark.parametrize("cold", [False, True])
+@clock.virtual
 async def test_planes_take_turns(tower: Tower, cold: bool) -> None:
     many = [ref(f"o{n}") for n in range(500)]
     for each in many:
@@ -279,6 +296,7 @@ async def test_planes_take_turns(tower: Tower, cold: bool) -> None:
 
 
 @pytest.mark.parametrize("tower", [Rates(cold=40)], indirect=True)
+@clock.virtual
 async def test_a_cold_start_yields_to_busy_workers(tower: Tower) -> None:
     tower.signaller.queued = 100
     tower.queue.cold([], [ref(f"o{n}") for n in range(60)])

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.unit.workflows.things import order, plane
+from tests.support.things import order, plane
 from workflows.reconcile import gates
 from workflows.reconcile.gates import Gate
 

@@ -11,9 +11,9 @@ from itertools import count
 import pytest
 
 from tests.support.tenants import CREDENTIAL
+from tests.support.things import NOW, condition, conflict, stopped
 from tests.unit.workflows.services.registrations import Live
 from tests.unit.workflows.test_tenants import HOUR, children, inputs, membership
-from tests.unit.workflows.things import NOW, condition, conflict, stopped
 from workflows.api.korc import KorcObject
 from workflows.api.rotation import CredentialStatus, Schedule
 from workflows.keystoneapplicationcredential import decide

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.workflows.things import (
+from tests.support.things import (
     ABSENT,
     AMBIGUOUS,
     AVAILABLE,

@@ -7,7 +7,7 @@ import unicodedata
 
 import pytest
 
-from tests.unit.workflows.things import order, plane
+from tests.support.things import order, plane
 from workflows.keystoneproject import manifests
 from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.naming import child_prefix, claim_name, keystone_name_key, ownership_labels

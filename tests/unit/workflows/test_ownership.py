@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.workflows.things import order
+from tests.support.things import order
 from workflows.api.keystoneproject import KeystoneProjectSpec
 from workflows.api.meta import Meta
 from workflows.reconcile.naming import ownership_labels

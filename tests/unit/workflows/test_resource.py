@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from tests.support.registration import P, account, catalog
+from tests.support.things import ABSENT, AVAILABLE, NOW, SUCCESS, condition, korc, order, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, Live, does
-from tests.unit.workflows.services.test_registration import P, account, catalog
-from tests.unit.workflows.things import ABSENT, AVAILABLE, NOW, SUCCESS, condition, korc, order, plane, stopped
 from workflows.api.keystoneservice import AccountStatus
 from workflows.api.korc import KorcObject
 from workflows.keystoneproject import manifests as project_children

@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 
+from tests.support import clock
 from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.run import Moved, Trouble
 
@@ -23,6 +24,7 @@ async def failing(error: Exception, log: list[str], *, after: float = 0) -> str:
 
 
 @pytest.mark.row("S20")
+@clock.virtual
 async def test_answers_come_in_the_order_of_the_blocks() -> None:
     log: list[str] = []
     assert await side_by_side(answering("a", log, after=0.02), answering("b", log)) == ["a", "b"]
@@ -31,6 +33,7 @@ async def test_answers_come_in_the_order_of_the_blocks() -> None:
 
 @pytest.mark.row("S20")
 @pytest.mark.parametrize("slow", [0, 1])
+@clock.virtual
 async def test_none_works_on_when_the_reconciliation_is_over(slow: int) -> None:
     log: list[str] = []
     delays = [0.02 if slow == which else 0 for which in (0, 1)]
@@ -39,6 +42,7 @@ async def test_none_works_on_when_the_reconciliation_is_over(slow: int) -> None:
     assert sorted(log) == ["b", "moved"]
 
 
+@clock.virtual
 async def test_of_two_failures_the_first_blocks_is_told() -> None:
     log: list[str] = []
     with pytest.raises(Trouble, match="one"):

@@ -13,8 +13,8 @@ from pydantic import ValidationError
 
 from tests.support import reference_orders as given
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, labels, prefix
+from tests.support.things import NOW, plane
 from tests.unit.workflows.services.registrations import DONE, Live
-from tests.unit.workflows.things import NOW, plane
 from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.keystoneproject import KeystoneProjectStatus

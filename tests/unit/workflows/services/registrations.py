@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.unit.workflows.services.test_registration import registration
-from tests.unit.workflows.things import NOW, SUCCESS, condition, korc
+from tests.support.registration import registration
+from tests.support.things import NOW, SUCCESS, condition, korc
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
 from workflows.keystoneservice.delivery import consumer_name

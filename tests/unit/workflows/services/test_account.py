@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from tests.support.registration import P, account, eight_hex
+from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, SWEEPING, Live, does
-from tests.unit.workflows.services.test_registration import P, account, eight_hex
-from tests.unit.workflows.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from workflows.api.keystoneservice import Account, AccountStatus
 from workflows.api.korc import KorcObject
 from workflows.keystoneservice import delivery, manifests

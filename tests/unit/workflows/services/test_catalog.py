@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from tests.support.registration import P, catalog
+from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, SWEEPING, Live, does
-from tests.unit.workflows.services.test_registration import P, catalog
-from tests.unit.workflows.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from workflows.api.keystoneservice import Catalog
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.catalog import decide_catalog

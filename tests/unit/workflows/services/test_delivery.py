@@ -8,8 +8,8 @@ import hashlib
 import pytest
 import yaml
 
-from tests.unit.workflows.services.test_registration import LABELS, P, account, order, registration
-from tests.unit.workflows.things import plane
+from tests.support.registration import LABELS, P, account, order, registration
+from tests.support.things import plane
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
 from workflows.keystoneservice import delivery

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from tests.support.registration import P, account, catalog, eight_hex, registration
+from tests.support.things import plane
 from tests.unit.workflows.services.registrations import DONE, Live, does
-from tests.unit.workflows.services.test_registration import P, account, catalog, eight_hex, registration
-from tests.unit.workflows.things import plane
 from workflows.api.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
 from workflows.api.meta import Model
 from workflows.keystoneservice import delivery, identity, manifests, sweep

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from tests.support.registration import P, account
+from tests.support.things import NOW, condition
 from tests.unit.workflows.services.registrations import Live, does
-from tests.unit.workflows.services.test_registration import P, account
-from tests.unit.workflows.things import NOW, condition
 from workflows.api.korc import KorcObject
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.publish import Content, decide_publish

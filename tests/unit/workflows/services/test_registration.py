@@ -2,74 +2,31 @@
 
 from __future__ import annotations
 
-import hashlib
 from typing import Any
 
 import pytest
 
-from tests.unit.workflows.things import plane
-from workflows.api.controlplane import ControlPlane
-from workflows.api.keystoneservice import Account, Catalog, Endpoint, KeystoneServiceSpec
+from tests.support.registration import (
+    FULL,
+    LABELS,
+    P,
+    account,
+    catalog,
+    eight_hex,
+    everything,
+    order,
+    registration,
+    spec,
+)
+from tests.support.things import plane
+from workflows.api.keystoneservice import Endpoint
 from workflows.api.meta import Meta
 from workflows.keystoneproject import manifests as projects
 from workflows.keystoneservice import delivery, manifests, sweep
 from workflows.keystoneservice.kind import KIND
-from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile.order import OrderRef
 
-# printf %s team-a/images | sha256sum
-P = "images-b7d93119-registration-"
-LABELS = {"c5c3.io/keystoneservice-name": "images", "c5c3.io/keystoneservice-namespace": "team-a"}
 ADMIN = {"secretName": "k-orc-clouds-yaml", "cloudName": "admin"}
 PASSWORD_CLOUD = {"secretName": "cp-admin-password-cloud", "cloudName": "admin"}
-
-
-def eight_hex(text: str) -> str:
-    return hashlib.sha256(text.encode()).hexdigest()[:8]
-
-
-def order(name: str = "images", namespace: str = "team-a") -> OrderRef:
-    return OrderRef(kind="KeystoneService", cluster="", namespace=namespace, name=name)
-
-
-def registration(name: str = "images", namespace: str = "team-a", over: ControlPlane | None = None) -> Registration:
-    return Registration(order=order(name, namespace), uid="u-1", plane=over or plane())
-
-
-def catalog(**more: Any) -> Catalog:
-    return Catalog.model_validate({"serviceType": "image", **more})
-
-
-def account(*roles: str, create: bool = False, project: str = "service", **more: Any) -> Account:
-    return Account.model_validate({"project": {"name": project, "create": create}, "roles": roles, **more})
-
-
-def everything(reg: Registration, blocks: tuple[Catalog, Account]) -> list[dict[str, Any]]:
-    """Every child there can be, of each kind and policy."""
-    entry, user = blocks
-    imported = manifests.domain(reg, user)
-    return [
-        manifests.service_probe(reg, entry),
-        manifests.service(reg, entry),
-        *(manifests.endpoint(reg, each) for each in entry.endpoints),
-        *([imported] if imported else []),
-        manifests.project_probe(reg, user),
-        manifests.project(reg, user),
-        manifests.user_probe(reg, user),
-        manifests.user(reg, user, 1, "1"),
-        *(manifests.role_import(reg, role) for role in manifests.roles(user)),
-        *(manifests.assignment(reg, role) for role in manifests.roles(user)),
-        delivery.password_secret(reg, 1),
-        delivery.source(reg, user, "secret"),
-        delivery.push_secret(reg, "0" * 64),
-        delivery.external_secret(reg, "0" * 64, "1-a"),
-    ]
-
-
-FULL = (
-    catalog(endpoints=[{"interface": "public", "url": "https://a"}, {"interface": "admin", "url": "https://b"}]),
-    account("reader", "Member", create=True, domainName="Other"),
-)
 
 
 # -- names --------------------------------------------------------------------------------------------------------
@@ -295,11 +252,6 @@ def test_a_claim_stands_for_what_keystone_takes_for_one() -> None:
 
 
 # -- what a sweep leaves ------------------------------------------------------------------------------------------
-
-
-def spec(entry: Catalog | None, user: Account | None) -> KeystoneServiceSpec:
-    ref = {"controlPlaneRef": {"name": "cp"}}
-    return KeystoneServiceSpec.model_validate(ref).model_copy(update={"catalog": entry, "account": user})
 
 
 def block(kind: str) -> str:

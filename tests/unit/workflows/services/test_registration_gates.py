@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from tests.unit.workflows.services.test_registration import order
-from tests.unit.workflows.things import NOW, plane
+from tests.support.registration import order
+from tests.support.things import NOW, plane
 from workflows.api.controlplane import ControlPlane
 from workflows.keystoneservice import gates
 from workflows.keystoneservice.kind import KIND

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from tests.support.registration import FULL, P, everything, spec
+from tests.support.things import ABSENT, AVAILABLE, NOW, REFUSED, condition, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, Live, does
-from tests.unit.workflows.services.test_registration import FULL, P, everything, spec
-from tests.unit.workflows.things import ABSENT, AVAILABLE, NOW, REFUSED, condition, plane, stopped
 from workflows.api.keystoneservice import Account, Catalog
 from workflows.api.korc import GROUP
 from workflows.keystoneservice import delivery, manifests, sweep

@@ -20,7 +20,7 @@ from typing import Any
 
 import yaml
 
-from tests.api.admission.api import Object
+from activities.cluster import Object
 
 HERE = Path(__file__).parent
 WAVES = ("create", "update", "status")

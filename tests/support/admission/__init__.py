@@ -1,0 +1,1 @@
+"""The admission corpus and the definitions that it tests."""
