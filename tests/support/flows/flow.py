@@ -8,6 +8,7 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
 
+import pytest
 from temporalio.api.enums.v1 import EventType, PendingActivityState
 from temporalio.api.history.v1 import HistoryEvent
 from temporalio.api.workflow.v1 import PendingActivityInfo
@@ -17,8 +18,9 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
-from tests.support.flows.world import FakeWorld
+from tests.support.flows.world import FakeWorld, Hook
 from tests.support.waiting import pause
+from workflows.reconcile import steps
 from workflows.reconcile.order import CHANGED, RESYNC
 from workflows.reconcile.run_state import Described, RunState
 from workflows.reconcile.steps import Wait
@@ -77,18 +79,42 @@ class Flow:
         """Advances this workflow's clock, at most until its last run ends."""
         await self.env.fast_forward(self.handle, timedelta(**units))
 
+    async def outlive_earlier_runs(self) -> None:
+        """Skips the time in which a teardown would wait for the steps of an earlier run.
+
+        A first run assumes such steps if it finds the finalizer, as it does in a new world.
+        """
+        await self.pass_time(seconds=steps.START_TO_CLOSE.total_seconds())
+
+    async def awaits_late_writes(self) -> bool:
+        """True if a teardown is in its initial wait, before any read."""
+        events = await self.events()
+        types = {event.event_type for event in events}
+        tears_down = events[0].workflow_execution_started_event_attributes.workflow_type.name.endswith("Teardown")
+        has_read = EventType.EVENT_TYPE_ACTIVITY_TASK_SCHEDULED in types
+        return tears_down and EventType.EVENT_TYPE_TIMER_STARTED in types and not has_read
+
+    async def accepted(self, updates: int = 1) -> None:
+        """Waits until the current run has accepted this many updates."""
+        accepted = EventType.EVENT_TYPE_WORKFLOW_EXECUTION_UPDATE_ACCEPTED
+
+        async def seen() -> bool:
+            return sum(event.event_type == accepted for event in await self.events()) >= updates
+
+        await until(seen)
+
     async def settled(self) -> PendingActivityInfo:
-        """Returns the polling activity once it is between two attempts."""
+        """Returns the polling activity once it is between two attempts and the run has handled every signal."""
         found: list[PendingActivityInfo] = []
 
         async def waits() -> bool:
-            pending = (await self.handle.describe()).raw_description.pending_activities
+            raw = (await self.handle.describe()).raw_description
             found[:] = [
                 each
-                for each in pending
+                for each in raw.pending_activities
                 if each.activity_type.name == "settle" and each.attempt > 1 and each.state == _BETWEEN_ATTEMPTS
             ]
-            return bool(found)
+            return bool(found) and not raw.HasField("pending_workflow_task")
 
         await until(waits)
         return found[0]
@@ -97,9 +123,10 @@ class Flow:
         """Waits until this many reconciliations have begun and the run only waits for a signal."""
 
         async def rests() -> bool:
+            if self.world.count("admit") < passes:
+                return False
             raw = (await self.handle.describe()).raw_description
-            quiet = not raw.pending_activities and not raw.HasField("pending_workflow_task")
-            return quiet and self.world.count("admit") >= passes
+            return not raw.pending_activities and not raw.HasField("pending_workflow_task")
 
         await until(rests)
 
@@ -145,6 +172,25 @@ class Flow:
             await self.handle.terminate()
         except RPCError:
             return  # it has ended, or never began
+
+
+def let_step_time_out(world: FakeWorld, monkeypatch: pytest.MonkeyPatch) -> Hook:
+    """Gives the steps that follow the first `admit` a short timeout and a single attempt.
+
+    The step that stalls calls the returned hook. It restores the timeout, so that no later step has to be fast.
+    """
+    usual = steps.START_TO_CLOSE
+
+    async def shorten() -> None:
+        if world.count("admit") == 1:
+            monkeypatch.setattr(steps, "START_TO_CLOSE", timedelta(seconds=1))
+
+    async def restore() -> None:
+        monkeypatch.setattr(steps, "START_TO_CLOSE", usual)
+
+    monkeypatch.setattr(steps, "RETRY", steps.ONCE)
+    world.hold = {**world.hold, "admit": shorten}
+    return restore
 
 
 async def until(condition: Callable[[], Any], patience: float = PATIENCE) -> None:

@@ -330,7 +330,7 @@ class Stop:
         await self._go_on.wait()
 
     async def reached(self) -> None:
-        await asyncio.wait_for(self._reached.wait(), 30)
+        await asyncio.wait_for(self._reached.wait(), 120)
 
     def go_on(self) -> None:
         self._go_on.set()

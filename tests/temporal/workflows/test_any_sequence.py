@@ -6,17 +6,15 @@ import asyncio
 import contextlib
 import random
 from collections.abc import Callable
-from datetime import timedelta
 
 import pytest
 from temporalio.service import RPCError
 
 from activities.errors import ClusterError, Conflict
-from tests.support.flows.flow import until
+from tests.support.flows.flow import Flow, until
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
 from workflows.api.controlplane import PAUSED
-from workflows.reconcile import steps
 from workflows.reconcile.steps import Removal
 
 _FORBIDDEN = ClusterError("asking", 403, "Forbidden", "no right")
@@ -77,10 +75,20 @@ class Fate:
             self.world.touch(annotations={})
 
 
+async def comes_to(flow: Flow, holds: Callable[[], object]) -> None:
+    """Waits, and skips only a teardown's wait for late writes. Skipping a poll would hide a lost signal."""
+
+    async def holds_or_skip() -> object:
+        if not holds() and await flow.awaits_late_writes():
+            with contextlib.suppress(RPCError):  # the run has just ended
+                await flow.outlive_earlier_runs()
+        return holds()
+
+    await until(holds_or_skip)
+
+
 @pytest.mark.parametrize("seed", range(6))
-async def test_in_the_end_it_reads_as_the_world_is(serve: Serve, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    # A run that begins on a deletion waits for as long as that.
-    monkeypatch.setattr(steps, "START_TO_CLOSE", timedelta(seconds=8))
+async def test_in_the_end_it_reads_as_the_world_is(serve: Serve, seed: int) -> None:
     world = FakeWorld(f"any-{seed}")
     fate = Fate(world, seed)
     async with serve(world) as flow:
@@ -96,20 +104,20 @@ async def test_in_the_end_it_reads_as_the_world_is(serve: Serve, seed: int, monk
         await flow.send_signal()
         live = world.live
         if live is not None and live["metadata"].get("deletionTimestamp"):
-            await until(lambda: world.live is None)
+            await comes_to(flow, lambda: world.live is None)
         if world.live is None:
             world.order(uid="the-last", finalized=False)
             await flow.send_signal()
         assert world.live is not None
         generation = world.live["metadata"]["generation"]
-        await until(lambda: world.condition("Ready").get("status") == "True")
-        await until(lambda: world.condition("Ready")["observedGeneration"] == generation)
+        await comes_to(flow, lambda: world.condition("Ready").get("status") == "True")
+        await comes_to(flow, lambda: world.condition("Ready")["observedGeneration"] == generation)
         await until(lambda: not world.running)
         assert world.live["metadata"]["finalizers"]
 
         world.delete()
         await flow.send_signal()
-        await until(lambda: world.live is None)
+        await comes_to(flow, lambda: world.live is None)
         await flow.ended()
         assert world.overlaps == [], "no two steps of one order at once"
         releases = [number for number, call in enumerate(world.calls) if call == "release"]

@@ -11,6 +11,7 @@ from tests.support.flows.databases import DatabaseWorld, delivered, there, waits
 from tests.support.flows.flow import until
 from tests.support.flows.server import Serve
 from workflows.mariadbdatabase import reasons
+from workflows.reconcile import steps
 from workflows.reconcile.steps import Removal
 
 
@@ -67,8 +68,7 @@ async def test_an_error_of_openbao_reads_as_such_and_a_reconciliation_follows_af
         await flow.settled()
         assert world.reasons == ("OpenBaoError", "WaitingForCredentials")
         assert "403 to GET database/mariadb/roles/x: permission denied" in world.condition("DatabaseReady")["message"]
-        (wait,) = await flow.waits()
-        assert wait.blind
+        assert {wait.blind for wait in await flow.waits()} == {True}
         world.database = there()
         await flow.pass_time(seconds=11)
         await until(lambda: world.condition("Ready").get("status") == "True")
@@ -93,13 +93,14 @@ async def test_an_error_that_no_condition_is_for_is_in_ready_and_the_conditions_
         world.database = ClusterError("listing Databases", 403, "Forbidden", "no right")
         await flow.resync_now()
         await flow.pass_time(seconds=30)
+        await until(lambda: "listing Databases" in world.condition("Ready")["message"])
         assert world.reasons == ("DatabaseProvisioned", "Delivered")
-        assert "listing Databases" in world.condition("Ready")["message"]
 
 
 @pytest.mark.row("M29")
 @pytest.mark.parametrize("openbao", [True, False])
-async def test_the_roles_name_is_in_status_although_the_step_failed_after_it(serve: Serve, openbao: bool) -> None:
+async def test_the_roles_name_is_in_status_although_the_step_failed_after_it(serve, openbao, monkeypatch) -> None:
+    monkeypatch.setattr(steps, "RETRY", steps.ONCE)
     world = DatabaseWorld("named")
     error = OpenBaoError("no answer") if openbao else ClusterError("applying Database", 403, "Forbidden", "no right")
     error.known = {"roleName": "order.openstack.named"}
@@ -135,6 +136,7 @@ async def test_a_deletion_that_openbao_holds_says_so_in_ready(serve: Serve) -> N
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
+        await flow.outlive_earlier_runs()
         world.remove = OpenBaoError('removing OpenBao database role "x": OpenBao answered 403 to POST y: no', 403)
         world.delete()
         await flow.send_signal()

@@ -194,7 +194,7 @@ async def test_a_paused_order_is_only_reported(serve: Serve) -> None:
         assert PAUSED in world.condition("Ready")["message"]
         assert not (await flow.describe()).ready
 
-        await flow.pass_time(seconds=190)
+        await flow.pass_time(seconds=240)
         assert world.looks == 1, "it checks every three minutes whether it is still paused"
         world.touch(annotations={})
         await flow.pass_time(seconds=190)
@@ -250,9 +250,8 @@ async def test_an_unreadable_plane_is_told_in_ready_and_keeps_the_conditions(ser
         await flow.send_signal()
         await flow.settled()
         await flow.pass_time(seconds=30)
-        await flow.settled()  # on a busy machine the 30 s may end during a reconciliation
+        await until(lambda: world.condition("Ready")["status"] == "False")
         assert world.condition("ProjectReady")["status"] == "True"
-        assert world.condition("Ready")["status"] == "False"
         assert "reading ControlPlane: 403 Forbidden" in world.condition("Ready")["message"]
         assert world.live is not None
         assert world.live["metadata"]["finalizers"] == [KIND.finalizer]

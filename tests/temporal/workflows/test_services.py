@@ -9,11 +9,10 @@ from typing import Any
 import pytest
 from temporalio.api.enums.v1 import EventType
 from temporalio.client import WorkflowUpdateFailedError
-from temporalio.common import RetryPolicy
 from temporalio.exceptions import ApplicationError
 
 from activities.errors import ClusterError, Conflict, Moved
-from tests.support.flows.flow import Flow, until
+from tests.support.flows.flow import Flow, let_step_time_out, until
 from tests.support.flows.server import Serve
 from tests.support.flows.services import ServiceWorld, provisioned, waits
 from tests.support.flows.world import FakeWorld, Stop
@@ -22,6 +21,7 @@ from workflows.keystoneservice import reasons
 from workflows.keystoneservice.workflow import Rotated
 from workflows.reconcile import steps
 from workflows.reconcile.run import MANY_SIGNALS
+from workflows.reconcile.run_state import RunState
 
 FORBIDDEN = ClusterError("applying User", 403, "Forbidden", "no right")
 HELD = waits(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT)
@@ -37,6 +37,15 @@ async def refused(flow: Flow) -> str:
         await rotate(flow)
     assert isinstance(caught.value.cause, ApplicationError)
     return caught.value.cause.message
+
+
+async def has_handled_a_failure(flow: Flow) -> bool:
+    """True if a step has failed and the run's reaction is in the history."""
+    types = [event.event_type for event in await flow.events()]
+    if EventType.EVENT_TYPE_ACTIVITY_TASK_FAILED not in types:
+        return False
+    later = types[types.index(EventType.EVENT_TYPE_ACTIVITY_TASK_FAILED) :]
+    return EventType.EVENT_TYPE_WORKFLOW_TASK_COMPLETED in later
 
 
 def steps_since(world: FakeWorld, mark: int = 0) -> list[str]:
@@ -133,10 +142,10 @@ async def test_an_order_that_moves_under_one_block_begins_anew_once_the_other_is
     async with serve(world) as flow:
         await flow.send_signal()
         await stop.reached()
-        await until(lambda: world.count(f"provision_{which}") == 1 and f"provision_{which}" not in world.running)
+        await until(lambda: has_handled_a_failure(flow))
         setattr(world, which, getattr(ServiceWorld("x"), which))
-        await asyncio.sleep(0.5)
-        assert world.count("admit") == 1, "no pass begins while a step of the last one runs"
+        scheduled = [event.activity_task_scheduled_event_attributes.activity_type.name for event in await flow.events()]
+        assert scheduled.count("admit") == 1, "no pass begins while a step of the last one runs"
         stop.go_on()
         await until(lambda: world.condition("Ready").get("status") == "True")
         assert world.count("admit") == 2
@@ -316,6 +325,7 @@ async def test_a_deleted_order_goes_on_as_its_teardown_under_the_same_id(serve: 
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
+        await flow.outlive_earlier_runs()
         world.remove = FakeWorld.left("User openstack/x to be gone")
         world.delete()
         await flow.send_signal()
@@ -348,6 +358,7 @@ async def test_the_deletion_of_a_paused_order_waits_and_says_so(serve: Serve) ->
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
+        await flow.outlive_earlier_runs()
         world.touch(annotations={PAUSED: "true"})
         world.delete()
         await flow.send_signal()
@@ -362,16 +373,24 @@ async def test_the_deletion_of_a_paused_order_waits_and_says_so(serve: Serve) ->
 @pytest.mark.row("T14")
 async def test_a_step_that_timed_out_outlives_no_teardown(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     """The teardown waits until it cannot write any more, though the other block's step is long done."""
-    monkeypatch.setattr(steps, "START_TO_CLOSE", timedelta(seconds=2))
-    monkeypatch.setattr(steps, "STEP_DEADLINE", timedelta(seconds=3))
-    monkeypatch.setattr(steps, "RETRY", RetryPolicy(maximum_attempts=1))
-    world = ServiceWorld("late-step")
-    world.hold = {"provision_account": (stop := Stop())}
+    monkeypatch.setattr(steps, "STEP_DEADLINE", timedelta(minutes=10))
+    world, stop = ServiceWorld("late-step"), Stop()
+    restore_timeout = let_step_time_out(world, monkeypatch)
+
+    async def stall() -> None:
+        await restore_timeout()
+        await stop()
+
+    world.hold = {**world.hold, "provision_account": stall}
     async with serve(world) as flow:
-        await flow.send_signal()
+        await flow.send_signal(run_state=RunState())
         await stop.reached()
         world.delete()
         await flow.send_signal()
+        await until(flow.awaits_late_writes)
+        await flow.pass_time(minutes=7)
+        assert world.count("remove_registration") == 0
+        await flow.pass_time(minutes=3)
         await flow.ended()
         stop.go_on()
         assert world.count("remove_registration") == 1
@@ -473,7 +492,7 @@ async def test_a_rotation_that_comes_with_the_run_waits_for_its_first_reconcilia
         await flow.send_signal()
         await stop.reached()
         asked = asyncio.create_task(rotate(flow))
-        await asyncio.sleep(1)
+        await flow.accepted()
         assert not asked.done()
         stop.go_on()
         assert await asked == Rotated(generation=2, delivered=True)
@@ -483,7 +502,7 @@ async def test_a_rotation_that_comes_with_the_run_waits_for_its_first_reconcilia
         await flow.send_signal()
         await stop.reached()
         turned_away = asyncio.create_task(refused(flow))
-        await asyncio.sleep(0.5)
+        await flow.accepted()
         stop.go_on()
         assert "declares no account" in await turned_away
 
@@ -518,6 +537,7 @@ async def test_a_rotation_is_answered_when_the_order_is_torn_down(serve: Serve) 
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
+        await flow.outlive_earlier_runs()
         world.hold = {"nudge_account": (nudging := Stop())}
         asked = asyncio.create_task(rotate(flow))
         await nudging.reached()

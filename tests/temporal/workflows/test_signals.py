@@ -103,6 +103,25 @@ async def test_a_signal_between_two_runs_starts_the_second(serve: Serve) -> None
 
 
 @pytest.mark.row("T04")
+async def test_bursts_of_signals_are_folded_and_begin_new_runs(serve: Serve) -> None:
+    """Each burst arrives during one reconciliation, so the counts do not depend on the machine's speed."""
+    world, size = FakeWorld("bursts"), MANY_SIGNALS // 2 + 1
+    async with serve(world) as flow:
+        for bursts in range(1, 5):
+            world.hold = {"admit": (stop := Stop())}
+            await flow.send_signal()
+            await stop.reached()
+            await asyncio.gather(*(flow.send_signal() for _ in range(size - 1)))
+            stop.go_on()
+            await flow.idle(2 * bursts)
+            assert world.count("admit") == 2 * bursts, "a burst costs one more reconciliation"
+        signals = [sum(event.event_type == _SIGNALED for event in events) for events in await flow.runs()]
+        assert sum(signals) == 4 * size, "each signal is in exactly one run"
+        assert max(signals) <= MANY_SIGNALS + size
+
+
+@pytest.mark.prove
+@pytest.mark.row("T04")
 async def test_a_storm_is_folded_and_leaves_bounded_histories(serve: Serve) -> None:
     world = FakeWorld("storm")
     async with serve(world) as flow:
@@ -113,7 +132,7 @@ async def test_a_storm_is_folded_and_leaves_bounded_histories(serve: Serve) -> N
                 world.find = waiting("seen after the storm", requeue_after=None)
             await asyncio.gather(*(flow.send_signal() for _ in range(50)))
         await until(lambda: "seen after the storm" in world.condition("ProjectReady").get("message", ""))
-        await until_quiet(flow)
+        await flow.idle(1)
         histories = await flow.runs()
         signals = [sum(event.event_type == _SIGNALED for event in events) for events in histories]
         assert sum(signals) == STORM + 1, "each ring is in exactly one run"
@@ -125,14 +144,6 @@ async def test_a_storm_is_folded_and_leaves_bounded_histories(serve: Serve) -> N
 
 
 _SIGNALED = EventType.EVENT_TYPE_WORKFLOW_EXECUTION_SIGNALED
-
-
-async def until_quiet(flow: Flow) -> None:
-    async def quiet() -> bool:
-        raw = (await flow.handle.describe()).raw_description
-        return not raw.pending_activities and not raw.HasField("pending_workflow_task")
-
-    await until(quiet)
 
 
 async def test_an_order_that_converges_with_a_long_history_starts_anew_at_once(serve: Serve) -> None:
@@ -148,7 +159,7 @@ async def test_an_order_that_converges_with_a_long_history_starts_anew_at_once(s
         world.find = world.provisioned()
         await flow.send_signal()
         await until(lambda: world.condition("Ready").get("status") == "True")
-        await until_quiet(flow)
+        await flow.idle(1)
         assert [len(events) > 100 for events in await flow.runs()] == [True, False]
 
 
@@ -160,7 +171,7 @@ async def test_an_update_answers_with_the_reconciliation_it_caused(serve: Serve)
         await flow.send_signal()
         await stop.reached()
         answer = asyncio.create_task(flow.resync_now())
-        await until_accepted(flow)
+        await flow.accepted()
         world.find = waiting("found by the pass that it caused")
         stop.go_on()
         described = await answer
@@ -170,15 +181,6 @@ async def test_an_update_answers_with_the_reconciliation_it_caused(serve: Serve)
         assert not described.ready
 
 
-async def until_accepted(flow: Flow) -> None:
-    accepted = EventType.EVENT_TYPE_WORKFLOW_EXECUTION_UPDATE_ACCEPTED
-
-    async def seen() -> bool:
-        return any(event.event_type == accepted for event in await flow.events())
-
-    await until(seen)
-
-
 @pytest.mark.row("T16")
 async def test_an_update_is_answered_before_its_run_continues_as_new(serve: Serve) -> None:
     world = FakeWorld("update-before-new")
@@ -186,7 +188,7 @@ async def test_an_update_is_answered_before_its_run_continues_as_new(serve: Serv
     async with serve(world) as flow:
         await exhaust(flow, stop)
         answer = asyncio.create_task(flow.resync_now())
-        await until_accepted(flow)
+        await flow.accepted()
         first = (await flow.handle.describe()).run_id
         world.find = waiting("found by the pass that it caused")
         stop.go_on()
@@ -229,7 +231,7 @@ async def test_an_update_is_answered_when_the_order_goes_on_to_its_teardown(serv
         await flow.send_signal(run_state=RunState())
         await stop.reached()
         answer = asyncio.create_task(flow.resync_now())
-        await until_accepted(flow)
+        await flow.accepted()
         stop.go_on()
         described = await asyncio.wait_for(answer, 60)
         assert "KeystoneProjectTeardown" in described.note
@@ -246,7 +248,7 @@ async def test_an_update_is_answered_when_the_run_ends(serve: Serve) -> None:
         await flow.send_signal()
         await stop.reached()
         answer = asyncio.create_task(flow.resync_now())
-        await until_accepted(flow)
+        await flow.accepted()
         stop.go_on()
         described = await asyncio.wait_for(answer, 60)
         assert not described.ready
@@ -271,19 +273,10 @@ async def test_an_update_of_a_teardown_is_answered(serve: Serve) -> None:
         await flow.send_signal()
         await stop.reached()
         answer = asyncio.create_task(flow.resync_now())
-        await until_two_accepted(flow)
+        await flow.accepted(2)
         stop.go_on()
         await asyncio.wait_for(answer, 60)
         await flow.ended()
-
-
-async def until_two_accepted(flow: Flow) -> None:
-    accepted = EventType.EVENT_TYPE_WORKFLOW_EXECUTION_UPDATE_ACCEPTED
-
-    async def seen() -> bool:
-        return sum(event.event_type == accepted for event in await flow.events()) == 2
-
-    await until(seen)
 
 
 @pytest.mark.row("T16")

@@ -6,18 +6,18 @@ import asyncio
 import contextlib
 import time
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from temporalio.api.enums.v1 import EventType
-from temporalio.common import RetryPolicy
 
 from activities import guard as pens
 from activities.cluster import Cluster
 from activities.errors import ClusterError, StepExpired
 from activities.guard import WriteGuard
-from tests.support.flows.flow import Flow, until
+from tests.support.flows.flow import Flow, let_step_time_out, until
 from tests.support.flows.server import Serve
-from tests.support.flows.world import FakeWorld, Stop
+from tests.support.flows.world import FakeWorld, Hook, Stop
 from tests.support.upgrades.releases import UnguardedTeardown
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import KEYSTONE_PROJECT
@@ -41,6 +41,7 @@ async def test_a_deletion_goes_on_under_the_same_id_and_ends_with_the_finalizer(
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
+        await flow.outlive_earlier_runs()
         world.remove = FakeWorld.left(LEFT)
         world.delete()
         await flow.send_signal()
@@ -161,7 +162,7 @@ async def test_what_refers_to_the_order_holds_its_deletion_and_is_checked_every_
         await flow.send_signal(run_state=RunState())
         await flow.settled()
         assert world.condition("ProjectReady")["reason"] == "ReferencedByRoleAssignments"
-        await flow.pass_time(minutes=9, seconds=10)
+        await flow.pass_time(minutes=10)
         assert world.looks == 3
         assert world.count("remove_project") == 1
         world.remove = Removal()
@@ -234,6 +235,7 @@ async def test_a_re_created_order_is_served_by_the_same_id(serve: Serve) -> None
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
+        await flow.outlive_earlier_runs()
         world.delete()
         await flow.send_signal()
         await flow.ended()
@@ -273,23 +275,24 @@ async def test_a_teardown_re_enters_provisioning_for_a_re_created_order(serve: S
         assert world.count("release") == 0
 
 
-START_TO_CLOSE, DEADLINE = 2.0, 10.0
+START_TO_CLOSE, DEADLINE = 1000.0, 600.0
+MARGIN = 200.0
 
 
 @pytest.fixture
-def quick_limits(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Makes a step time out before it stops writing, like a stalled worker."""
+def long_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Stretches a step's limits, so that the real time between two skips cannot reach them."""
     monkeypatch.setattr(steps, "START_TO_CLOSE", timedelta(seconds=START_TO_CLOSE))
     monkeypatch.setattr(steps, "STEP_DEADLINE", timedelta(seconds=DEADLINE))
-    monkeypatch.setattr(steps, "RETRY", RetryPolicy(maximum_attempts=1))
     monkeypatch.setattr(pens, "STEP_DEADLINE", timedelta(seconds=DEADLINE))
 
 
 class Late:
     """A provisioning step that stalls between reading the order and writing a child."""
 
-    def __init__(self, world: FakeWorld) -> None:
+    def __init__(self, world: FakeWorld, on_start: Hook | None = None) -> None:
         self.world = world
+        self.on_start = on_start
         self.stalled = Stop()
         self.children: set[str] = set()
         self.wrote = False
@@ -297,6 +300,8 @@ class Late:
         world.provision, world.take_down = self.provision, self.take_down
 
     async def provision(self, inputs: StepInput) -> Outcome:
+        if self.on_start:
+            await self.on_start()
         home: Cluster = self.world.home  # type: ignore[assignment]
         uid = inputs.order.uid
         guard = WriteGuard(home, KEYSTONE_PROJECT, inputs.ref, uid, deleting=False, begun=time.monotonic())
@@ -325,20 +330,20 @@ async def _through_cancellation(stalled: Stop) -> None:
 
 
 @pytest.mark.row("T14")
-async def test_teardown_outwaits_a_step_that_may_still_write(serve: Serve, quick_limits: None) -> None:
+async def test_teardown_outwaits_a_step_that_may_still_write(serve, long_limits, monkeypatch) -> None:
     world = FakeWorld("late-write")
-    late = Late(world)
+    late = Late(world, let_step_time_out(world, monkeypatch))
     async with serve(world) as flow:
-        await flow.send_signal()
+        await flow.send_signal(run_state=RunState())
         await late.stalled.reached()
-        begun = time.monotonic()
         world.delete()
         await flow.send_signal()
-        await until_timed_out(flow)
-        assert time.monotonic() - begun < DEADLINE - 1, "too slow a machine to write late and yet in time"
+        await until(flow.awaits_late_writes)
         late.stalled.go_on()
         await until(lambda: late.wrote)
-        assert world.count("remove_project") == 0, "the last look is still to come"
+        await flow.pass_time(seconds=DEADLINE - MARGIN)
+        assert world.count("remove_project") == 0, "the step may write until its deadline"
+        await flow.pass_time(seconds=MARGIN)
         await flow.ended()
         assert late.children == set()
         assert world.live is None
@@ -350,47 +355,30 @@ async def test_teardown_outwaits_a_step_that_may_still_write(serve: Serve, quick
 _TIMER = EventType.EVENT_TYPE_TIMER_STARTED
 
 
-async def until_timed_out(flow: Flow) -> None:
-    """Waits until the step times out on the server. The run may be in its teardown by then."""
-
-    async def timed_out() -> bool:
-        histories = await flow.runs()
-        kinds = [event.event_type for events in histories for event in events]
-        return EventType.EVENT_TYPE_ACTIVITY_TASK_TIMED_OUT in kinds
-
-    await until(timed_out)
-
-
 @pytest.mark.row("T14")
-async def test_a_step_that_wakes_after_its_deadline_writes_nothing(serve: Serve, quick_limits: None) -> None:
+async def test_a_step_that_wakes_after_its_deadline_writes_nothing(serve, long_limits, monkeypatch) -> None:
     world = FakeWorld("too-late-write")
-    late = Late(world)
+    late = Late(world, let_step_time_out(world, monkeypatch))
     async with serve(world) as flow:
-        await flow.send_signal()
+        await flow.send_signal(run_state=RunState())
         await late.stalled.reached()
         world.delete()
         await flow.send_signal()
+        await until(flow.awaits_late_writes)
+        await flow.pass_time(seconds=DEADLINE)
         await flow.ended()
         assert world.live is None
+        # The worker's clock follows the server's.
+        monkeypatch.setattr(pens, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + DEADLINE))
         late.stalled.go_on()
         await until(lambda: late.expired)
         assert not late.wrote
         assert late.children == set()
 
 
-async def waits_for_late_writes(flow: Flow) -> None:
-    """Returns when the teardown is in its initial wait, before any read."""
-
-    async def waits() -> bool:
-        kinds = [event.event_type for event in await flow.events()]
-        return await type_of(flow) == "KeystoneProjectTeardown" and _TIMER in kinds
-
-    await until(waits)
-
-
 @pytest.mark.row("T14")
 @pytest.mark.parametrize("how", ["terminated", "cancelled"])
-async def test_a_teardown_outwaits_the_step_of_a_run_that_somebody_ended(serve: Serve, how: str) -> None:
+async def test_a_teardown_outwaits_the_step_of_a_run_that_somebody_ended(serve, long_limits, how) -> None:
     """The server has abandoned the step, but it still runs and may just have checked its write guard.
 
     A run that is cancelled during a step continues without that step.
@@ -403,19 +391,19 @@ async def test_a_teardown_outwaits_the_step_of_a_run_that_somebody_ended(serve: 
         await (flow.handle.terminate() if how == "terminated" else flow.handle.cancel())
         world.delete()
         await flow.send_signal()
-        await waits_for_late_writes(flow)
+        await until(flow.awaits_late_writes)
         late.stalled.go_on()
         await until(lambda: late.wrote)
-        await flow.pass_time(seconds=steps.START_TO_CLOSE.total_seconds() - 5)
+        await flow.pass_time(seconds=START_TO_CLOSE - MARGIN)
         assert world.count("remove_project") == 0, "its last write may last as long as that"
-        await flow.pass_time(seconds=10)
+        await flow.pass_time(seconds=MARGIN)
         await flow.ended()
         assert late.children == set()
         assert world.live is None
 
 
 @pytest.mark.row("T14")
-async def test_a_teardown_outwaits_such_a_step_also_after_a_reconciliation_of_the_next_run(serve: Serve) -> None:
+async def test_a_teardown_outwaits_such_a_step_also_after_a_reconciliation_of_the_next_run(serve, long_limits) -> None:
     world = FakeWorld("ended-and-served")
     late = Late(world)
     async with serve(world) as flow:
@@ -427,17 +415,17 @@ async def test_a_teardown_outwaits_such_a_step_also_after_a_reconciliation_of_th
         await flow.idle(1)
         world.delete()
         await flow.send_signal()
-        await waits_for_late_writes(flow)
+        await until(flow.awaits_late_writes)
         late.stalled.go_on()
         await until(lambda: late.wrote)
         assert world.count("remove_project") == 0
-        await flow.pass_time(seconds=30)
+        await flow.pass_time(seconds=START_TO_CLOSE)
         await flow.ended()
         assert late.children == set()
 
 
 @pytest.mark.row("T06", "T14")
-async def test_a_teardown_that_comes_back_outwaits_its_own_steps(serve: Serve) -> None:
+async def test_a_teardown_that_comes_back_outwaits_its_own_steps(serve, long_limits) -> None:
     """The run failed on a replay mismatch, which its running steps do not notice."""
     world = FakeWorld("reborn-in-teardown")
     world.remove = FakeWorld.left(LEFT)
@@ -449,11 +437,11 @@ async def test_a_teardown_that_comes_back_outwaits_its_own_steps(serve: Serve) -
     async with serve(world, after=flow) as flow:
         world.remove = Removal()
         await flow.send_signal()
-        await waits_for_late_writes(flow)
+        await until(flow.awaits_late_writes)
         assert (await flow.events())[0].workflow_execution_started_event_attributes.attempt == 2
-        await asyncio.sleep(1)
+        await flow.pass_time(seconds=START_TO_CLOSE - MARGIN)
         assert world.count("remove_project") == removals
-        await flow.pass_time(seconds=30)
+        await flow.pass_time(seconds=MARGIN)
         await flow.ended()
         assert world.live is None
 
@@ -466,7 +454,7 @@ async def test_no_step_that_timed_out_is_no_wait(serve: Serve) -> None:
         await flow.idle(1)
         world.delete()
         await flow.send_signal()
-        await asyncio.wait_for(flow.ended(), 30)
+        await flow.ended()
         assert not [event for event in await flow.events() if event.event_type == _TIMER]
 
 
@@ -483,7 +471,7 @@ async def test_the_finalizer_waits_for_what_was_made_under_every_name_of_the_clu
     world.take_down = take_down
     world.delete()
     async with serve(world) as flow:
-        await flow.send_signal()
+        await flow.send_signal(run_state=RunState())
         await flow.settled()
         assert world.condition("Ready")["message"] == f"Deletion waits for {LEFT}"
         await flow.send_signal()

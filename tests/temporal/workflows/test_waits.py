@@ -9,10 +9,10 @@ import pytest
 from temporalio.exceptions import ApplicationError
 
 from activities.errors import ClusterError, Conflict
+from tests.support import things
 from tests.support.flows.flow import Flow, until
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
-from tests.unit.workflows import things
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.keystoneproject.decide import decide
 from workflows.reconcile import steps
