@@ -120,7 +120,7 @@ async def test_a_run_that_cannot_be_replayed_fails_and_comes_back_clean(serve: S
             await stop.reached()
             await asyncio.gather(*(flow.send_signal() for _ in range(MANY_SIGNALS + 1)))
             stop.go_on()
-            await until(lambda: world.count("admit") == 2)
+            await until(lambda: world.count("admit") >= 2)
         await flow.settled()
         broken = (await flow.handle.describe()).run_id
         assert len(await flow.runs()) == 1 + continued

@@ -184,9 +184,10 @@ async def test_a_running_worker_is_given_what_was_rotated(
 
         following = asyncio.create_task(temporal.follow_credentials(wanted, found, use))
         handle = await found.start_workflow(Toy.run, args=[2], id=f"Toy:{queue}", task_queue=queue)
-        front.api_key = "rotated"
+        front.api_key = None  # both keys are valid for a while, because a refused poll pauses the SDK for 10 s
         key.write_text("rotated")
         await until(lambda: found.api_key == "rotated")
+        front.api_key = "rotated"
         await handle.signal("changed")
         await until((tmp_path / "ended").exists)
         renewed = authority.issue(other, tmp_path, "renewed")

@@ -103,15 +103,18 @@ async def test_what_a_step_raises_on_purpose_is_a_sentence(log: logging.Logger, 
 
 
 COMPLAINS = """
-import time
+import logging, threading
 from temporalio.runtime import MetricBuffer
 from worker import telemetry
 telemetry.log_as_json("info")
+forwarded = threading.Semaphore(0)
+logging.getLogger("temporal").addFilter(lambda _: forwarded.release() or True)
 runtime = telemetry.temporal_runtime(MetricBuffer(10))
 calls = runtime.metric_meter.create_counter("calls")
 for _ in range(20):
     calls.add(1)
-time.sleep(1)
+for _ in range(10):
+    assert forwarded.acquire(timeout=60)
 """
 
 

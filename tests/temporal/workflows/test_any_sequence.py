@@ -87,7 +87,7 @@ async def comes_to(flow: Flow, holds: Callable[[], object]) -> None:
     await until(holds_or_skip)
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(seed, marks=pytest.mark.prove) for seed in (3, 4, 5))])
 async def test_in_the_end_it_reads_as_the_world_is(serve: Serve, seed: int) -> None:
     world = FakeWorld(f"any-{seed}")
     fate = Fate(world, seed)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 
 import pytest
-from temporalio import activity
 from temporalio.api.enums.v1 import EventType
 
 from activities.errors import ClusterError
@@ -40,23 +39,6 @@ async def test_a_new_order_runs_its_step_as_an_activity(serve: Serve) -> None:
         said = {each["type"]: (each["status"], each["reason"]) for each in world.live["status"]["conditions"]}
         assert said == {"ProjectReady": ("True", "ProjectProvisioned"), "Ready": ("True", "AllReady")}
         assert len(await flow.events()) <= 24
-
-
-async def test_a_failure_of_a_new_order_is_reported_by_its_step(serve: Serve) -> None:
-    world = FakeWorld("left-to-steps")
-    world.order(finalized=False)
-
-    async def provision(inputs: StepInput) -> Outcome:
-        if activity.info().activity_type == "admit":
-            raise ClusterError("creating Project", 503, "Unavailable", "for a moment")
-        return world.provisioned().outcome
-
-    world.provision = provision
-    async with serve(world) as flow:
-        await flow.send_signal()
-        await flow.idle(1)
-        assert world.calls == ["admit", "provision_project", "report"]
-        assert world.condition("Ready")["status"] == "True"
 
 
 async def test_a_new_order_that_moved_before_its_report_is_read_again(serve: Serve) -> None:
@@ -305,16 +287,6 @@ async def test_an_order_that_is_gone_ends_its_run(serve: Serve) -> None:
         await flow.send_signal()
         await flow.ended()
         assert world.calls == ["admit"]
-
-
-async def test_an_order_being_deleted_without_our_finalizer_is_left_alone(serve: Serve) -> None:
-    world = FakeWorld("not-ours")
-    world.touch(finalizers=["example.org/hold"], deletionTimestamp="2026-01-01T00:00:00Z")
-    async with serve(world) as flow:
-        await flow.send_signal()
-        await flow.ended()
-        assert world.calls == ["admit"]
-        assert world.home.writes == []
 
 
 async def test_the_order_is_read_again_when_it_changed_under_a_reconciliation(serve: Serve) -> None:

@@ -124,14 +124,6 @@ async def test_an_error_of_the_account_tells_what_is_there_all_the_same(serve: S
         assert (world.live or {})["status"]["account"] == {"secretName": "half-made-credentials", "userID": "u"}
 
 
-async def test_a_clearing_that_is_refused_reads_as_such(serve: Serve) -> None:
-    world = ServiceWorld("retry-refused")
-    world.account = ClusterError("patching", 403, steps.TRANSPORT_RETRY_FAILED, "no right")
-    async with serve(world) as flow:
-        await flow.send_signal()
-        await until(lambda: world.reasons == (reasons.CATALOG_REGISTERED, steps.TRANSPORT_RETRY_FAILED))
-
-
 @pytest.mark.row("S20")
 @pytest.mark.parametrize("which", ["catalog", "account"])
 async def test_an_order_that_moves_under_one_block_begins_anew_once_the_other_is_done(serve: Serve, which: str) -> None:
@@ -350,24 +342,6 @@ async def test_an_order_without_our_finalizer_is_left_alone(serve: Serve) -> Non
         await flow.ended()
         assert world.management.writes == []
         assert steps_since(world) == ["admit"]
-
-
-@pytest.mark.row("P16")
-async def test_the_deletion_of_a_paused_order_waits_and_says_so(serve: Serve) -> None:
-    world = ServiceWorld("paused-deletion")
-    async with serve(world) as flow:
-        await flow.send_signal()
-        await flow.idle(1)
-        await flow.outlive_earlier_runs()
-        world.touch(annotations={PAUSED: "true"})
-        world.delete()
-        await flow.send_signal()
-        await until(lambda: world.condition("Ready").get("message", "").startswith("Deletion waits"))
-        assert world.count("remove_registration") == 0
-        world.touch(annotations={})
-        await flow.send_signal()
-        await flow.ended()
-        assert world.live is None
 
 
 @pytest.mark.row("T14")

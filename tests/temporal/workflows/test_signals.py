@@ -106,6 +106,7 @@ async def test_a_signal_between_two_runs_starts_the_second(serve: Serve) -> None
 async def test_bursts_of_signals_are_folded_and_begin_new_runs(serve: Serve) -> None:
     """Each burst arrives during one reconciliation, so the counts do not depend on the machine's speed."""
     world, size = FakeWorld("bursts"), MANY_SIGNALS // 2 + 1
+    world.find = waiting("it", requeue_after=None)  # a Ready order would begin a new run earlier
     async with serve(world) as flow:
         for bursts in range(1, 5):
             world.hold = {"admit": (stop := Stop())}
@@ -116,8 +117,7 @@ async def test_bursts_of_signals_are_folded_and_begin_new_runs(serve: Serve) -> 
             await flow.idle(2 * bursts)
             assert world.count("admit") == 2 * bursts, "a burst costs one more reconciliation"
         signals = [sum(event.event_type == _SIGNALED for event in events) for events in await flow.runs()]
-        assert sum(signals) == 4 * size, "each signal is in exactly one run"
-        assert max(signals) <= MANY_SIGNALS + size
+        assert signals == [2 * size, 2 * size, 0]
 
 
 @pytest.mark.prove

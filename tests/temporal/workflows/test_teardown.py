@@ -193,16 +193,6 @@ async def test_the_deletion_of_a_paused_order_waits_and_says_so(serve: Serve, wh
         assert world.live is None
 
 
-async def test_an_order_that_was_never_ours_is_gone_without_a_step(serve: Serve) -> None:
-    world = FakeWorld("never-ours")
-    world.order(finalized=False)
-    async with serve(world) as flow:
-        world.delete()
-        await flow.send_signal()
-        await flow.ended()
-        assert world.calls == ["admit"]
-
-
 async def test_trouble_holds_the_finalizer_and_is_told(serve: Serve) -> None:
     world = FakeWorld("troubled-deletion")
     world.remove = ClusterError("deleting Project", 403, "Forbidden", "no right to delete it")

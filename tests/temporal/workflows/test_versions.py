@@ -5,6 +5,7 @@ These tests take seconds. tests/api/upgrades covers the same with processes and 
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import os
 import uuid
@@ -128,8 +129,7 @@ async def test_a_waiting_order_moves_to_the_current_version_and_takes_its_way_wh
         assert (await rollout.builds())[-1] == "2"
         assert not await rollout.patched()
         run = (await flow.handle.describe()).run_id
-        for _ in range(MANY_SIGNALS + 1):
-            await flow.resync()
+        await asyncio.gather(*(flow.resync() for _ in range(MANY_SIGNALS + 1)))
 
         async def begun_anew() -> bool:
             return (await flow.handle.describe()).run_id != run and await rollout.patched()
