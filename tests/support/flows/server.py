@@ -22,7 +22,7 @@ from tests.support.flows.flow import Flow
 from tests.support.flows.gate import Gate
 from tests.support.flows.world import FakeWorld
 from tests.support.sandbox import sandbox
-from tests.support.temporal import temporal_program
+from tests.support.temporal import NO_TASK_DELAY, temporal_program
 from worker import assembly
 from worker.settings import WorkerSettings
 from worker.tracing import Tracing
@@ -49,6 +49,7 @@ async def clock_server(*options: str) -> AsyncIterator[WorkflowEnvironment]:
         dev_server_extra_args=[
             *(word for value in _DYNAMIC for word in ("--dynamic-config-value", value)),
             *ONE_PARTITION,
+            *NO_TASK_DELAY,
             "--disable-config-file",
             "--disable-config-env",
             *options,

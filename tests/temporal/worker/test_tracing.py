@@ -140,7 +140,7 @@ async def test_a_reconciliation_long_after_the_signal_is_a_trace_of_its_own(
             order = f"KeystoneProject:team-a/{uuid.uuid4().hex[:8]}"
             handle = await client.start_workflow(Sleepy.run, id=order, task_queue=queue, start_signal="changed")
         await steps_ended(told, 1)
-        await clock_env.fast_forward(handle, timedelta(minutes=11))
+        await clock_env.fast_forward(handle, timedelta(minutes=10))
         await handle.result()
     traces = [s.context.trace_id for s in await steps_ended(told, 3) if s.context]
     assert traces[0] == signal_trace
