@@ -1,6 +1,6 @@
 """Simulators of K-ORC, External Secrets and mariadb-operator, with a set delay and failure rate.
 
-They write what the manual controllers of the other tests write. They handle only objects that change while they run,
+They write through the fakes of the other tests. They handle only objects that change while they run,
 and keep no Keystone, so their cost does not depend on the number of orders: a probe by name finds nothing, and every
 other resource exists. A failure is reported in the object's status and retried after a second.
 """
@@ -19,12 +19,11 @@ import hvac
 from activities.cluster import Cluster, Object
 from activities.errors import ClusterError
 from deploy.local import kube
-from deploy.local.parts.planes import secret
-from tests.support.databases import ready_on
-from tests.support.fakes.external_secrets import ExternalSecretsByHand, version
-from tests.support.fakes.korc_by_hand import NO_CONNECTION, KorcByHand
+from tests.support.fakes.conditions import set_ready
+from tests.support.fakes.external_secrets import FakeExternalSecrets, version
+from tests.support.fakes.korc_status import NO_CONNECTION, KorcStatus
 from tests.support.stack.stage import condition
-from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, KINDS, PUSH_SECRET, SECRET, VAULT_DYNAMIC_SECRET, Kind
+from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, KINDS, PUSH_SECRET, Kind
 from workflows.api.korc import GROUP
 
 _KORC = tuple(kind for kind in KINDS.values() if kind.group == GROUP)
@@ -99,14 +98,14 @@ class Simulators:
         namespace, name = _place(live)
         self.failed += 1
         if kind in _KORC:
-            await KorcByHand(self.cluster, namespace, kind=kind).transient(name, NO_CONNECTION)
+            await KorcStatus(self.cluster, namespace, kind).transient(name, NO_CONNECTION)
         else:
-            await ready_on(self.cluster, kind, namespace, name, "False", "Failed")
+            await set_ready(self.cluster, kind, namespace, name, "False", "Failed")
         await asyncio.sleep(_RETRY_SECONDS)
 
     async def _korc(self, kind: Kind, live: Object) -> None:
         namespace, name = _place(live)
-        korc, meta = KorcByHand(self.cluster, namespace, kind=kind), live["metadata"]
+        korc, meta = KorcStatus(self.cluster, namespace, kind), live["metadata"]
         resource, by_id = live["spec"].get("resource") or {}, live["spec"].get("import", {}).get("id")
         if "deletionTimestamp" in meta:
             await korc.let_go(name)
@@ -125,23 +124,20 @@ class Simulators:
         return True
 
     async def _database(self, kind: Kind, live: Object) -> None:
-        await ready_on(self.cluster, kind, *_place(live))
+        await set_ready(self.cluster, kind, *_place(live))
 
     async def _external_secrets(self, kind: Kind, live: Object) -> None:
         namespace, name = _place(live)
-        controller = ExternalSecretsByHand(self.cluster, namespace, self._pushed)
+        controller = FakeExternalSecrets(self.cluster, namespace, self._pushed, issue=self._issue)
         if "deletionTimestamp" in live["metadata"]:
             await self.cluster.patch(kind, namespace, name, {"metadata": {"finalizers": None}})
         elif kind is PUSH_SECRET:
             await controller.push(name)
-        elif "data" in live["spec"]:
+        else:
             await controller.fetch(name)
-        elif generator := await self.cluster.get(VAULT_DYNAMIC_SECRET, namespace, name):
-            issued = await asyncio.to_thread(self.bao.adapter.get, f"/v1/{generator['spec']['path']}")
-            body = secret(namespace, name, **issued["data"])
-            body["metadata"]["labels"] = live["spec"]["target"]["template"]["metadata"]["labels"]
-            await self.cluster.apply(SECRET, body, force=True)
-            await controller._say(kind, live, "True", "SecretSynced", "secret synced", version(live))
+
+    def _issue(self, path: str) -> dict[str, str]:
+        return self.bao.adapter.get(f"/v1/{path}")["data"]
 
 
 def _due(kind: Kind, live: Object) -> bool:

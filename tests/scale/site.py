@@ -29,7 +29,7 @@ from deploy.openbao.layout import Tenant, tenant_store
 from tests.scale.clones import Original, ref_of
 from tests.scale.simulators import Simulators
 from tests.support.audit import OPERATOR, Audit, Request
-from tests.support.databases import ready_on
+from tests.support.fakes.conditions import set_ready
 from workflows.api.kinds import CONTROL_PLANE, KINDS, MARIADB, SECRET_STORE, Kind
 from workflows.mariadbdatabase import manifests, schema
 from workflows.reconcile.order import OrderRef
@@ -197,9 +197,9 @@ class Site:
         stores = [tenant_store(each, openbao.url(here))[-1] for each in (namespace, tenant)]
         await kube.apply(here, "management", [*planes.supplied(here, plane), client, *stores])
         for meta in (store["metadata"] for store in stores):
-            await ready_on(self.admin, SECRET_STORE, meta["namespace"], meta["name"])
+            await set_ready(self.admin, SECRET_STORE, meta["namespace"], meta["name"])
         await self.admin.create(MARIADB, {"metadata": {"name": planes.MARIADB, "namespace": namespace}, "spec": {}})
-        await ready_on(self.admin, MARIADB, namespace, planes.MARIADB)
+        await set_ready(self.admin, MARIADB, namespace, planes.MARIADB)
         good = {each: (each, "") for each in ("AdminCredentialReady", "DBCredentialsReady")}
         await planes.set_conditions(here, "ControlPlane", namespace, "cp", good)
         database = Tenant(namespace, namespace, f"127.0.0.1:{here.ports['mariadb']}")

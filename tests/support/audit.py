@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import uuid
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from datetime import datetime
@@ -14,8 +15,10 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote
 
+from deploy.local import kube
 from deploy.local.part import Stack
 from deploy.local.parts.operator import ACCOUNT, SYSTEM
+from tests.support.waiting import until
 
 OPERATOR = f"system:serviceaccount:{SYSTEM}:{ACCOUNT}"
 """Watcher and worker."""
@@ -50,6 +53,7 @@ class Audit:
 
     def __init__(self, stack: Stack, cluster: str = "management") -> None:
         self.path: Path = stack.folder / "logs" / f"audit-{cluster}.jsonl"
+        self._stack, self._cluster = stack, cluster
         self._from = self.mark()
 
     def mark(self) -> int:
@@ -80,9 +84,15 @@ class Audit:
                 found[entry["auditID"]] = _request(entry)
         return sorted(found.values(), key=lambda request: request.at)
 
-    async def asked(self, *namespaces: str, settle: float = 0.3) -> list[Request]:
+    async def flush(self) -> None:
+        """Waits for a later request to appear, because a request is logged after its response is sent."""
+        mark, name = self.mark(), f"flush-{uuid.uuid4().hex}"
+        await kube.get(self._stack, self._cluster, "namespaces", None, name)
+        await until(lambda: asyncio.to_thread(self._containing, mark, name))
+
+    async def asked(self, *namespaces: str) -> list[Request]:
         """Every request of the operator in these namespaces since the log was opened."""
-        await asyncio.sleep(settle)
+        await self.flush()
         return [request for request in self.since(self._from, OPERATOR) if request.namespace in namespaces]
 
 

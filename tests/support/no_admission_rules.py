@@ -8,7 +8,8 @@ from typing import Any
 
 from activities.cluster import Object
 from activities.errors import ClusterError
-from tests.support.world import CRD, World, definition, until
+from tests.support.waiting import until
+from tests.support.world import CRD, World, definition
 from workflows.api.kinds import KEYSTONE_PROJECT, Kind
 
 
@@ -45,7 +46,7 @@ async def _rules(world: World, kind: Kind, rules: list[dict[str, Any]] | None) -
             return error.status == 422 and rules is not None
         return rules is None
 
-    await until(enforced, 30)
+    await until(enforced)
 
 
 def an_order(world: World, name: str, kind: Kind = KEYSTONE_PROJECT) -> Object:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-import time
+import uuid
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -22,7 +22,8 @@ from deploy.local import processes
 from deploy.local import stack as local
 from deploy.local.part import Stack
 from deploy.local.parts import temporal
-from tests.support.world import World, made, until
+from tests.support.waiting import until
+from tests.support.world import World, made
 from workflows.reconcile.order import OrderRef
 
 PROGRAMS = ("worker", "watcher")
@@ -61,7 +62,7 @@ class Product:
             return any(c["type"] == "ProjectReady" and c["reason"] == reason for c in conditions)
 
         try:
-            await until(holds, seconds)
+            await until(holds, seconds=seconds)
         except AssertionError:
             told = json.dumps(last.get("status"), indent=1)
             raise AssertionError(f"{ref.key} does not read {reason} within {seconds:g} s: {told}") from None
@@ -71,7 +72,7 @@ class Product:
         async def holds() -> bool:
             return await self.world.find(ref) is None
 
-        await until(holds, seconds)
+        await until(holds, seconds=seconds)
 
     # -- runs, as the Temporal UI shows them ----------------------------------------------------------------------
 
@@ -84,12 +85,6 @@ class Product:
         """The types of its events."""
         found = await self.client.get_workflow_handle(ref.workflow_id).fetch_history()
         return [event.WhichOneof("attributes") or "" for event in found.events]
-
-    async def passes(self, ref: OrderRef) -> int:
-        """Counts the current run's reconciliations by the two steps that can begin one."""
-        found = await self.client.get_workflow_handle(ref.workflow_id).fetch_history()
-        names = [e.activity_task_scheduled_event_attributes.activity_type.name for e in found.events]
-        return sum(name in ("admit", "examine") for name in names)
 
     async def pending(self, ref: OrderRef) -> list[Any]:
         """Its pending activities."""
@@ -109,21 +104,19 @@ class Product:
         async def holds() -> bool:
             return not await self.is_open(ref)
 
-        await until(holds, seconds)
+        await until(holds, seconds=seconds)
 
-    async def quiet(self, ref: OrderRef, still: float = 3, seconds: float = 60) -> int:
-        """Waits until the history has stopped growing. Returns its length."""
-        deadline, length, since = time.monotonic() + seconds, -1, time.monotonic()
+    async def signals(self, ref: OrderRef) -> int:
+        return (await self.history(ref)).count("workflow_execution_signaled_event_attributes")
 
-        async def holds() -> bool:
-            nonlocal length, since
-            now = await self.events(ref)
-            if now != length:
-                length, since = now, time.monotonic()
-            return time.monotonic() - since > still
+    async def resync(self, ref: OrderRef) -> Object:
+        """Waits for the end of a new reconciliation. Returns its description."""
+        return await self.client.get_workflow_handle(ref.workflow_id).execute_update("resync_now", result_type=dict)
 
-        await until(holds, deadline - time.monotonic())
-        return length
+    async def watcher_caught_up(self) -> None:
+        """Waits until the watcher has started the run of a later order, so it has handled all earlier events."""
+        later = await self.world.order(f"later-{uuid.uuid4().hex[:8]}", plane="none")
+        await until(lambda: self.is_open(later))
 
 
 async def alone(stack: Stack) -> None:

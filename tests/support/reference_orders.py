@@ -6,7 +6,21 @@ import hashlib
 from typing import Any
 
 from activities.cluster import Object
-from tests.support.tenants import CREDENTIAL, PROJECT, READY, ROLE, USER, Order, Tenant, ago, encoded, labels, prefix
+from tests.support.fakes.keystone import SOMEBODY
+from tests.support.tenants import (
+    CREDENTIAL,
+    PROJECT,
+    READY,
+    ROLE,
+    USER,
+    Child,
+    Order,
+    Tenant,
+    ago,
+    encoded,
+    labels,
+    prefix,
+)
 from workflows.reconcile.order import OrderRef
 
 DOMAIN = "cp-domain-default"
@@ -72,8 +86,7 @@ async def user(tenant: Tenant, *, cluster: str = "", delivered: bool = True) -> 
     await secret.create({"data": encoded({"password": "second"})})
     body = managed(name="owner", domainRef=DOMAIN, passwordRef=secret.name)
     await order["user"].create(body, annotations={GENERATION: "2"})
-    id_ = tenant.korc.keystone.add("User", DOMAIN, f"owner{cluster}")
-    await tenant.korc.of("User").available(order["user"].name, id_, resource={"appliedPasswordRef": secret.name})
+    id_ = await _made(order["user"], tenant)
     values = login(tenant.world.plane_ns, username="owner", password="second", user_domain_name="Default")
     fields = await _deliver(order, values, "password") if delivered else {}
     return await report(order, userID=id_, passwordGeneration=2, lastPasswordRotation=ago(hours=1), **fields)
@@ -83,36 +96,37 @@ async def pair(tenant: Tenant, cluster: str = "") -> tuple[Order, Order]:
     """A user and a project."""
     project = await _ordered(tenant, PROJECT, cluster)
     await project["project"].create(managed(name="shop", domainRef=DOMAIN))
-    made = await tenant.korc.of("Project").available(project["project"].name)
-    await report(project, projectID=made["status"]["id"], projectName="shop", domainName="Default")
+    await report(project, projectID=await _made(project["project"], tenant), projectName="shop", domainName="Default")
     return await user(tenant, cluster=cluster, delivered=False), project
 
 
 async def member(tenant: Tenant) -> tuple[Order, Order, Order]:
-    """A user, a project, and the status of a bound role."""
-    return *await pair(tenant), await report(await tenant.order(ROLE), roleID="member")
+    """A user, a project, and a bound role without its children."""
+    owner, project = await pair(tenant)
+    ids = {"userID": (await owner.status())["userID"], "projectID": (await project.status())["projectID"]}
+    tenant.keystone.create("RoleAssignment", {**ids, "roleID": tenant.keystone.id_of("Role", "member")}, SOMEBODY)
+    return owner, project, await report(await tenant.order(ROLE), roleID="member")
 
 
 async def assignment(owner: Order, project: Order) -> Order:
-    order, korc = await _ordered(owner.tenant, ROLE), owner.tenant.korc
+    order = await _ordered(owner.tenant, ROLE)
     role, bound = order["role"], order["assignment"]
     await role.create(imported(name="member"))
-    await korc.of("Role").available(role.name, korc.keystone.add("Role", "member"))
     await bound.create(managed(roleRef=role.name, userRef=owner["user"].name, projectRef=project["project"].name))
-    made = await korc.of("RoleAssignment").available(bound.name, korc.keystone.add("RoleAssignment", bound.name))
-    return await report(order, **made["status"]["resource"])
+    await owner.tenant.korc.turn()
+    return await report(order, **(await bound.get())["status"]["resource"])
 
 
 async def credential(owner: Order) -> Order:
     """At generation 2, by its schedule."""
-    order, korc, plane_ns = await _ordered(owner.tenant, CREDENTIAL), owner.tenant.korc, owner.world.plane_ns
+    order, plane_ns = await _ordered(owner.tenant, CREDENTIAL), owner.world.plane_ns
     await order["mint-cloud"].create({"data": encoded(scoped_login(plane_ns, "second"))})
     await order["secret-v2"].create({"data": encoded({"value": "kept"})})
     live, last, expiry = order["credential-v2"], ago(hours=1), ago(hours=-743)
     refs = {"userRef": owner["user"].name, "secretRef": order["secret-v2"].name}
     title = f"{CREDENTIAL} {order.ref.key} generation 2"
     await live.create(managed(order["mint-cloud"].name, description=title, expiresAt=expiry, **refs))
-    await korc.of(live.kind.kind).available(live.name, id_ := korc.keystone.add(live.kind.kind, live.name))
+    id_ = await _made(live, owner.tenant)
     auth = {"application_credential_id": id_, "application_credential_secret": "kept"}
     fields = await _deliver(order, login(plane_ns, **auth), *auth)
     return await report(
@@ -124,6 +138,12 @@ async def order_of(tenant: Tenant, kind: str) -> Order:
     if kind == USER:
         return await user(tenant)
     return await (assignment(*await pair(tenant)) if kind == ROLE else credential((await member(tenant))[0]))
+
+
+async def _made(child: Child, tenant: Tenant) -> str:
+    """Lets K-ORC create the child's resource. Returns its id."""
+    await tenant.korc.turn((child.kind,))
+    return (await child.get())["status"]["id"]
 
 
 async def _ordered(tenant: Tenant, kind: str, cluster: str = "") -> Order:

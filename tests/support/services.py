@@ -15,18 +15,16 @@ from temporalio.exceptions import ApplicationError
 
 from activities.cluster import Cluster, Object
 from activities.clusters import Clusters
-from activities.orders import Orders
-from tests.support.fakes.external_secrets import ExternalSecretsByHand
-from tests.support.fakes.korc_by_hand import KorcByHand
-from tests.support.fakes.korc_of_all_kinds import KINDS as KORC_KINDS
-from tests.support.fakes.korc_of_all_kinds import Korc
+from tests.support.fakes.external_secrets import FakeExternalSecrets
+from tests.support.fakes.korc import KINDS as KORC_KINDS
+from tests.support.fakes.korc_status import KorcStatus
 from tests.support.runner import Runner
-from tests.support.world import REGISTRATIONS, World, retried, run, run_attempt
+from tests.support.waiting import until
+from tests.support.world import REGISTRATIONS, SUPPLIED, World, retried, run, run_attempt
 from workflows.api.kinds import (
     CONTROL_PLANE,
     EXTERNAL_SECRET,
     KEYSTONE_SERVICE,
-    KORC_DOMAIN,
     LEASE,
     PUSH_SECRET,
     SECRET,
@@ -34,10 +32,10 @@ from workflows.api.kinds import (
 )
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.kind import KIND
-from workflows.reconcile import conditions
-from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.kind import Step
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Admitted, Removal, Report, State, StepInput, Wait
+from workflows.reconcile.sequence import run_steps
+from workflows.reconcile.steps import StepInput, Wait
 from workflows.reconcile.verdict import Outcome, Verdict
 
 CATALOG: Object = {
@@ -57,20 +55,19 @@ class Registered:
     def __init__(self, world: World) -> None:
         self.world = world
         self.admin = world.admin
-        self.korc = Korc(world.admin, world.plane_ns)
-        self.korc.keystone.add("Role", "reader")
-        self.korc.keystone.add("Role", "member")
-        self.korc.keystone.add("Domain", "Default")
-        self.eso = ExternalSecretsByHand(world.admin, world.order_ns)
-        self.steps = world.services
-        self._again: dict[str, float | None] = {}
+        self.korc, self.keystone = world.korc, world.keystone
+        self.eso = FakeExternalSecrets(world.admin, world.order_ns)
+
+    @property
+    def steps(self) -> Runner:
+        return self.world.steps
 
     # -- arranging ----------------------------------------------------------------------------------------------
 
     async def plane(
         self, *, listed: bool = True, store: bool = True, external: bool = False, credential: bool = True, **admin: str
     ) -> None:
-        """A plane with its own domain import, and a tenant store where it allows registrations."""
+        """A plane, and a tenant store where it allows registrations."""
         names = {"userName": "admin", "projectName": "admin", "domainName": "Default", **admin}
         cloud = {"secretName": "k-orc-clouds-yaml", "cloudName": "admin"}
         korc = {
@@ -78,11 +75,6 @@ class Registered:
             "serviceRegistrations": {"allowedNamespaces": [self.world.order_ns] if listed else []},
         }
         await self.world.plane(assigned=False, external=external, credential=credential, korc=korc)
-        spec = {"cloudCredentialsRef": cloud, "managementPolicy": "unmanaged",
-                "import": {"filter": {"name": names["domainName"]}}}  # fmt: skip
-        meta = {"name": "cp-domain-default", "namespace": self.world.plane_ns}
-        await self.admin.create(KORC_DOMAIN, {"metadata": meta, "spec": spec})
-        await self.korc.of("Domain").available("cp-domain-default", "default")
         for namespace in (self.world.order_ns, self.world.plane_ns):
             await self.store(store, namespace)
 
@@ -134,7 +126,7 @@ class Registered:
     def name(self, ref: OrderRef, suffix: str) -> str:
         return f"{manifests.prefix(ref)}{suffix}"
 
-    def hand(self, ref: OrderRef, suffix: str) -> tuple[KorcByHand, str]:
+    def hand(self, ref: OrderRef, suffix: str) -> tuple[KorcStatus, str]:
         """The fake K-ORC for a child, and the child's name."""
         kind = {"service": "Service", "endpoint": "Endpoint", "user": "User", "project": "Project", "domain": "Domain",
                 "role": "Role", "assign": "RoleAssignment"}[suffix.split("-")[0]]  # fmt: skip
@@ -142,13 +134,14 @@ class Registered:
 
     async def children(self) -> list[tuple[str, Object]]:
         """Everything a registration can have made, in both namespaces: kind and object."""
-        lists = await asyncio.gather(*map(self.admin.list, OF_A_REGISTRATION))
+        places = [(kind, self.world.plane_ns) for kind in OF_A_REGISTRATION]
+        places += [(kind, self.world.order_ns) for kind in OF_A_REGISTRATION if kind not in KORC_KINDS]
+        lists = await asyncio.gather(*(self.admin.list(*place) for place in places))
         return [
             (kind.kind, item)
-            for namespace in (self.world.plane_ns, self.world.order_ns)
-            for kind, listed in zip(OF_A_REGISTRATION, lists, strict=True)
+            for (kind, _), listed in zip(places, lists, strict=True)
             for item in listed["items"]
-            if item["metadata"]["namespace"] == namespace and item["metadata"]["name"] != "cp-domain-default"
+            if SUPPLIED not in (item["metadata"].get("labels") or {})
         ]
 
     async def names(self, *kinds: str) -> list[str]:
@@ -161,11 +154,7 @@ class Registered:
 
     async def left_nothing(self) -> None:
         """The garbage collector deletes the delivered Secret some time after its ExternalSecret."""
-        for _ in range(400):
-            if not await self.names():
-                return
-            await asyncio.sleep(0.1)
-        assert await self.names() == []
+        await until(self.names, lambda names: not names)
 
     async def versions(self) -> dict[str, str]:
         return {f"{k}/{i['metadata']['name']}": i["metadata"]["resourceVersion"] for k, i in await self.children()}
@@ -195,18 +184,18 @@ class Registered:
 
     def through(self, cluster: Cluster | None) -> Runner:
         """Routes all steps, including `admit`, through another connection. None restores the product's."""
-        self.steps = self.world.services if cluster is None else Runner(Clusters(cluster, REGISTRATIONS))
-        self.world.orders = Orders(self.world.clusters, self.steps)
+        self.world.use(Runner(self.world.clusters if cluster is None else Clusters(cluster, REGISTRATIONS)))
         return self.steps
 
     async def moved(self, ref: OrderRef) -> bool:
         """True if a waiting order's poll requests a reconciliation, given its status."""
         live, found = await self.world.live(ref), []
+        requeues = {verdict.type: verdict.requeue_after for verdict in self.world.verdicts.get(ref, ())}
         for each in live["status"]["conditions"]:
             if each["type"] != "Ready":
                 about = {key: each[key] for key in ("type", "reason", "message")}
                 found.append(
-                    Verdict(status=each["status"] == "True", requeue_after=self._again.get(each["type"]), **about)
+                    Verdict(status=each["status"] == "True", requeue_after=requeues.get(each["type"]), **about)
                 )
         generation, paused = live["metadata"]["generation"], (await run(self.world.orders.examine, ref)).order.paused
         wait = Wait(ref=ref, generation=generation, paused=paused, verdicts=tuple(found), every=10)
@@ -223,43 +212,15 @@ class Registered:
         return verdict
 
     async def account(self, ref: OrderRef) -> Verdict:
-        """Runs the account's two steps in the workflow's order."""
-        outcome = await self._account(await self.world.inputs(ref))
-        return outcome.verdicts[0]
+        """Runs the product's sequence of steps, except for the catalog's."""
 
-    async def _account(self, inputs: StepInput) -> Outcome:
-        accounts = self.steps
-        outcome = await retried(accounts.provision_account, inputs)
-        if not inputs.order.spec.get("account") or not all(verdict.status for verdict in outcome.verdicts):
-            return outcome
-        published = await retried(accounts.publish_account, inputs.with_status(outcome.fields))
-        return Outcome(verdicts=published.verdicts, fields=outcome.fields)
+        async def execute(step: Step, inputs: StepInput) -> Outcome:
+            if step.condition.type != "AccountReady":
+                return Outcome(verdicts=())
+            return await retried(self.steps.activities[step.name], inputs)
 
-    async def reconcile(self, ref: OrderRef) -> Admitted:
-        """Runs the real steps in the workflow's order, without Temporal."""
-        admitted = await run(self.world.orders.admit, ref)
-        assert admitted.state is State.PRESENT, admitted
-        assert not admitted.trouble, admitted.trouble
-        if admitted.refused:
-            outcome = Outcome(verdicts=admitted.refused, fields=KIND.undeclared(admitted.order.spec).fields)
-        elif admitted.found is not None:
-            outcome = admitted.found
-        else:
-            inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
-            one, other = await side_by_side(retried(self.steps.provision_catalog, inputs), self._account(inputs))
-            outcome = Outcome.merged([one, other])
-        await self.report(ref, admitted, outcome)
-        return admitted
-
-    async def report(self, ref: OrderRef, seen: Admitted, outcome: Outcome) -> None:
-        order, self._again = seen.order, {verdict.type: verdict.requeue_after for verdict in outcome.verdicts}
-        patch = conditions.changes(
-            order.status, order.generation, KIND.condition_types, outcome.verdicts, outcome.fields, order.paused,
-            datetime.now(UTC),
-        )  # fmt: skip
-        if patch is not None:
-            report = Report(ref=ref, uid=order.uid, resource_version=order.resource_version, status=patch)
-            await run(self.world.orders.report, report)
+        (verdict,) = (await run_steps(KIND, await self.world.inputs(ref), execute)).verdicts
+        return verdict
 
     async def ready(self, name: str = "images", **order: Any) -> OrderRef:
         """Reconciles a registration until it is Ready, with the fake controllers running."""
@@ -270,21 +231,13 @@ class Registered:
 
     async def reconcile_until_ready(self, ref: OrderRef, seconds: float = 60) -> None:
         async with asyncio.timeout(seconds):
-            await self.reconcile(ref)
+            await self.world.reconcile(ref)
             while (await self.world.conditions(ref))["Ready"]["status"] != "True":
-                await self.reconcile(ref)
-
-    async def torn_down(self, ref: OrderRef) -> Removal:
-        """Runs the teardown once and returns the remains. Releases the order if there are none."""
-        inputs = await self.world.removal(ref)
-        removal = await retried(self.steps.remove_registration, inputs)
-        if not removal.left:
-            await run(self.world.orders.release, inputs)
-        return removal
+                await self.world.reconcile(ref)
 
     async def removed(self, ref: OrderRef, seconds: float = 60) -> None:
         """Deletes the order and runs its teardown to the end, with the fake controllers running."""
         await self.world.delete(ref)
         async with self.playing(), asyncio.timeout(seconds):
             while await self.world.find(ref) is not None:
-                await self.torn_down(ref)
+                await self.world.torn_down(ref)

@@ -13,24 +13,19 @@ from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from temporalio.exceptions import ApplicationError
-
 from activities.cluster import Object
 from activities.errors import ClusterError, NotServed
-from tests.support.fakes.external_secrets import ExternalSecretsByHand
-from tests.support.fakes.korc_of_all_kinds import KINDS as KORC_KINDS
-from tests.support.fakes.korc_of_all_kinds import Korc
+from tests.support.fakes.external_secrets import FakeExternalSecrets
+from tests.support.fakes.korc import KINDS as KORC_KINDS
+from tests.support.fakes.korc import FakeKorc
 from tests.support.hooks import Call, Meddled
 from tests.support.services import Registered
-from tests.support.world import TARGET, World, retried, run
+from tests.support.world import TARGET, World, run
 from workflows.api import kinds
 from workflows.api.kinds import SECRET, Kind
-from workflows.reconcile import conditions
-from workflows.reconcile.kind import Step
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.sequence import run_steps
-from workflows.reconcile.steps import Removal, Report, RotationRequest, StepInput
-from workflows.reconcile.verdict import Outcome, Verdict
+from workflows.reconcile.steps import Removal, RotationRequest
+from workflows.reconcile.verdict import Verdict
 from workflows.registry import REGISTRY
 
 USER, PROJECT, SERVICE = "KeystoneUser", "KeystoneProject", "KeystoneService"
@@ -46,11 +41,11 @@ _NAMES = {USER: "owner", PROJECT: "shop", ROLE: "grant", CREDENTIAL: "app", SERV
 _PAIR = {"userRef": {"name": "owner"}, "projectRef": {"name": "shop"}}
 _SPECS: Object = {ROLE: {**_PAIR, "role": "member"}, CREDENTIAL: _PAIR}
 _CONTROLLED = {
-    USER: (kinds.KORC_DOMAIN, kinds.KORC_USER, SECRET),
+    USER: (kinds.KORC_DOMAIN, kinds.KORC_USER),
     PROJECT: (kinds.KORC_DOMAIN, kinds.KORC_PROJECT),
     ROLE: (kinds.KORC_PROJECT, kinds.KORC_USER, kinds.KORC_ROLE, kinds.KORC_ROLE_ASSIGNMENT),
     CREDENTIAL: (kinds.KORC_PROJECT, kinds.KORC_USER, kinds.KORC_APPLICATION_CREDENTIAL),
-    SERVICE: (*KORC_KINDS, kinds.KORC_APPLICATION_CREDENTIAL, SECRET),
+    SERVICE: KORC_KINDS,
 }
 _STEMS = {
     "user": kinds.KORC_USER,
@@ -98,10 +93,10 @@ class Tenant:
         self.registered = Registered(world)
         self.operator = Meddled(world.clusters.management)
         self._controllers = Meddled(world.admin)
-        self.korc = Korc(self._controllers, world.plane_ns)
-        self.korc.keystone = self.registered.korc.keystone
-        self.eso = ExternalSecretsByHand(self._controllers, world.plane_ns)
-        self._service_eso = ExternalSecretsByHand(self._controllers, world.order_ns)
+        self.korc = FakeKorc(self._controllers, world.plane_ns, world.keystone)
+        self.keystone = world.keystone
+        self.eso = FakeExternalSecrets(self._controllers, world.plane_ns)
+        self._service_eso = FakeExternalSecrets(self._controllers, world.order_ns)
         self.pushes = True
 
     async def edit_plane(self, **spec: Any) -> None:
@@ -153,11 +148,14 @@ class Order:
 
     def __init__(self, tenant: Tenant, ref: OrderRef) -> None:
         self.tenant, self.world, self.ref, self.kind = tenant, tenant.world, ref, REGISTRY[ref.kind]
-        self.verdicts: tuple[Verdict, ...] = ()
         self.delivered = Child(self, SECRET, f"{ref.name}-credentials", beside_order=True)
 
     def __getitem__(self, suffix: str) -> Child:
         return Child(self, _STEMS.get(suffix.split("-")[0], SECRET), prefix(self.ref) + suffix)
+
+    @property
+    def verdicts(self) -> tuple[Verdict, ...]:
+        return self.world.verdicts.get(self.ref, ())
 
     @property
     def reasons(self) -> tuple[str, ...]:
@@ -194,19 +192,7 @@ class Order:
 
     async def reconcile(self, *, report: bool = True) -> tuple[str, ...]:
         """Runs the activities of one reconciliation. Returns the reasons."""
-        admitted = await run(self.world.orders.admit, self.ref)
-        assert not admitted.trouble
-        order = admitted.order
-        inputs = StepInput(ref=self.ref, order=order, plane=admitted.plane)
-        known = Outcome(verdicts=admitted.refused) if admitted.refused else admitted.found
-        outcome = known or await run_steps(self.kind, inputs, self._execute)
-        self.verdicts, types = outcome.verdicts, self.kind.condition_types
-        patch = conditions.changes(
-            order.status, order.generation, types, self.verdicts, outcome.fields, order.paused, datetime.now(UTC)
-        )
-        if patch and report:
-            status = Report(ref=self.ref, uid=order.uid, resource_version=order.resource_version, status=patch)
-            assert await run(self.world.orders.report, status)
+        await self.world.reconcile(self.ref, report=report, raising=False)
         return self.reasons
 
     async def reads(self, reason: str, requeue: float | None, *words: str, on: int = 0) -> Verdict:
@@ -240,15 +226,11 @@ class Order:
     async def rotate(self, generation: int) -> None:
         """The activity of the update `rotate`."""
         request = RotationRequest(inputs=await self.world.inputs(self.ref), generation=generation)
-        await run(self.world.projects.activities[self.kind.rotation], request)
+        await run(self.world.steps.activities[self.kind.rotation], request)
 
     async def tear_down(self) -> Removal:
         """Runs the activities of one reconciliation of a deleted order."""
-        inputs = await self.world.removal(self.ref)
-        removal: Removal = await retried(self.world.projects.activities[self.kind.removal], inputs)
-        if removal == Removal():
-            await run(self.world.orders.release, inputs)
-        return removal
+        return await self.world.torn_down(self.ref)
 
     async def remove(self) -> None:
         await self.delete()
@@ -258,15 +240,6 @@ class Order:
             left = await self.tear_down()
             await self.tenant.respond(self.ref.kind)
         raise AssertionError(left)
-
-    async def _execute(self, step: Step, inputs: StepInput) -> Outcome:
-        try:
-            outcome: Outcome = await retried(self.world.projects.activities[step.name], inputs)
-        except ApplicationError as error:
-            on = step.condition
-            verdict = Verdict(type=on.type, status=False, reason=on.error, message=error.message, trouble=True)
-            return Outcome(verdicts=(verdict,))
-        return outcome
 
 
 class Child:

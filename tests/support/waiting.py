@@ -1,9 +1,13 @@
-"""The pause between two polls of a test."""
+"""Polling for tests."""
 
 from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+Seen = TypeVar("Seen")
 
 
 async def pause(began: float, least: float = 0.05) -> None:
@@ -12,3 +16,19 @@ async def pause(began: float, least: float = 0.05) -> None:
     At a fixed rate, a busy machine would get more polls per test and become busier still.
     """
     await asyncio.sleep(max(least, min(4 * least, (time.monotonic() - began) / 10)))
+
+
+async def until(
+    look: Callable[[], Awaitable[Seen]], holds: Callable[[Seen], object] = bool, seconds: float = 60
+) -> Seen:
+    """Polls until the predicate holds, and returns the last value. The limit only ends a test that hangs."""
+    began = time.monotonic()
+    while not holds(seen := await look()):
+        assert time.monotonic() < began + seconds, f"not as awaited after {seconds:g} s: {str(seen)[:1500]}"
+        await pause(began)
+    return seen
+
+
+async def next_second() -> None:
+    """Waits until the clock shows another second, because Kubernetes stores times in whole seconds."""
+    await asyncio.sleep(1.01 - time.time() % 1)

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
-import time
 import uuid
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
-from contextlib import asynccontextmanager
+from base64 import b64encode
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, ParamSpec, TypeVar
@@ -22,38 +22,44 @@ from temporalio.testing import ActivityEnvironment
 
 from activities.cluster import Cluster, Object
 from activities.clusters import Clusters
-from activities.errors import ClusterError, NotServed
+from activities.errors import ClusterError, Conflict, NotServed
 from activities.orders import Orders
 from deploy.local import kube
 from deploy.local.part import Stack
 from tests import ROOT
 from tests.support import connections
 from tests.support.audit import Audit
-from tests.support.fakes.korc_by_hand import KorcByHand
+from tests.support.fakes.keystone import ADMIN_CREDENTIAL, ADMIN_PASSWORD, DOMAIN
+from tests.support.fakes.korc import FakeKorc
 from tests.support.runner import Runner
-from tests.support.waiting import pause
+from tests.support.waiting import until
 from workflows.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_APPLICATION_CREDENTIAL,
     KEYSTONE_PROJECT,
     KEYSTONE_ROLE_ASSIGNMENT,
     KINDS,
+    KORC_DOMAIN,
     KORC_PROJECT,
     LEASE,
+    SECRET,
     Kind,
 )
 from workflows.keystoneproject import manifests, reasons
-from workflows.keystoneproject.kind import KIND
 from workflows.reconcile import conditions
+from workflows.reconcile.kind import Step
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.sequence import run_steps
 from workflows.reconcile.steps import Admitted, Removal, Report, State, StepInput
-from workflows.reconcile.verdict import Outcome
+from workflows.reconcile.verdict import Outcome, Verdict
 from workflows.registry import REGISTRY
 
 NAMESPACE = Kind("", "v1", "namespaces", "Namespace")
 CRD = Kind("apiextensions.k8s.io", "v1", "customresourcedefinitions", "CustomResourceDefinition")
 REGISTRATIONS = "c5c3-clusters"
 TARGET = "edge-1"
+SUPPLIED = "tests/supplied"
+"""Label of the objects that stand beside a plane and belong to no order."""
 DEPLOY = ROOT / "deploy"
 
 Parameters = ParamSpec("Parameters")
@@ -92,14 +98,6 @@ async def retried(
     return await run_attempt(6, step, *args, **kwargs)
 
 
-async def until(holds: Callable[[], Awaitable[bool]], seconds: float = 30) -> None:
-    """Polls until the predicate holds. Raises on timeout."""
-    began = time.monotonic()
-    while not await holds():
-        assert time.monotonic() < began + seconds, f"it did not come to hold within {seconds:g} s"
-        await pause(began)
-
-
 @dataclass
 class World:
     """One test's part of the two clusters.
@@ -107,6 +105,7 @@ class World:
     admin, target       the clusters with the administrator's rights
     clusters            the clusters with the product's rights
     plane_ns, order_ns  this test's namespaces; `order_ns` exists on both clusters
+    verdicts            the result of each order's last reconciliation
     """
 
     stack: Stack
@@ -115,12 +114,18 @@ class World:
     clusters: Clusters
     plane_ns: str
     order_ns: str
-    korc: KorcByHand
     audit: Audit
 
     def __post_init__(self) -> None:
-        self.projects = self.services = Runner(self.clusters)
-        self.orders = Orders(self.clusters, self.projects)
+        self.korc = FakeKorc(self.admin, self.plane_ns)
+        self.keystone = self.korc.keystone
+        self.verdicts: dict[OrderRef, tuple[Verdict, ...]] = {}
+        self.use(Runner(self.clusters))
+
+    def use(self, steps: Runner) -> None:
+        """Runs the product's steps, also those of `admit`, with this runner from now on."""
+        self.steps = steps
+        self.orders = Orders(self.clusters, steps)
 
     # -- arranging ----------------------------------------------------------------------------------------------
 
@@ -157,7 +162,27 @@ class World:
             },
         }
         await self.admin.create(CONTROL_PLANE, body)
+        await self._supply(name)
         return await self.credential(credential, name=name)
+
+    async def _supply(self, plane: str) -> None:
+        """What the plane's operator provides: two different logins of the admin, and the import of the domain."""
+        logins = {"k-orc-clouds-yaml": ADMIN_CREDENTIAL, f"{plane}-admin-password-cloud": ADMIN_PASSWORD}
+        for name, auth in logins.items():
+            document = b64encode(yaml.safe_dump({"clouds": {"admin": {"auth": auth}}}).encode()).decode()
+            meta = {"name": name, "namespace": self.plane_ns, "labels": {SUPPLIED: "true"}}
+            with suppress(Conflict):
+                await self.admin.create(SECRET, {"metadata": meta, "data": {"clouds.yaml": document}})
+        meta = {"name": f"{plane}-domain-default", "namespace": self.plane_ns, "labels": {SUPPLIED: "true"}}
+        cloud = {"secretName": "k-orc-clouds-yaml", "cloudName": "admin"}
+        spec = {
+            "cloudCredentialsRef": cloud,
+            "managementPolicy": "unmanaged",
+            "import": {"filter": {"name": "Default"}},
+        }
+        with suppress(Conflict):
+            await self.admin.create(KORC_DOMAIN, {"metadata": meta, "spec": spec})
+            await self.korc.of("Domain").available(meta["name"], DOMAIN)
 
     def entries(self, *clusters: str) -> list[Object]:
         return [
@@ -279,26 +304,41 @@ class World:
         assert not examined.trouble, examined.trouble
         return StepInput(ref=ref, order=examined.order, plane=examined.plane)
 
-    async def reconcile(self, ref: OrderRef) -> Admitted:
-        """Runs the real steps in the workflow's order, without Temporal."""
+    async def reconcile(self, ref: OrderRef, *, report: bool = True, raising: bool = True) -> Admitted:
+        """One reconciliation without Temporal: `admit`, the product's sequence of steps, and the status.
+
+        raising  False turns a step's error into a verdict, as the workflow does
+        """
         admitted = await run(self.orders.admit, ref)
         assert admitted.state is State.PRESENT, admitted
         assert not admitted.trouble, admitted.trouble
+        kind = REGISTRY[ref.kind]
+
+        async def execute(step: Step, inputs: StepInput) -> Outcome:
+            try:
+                return await retried(self.steps.activities[step.name], inputs)
+            except ApplicationError as error:
+                if raising:
+                    raise
+                on = step.condition
+                failed = Verdict(type=on.type, status=False, reason=on.error, message=error.message, trouble=True)
+                return Outcome(verdicts=(failed,))
+
         if admitted.refused:
-            outcome = Outcome(verdicts=admitted.refused)
-        elif admitted.found is not None:
-            outcome = admitted.found
+            outcome = Outcome(verdicts=admitted.refused, fields=kind.undeclared(admitted.order.spec).fields)
         else:
             inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
-            outcome = await retried(self.projects.provision_project, inputs)
-        await self.report(ref, admitted, outcome, admitted.order.paused)
+            outcome = admitted.found or await run_steps(kind, inputs, execute)
+        self.verdicts[ref] = outcome.verdicts
+        if report:
+            await self.report(ref, admitted, outcome, admitted.order.paused)
         return admitted
 
     async def report(self, ref: OrderRef, seen: Admitted, outcome: Outcome, note: str = "") -> bool | None:
         """Writes the status as the workflow would. Returns None if it is unchanged."""
-        order = seen.order
+        order, types = seen.order, REGISTRY[ref.kind].condition_types
         patch = conditions.changes(
-            order.status, order.generation, KIND.condition_types, outcome.verdicts, outcome.fields, note,
+            order.status, order.generation, types, outcome.verdicts, outcome.fields, note,
             datetime.now(UTC),
         )  # fmt: skip
         if patch is None:
@@ -339,7 +379,7 @@ class World:
     async def torn_down(self, ref: OrderRef) -> Removal:
         """Runs the teardown once and returns the remains. Releases the order if there are none."""
         inputs = await self.removal(ref)
-        removal = await retried(self.projects.remove_project, inputs)
+        removal = await retried(self.steps.activities[REGISTRY[ref.kind].removal], inputs)
         if not removal.left and not removal.held:
             await run(self.orders.release, inputs)
         return removal
@@ -366,7 +406,7 @@ async def made(stack: Stack, through: Callable[[Cluster], Cluster] = lambda clus
         await cluster.create(NAMESPACE, {"metadata": {"name": name}})
     world = World(
         stack=stack, admin=admin, target=target, clusters=Clusters(through(operator), REGISTRATIONS),
-        plane_ns=plane_ns, order_ns=order_ns, korc=KorcByHand(admin, plane_ns), audit=Audit(stack),
+        plane_ns=plane_ns, order_ns=order_ns, audit=Audit(stack),
     )  # fmt: skip
     on_target = Audit(stack, "target")
     try:

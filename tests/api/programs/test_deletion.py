@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
-
 from tests.support.audit import Audit
 from tests.support.programs import Product
-from tests.support.world import NAMESPACE, until
+from tests.support.waiting import until
+from tests.support.world import NAMESPACE
 from workflows.api.kinds import CONTROL_PLANE, KORC_PROJECT
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
+from workflows.reconcile import pace
 
 
 async def test_a_plane_whose_credential_is_not_ready_is_patient_until_the_children_are_gone(product: Product) -> None:
@@ -28,7 +28,7 @@ async def test_a_plane_whose_credential_is_not_ready_is_patient_until_the_childr
     await world.delete(ref)
 
     async def deleting() -> bool:
-        return "deletionTimestamp" in (await world.korc.there(world.project_of(ref)))["metadata"]
+        return "deletionTimestamp" in (await world.korc.projects.there(world.project_of(ref)))["metadata"]
 
     async def said() -> bool:
         return "Deletion waits" in (await world.conditions(ref))["Ready"]["message"]
@@ -39,7 +39,7 @@ async def test_a_plane_whose_credential_is_not_ready_is_patient_until_the_childr
     assert live["metadata"]["finalizers"] == [KIND.finalizer]
     ready = (await world.conditions(ref))["Ready"]
     assert world.project_of(ref) in ready["message"]
-    await world.korc.let_go(world.project_of(ref))
+    await world.korc.projects.let_go(world.project_of(ref))
     await product.gone(ref)
     await product.closed(ref)
 
@@ -85,8 +85,8 @@ async def test_a_namespace_that_goes_takes_its_orders_along(product: Product) ->
         async def gone() -> bool:
             return await world.admin.get(NAMESPACE, None, world.order_ns) is None
 
-        await until(gone, 60)
-    assert world.korc.keystone == {}
+        await until(gone)
+    assert world.keystone.names("Project") == []
     assert await world.names() == []
 
 
@@ -114,11 +114,12 @@ async def test_in_a_terminating_namespace_nothing_is_created_and_nothing_loops(p
     live = await product.reads(ref, reasons.ERROR)
     message = live["status"]["conditions"][0]["message"]
     assert "terminated" in message
-    await asyncio.sleep(15)
+    assert (await product.resync(ref))["next_look_seconds"] >= pace.FIRST_PAUSE
     asked = await audit.asked(world.plane_ns)
     creates = [one for one in asked if one.verb in ("create", "patch")]
     assert {one.code for one in creates} == {403}
-    assert len(creates) <= 4, [str(one) for one in creates]
+    failed_steps = (await product.history(ref)).count("activity_task_failed_event_attributes")
+    assert len(creates) <= failed_steps + 1, "a step does not retry a refused request"
     assert await world.names() == ["theirs"]
     await world.delete(ref)
     await product.gone(ref)

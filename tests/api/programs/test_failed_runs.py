@@ -10,7 +10,7 @@ from temporalio.client import WorkflowExecutionStatus
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
 from tests.support.programs import Product
-from tests.support.world import until
+from tests.support.waiting import until
 from workflows.keystoneproject import reasons
 
 

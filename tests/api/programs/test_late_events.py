@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 from tests.support.audit import Audit, writes
 from tests.support.programs import Product
 from tests.support.world import run
@@ -36,7 +34,6 @@ async def test_late_event_of_a_released_order_changes_nothing(product: Product) 
     # Then the DELETED.
     await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"metadata": {"finalizers": None}})
     await product.gone(ref)
-    await asyncio.sleep(2)
     await product.client.start_workflow(
         "KeystoneProject", id=ref.workflow_id, task_queue="c5c3-orders", start_signal=CHANGED
     )
@@ -58,4 +55,4 @@ async def test_an_order_of_the_same_name_is_served_anew(product: Product) -> Non
         assert again.workflow_id == ref.workflow_id
         second = (await product.reads(again, reasons.PROVISIONED))["status"]["projectID"]
     assert first != second
-    assert list(world.korc.keystone.values()) == [second]
+    assert world.keystone.id_of("Project", again.name) == second

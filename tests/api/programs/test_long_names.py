@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import pytest
 
 from tests.support.audit import Audit, writes
 from tests.support.no_admission_rules import an_order, without_rules
 from tests.support.programs import Product
-from tests.support.world import TARGET, until
+from tests.support.waiting import until
+from tests.support.world import TARGET
 from watcher.signals import LONGEST_ID
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons
@@ -29,9 +28,7 @@ async def test_where_no_rule_refuses_it_a_long_name_reads_its_reason_and_goes_at
             live = await product.reads(ref, reasons.ERROR)
             assert "63" in live["status"]["conditions"][0]["message"]
             assert not live["metadata"].get("finalizers")
-            events = await product.quiet(ref, still=3)
-            await asyncio.sleep(5)
-            assert await product.events(ref) == events
+            assert (await product.resync(ref))["next_look_seconds"] is None, "it is not polled"
             await world.delete(ref)
             await product.gone(ref)
             await product.closed(ref)

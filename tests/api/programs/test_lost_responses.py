@@ -26,9 +26,9 @@ async def one_of_everything(world: World, ref: OrderRef) -> None:
     assert len(await world.leases()) == 1
     live = await world.live(ref)
     assert live["metadata"]["finalizers"] == [KIND.finalizer]
-    assert live["status"]["projectID"] == world.korc.keystone[ref.name]
+    assert live["status"]["projectID"] == world.keystone.id_of("Project", ref.name)
     assert [c["status"] for c in live["status"]["conditions"]] == ["True", "True"]
-    assert list(world.korc.keystone) == [ref.name]
+    assert world.keystone.names("Project") == [ref.name]
 
 
 @pytest.mark.parametrize("which", WRITES)
@@ -58,7 +58,7 @@ async def test_the_answer_of_a_write_is_lost_after_the_server_did_it(api_stack: 
                 outcome = admitted.found
                 if outcome is None:
                     inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
-                    outcome = await retried(world.projects.provision_project, inputs)
+                    outcome = await retried(world.steps.provision_project, inputs)
                 try:
                     written = await world.report(ref, admitted, outcome)
                 except Exception:
@@ -94,27 +94,27 @@ async def test_the_answer_of_each_write_of_a_removal_is_lost(api_stack: Stack, m
         async with world.korc.playing():
             while await world.find(ref) is not None:
                 inputs = await world.removal(ref)
-                removal = await retried(world.projects.remove_project, inputs)
+                removal = await retried(world.steps.remove_project, inputs)
                 if not removal.left:
                     await retried(world.orders.release, inputs)
         assert dropped == {"DELETE projects", "DELETE leases", "PUT keystoneprojects"}
         assert await world.names() == []
         assert await world.leases() == []
-        assert world.korc.keystone == {}
+        assert world.keystone.names("Project") == []
 
 
 async def test_the_worker_is_killed_between_the_project_and_the_status(product: Product) -> None:
     world = product.world
     await world.plane()
     ref = await world.order()
-    await world.korc.there(world.probe_of(ref))
+    await world.korc.projects.there(world.probe_of(ref))
     assert (await world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
-    await world.korc.absent(world.probe_of(ref))
-    first = await world.korc.there(world.project_of(ref), 30)
+    await world.korc.projects.absent(world.probe_of(ref))
+    first = await world.korc.projects.there(world.project_of(ref), 30)
     await product.kill("worker")
     assert not (await world.live(ref)).get("status", {}).get("projectID")
     async with world.korc.playing():
         await product.start("worker")
         await product.reads(ref, reasons.PROVISIONED, 90)
-        assert (await world.korc.there(world.project_of(ref)))["metadata"]["uid"] == first["metadata"]["uid"]
+        assert (await world.korc.projects.there(world.project_of(ref)))["metadata"]["uid"] == first["metadata"]["uid"]
         await one_of_everything(world, ref)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.programs import Product
-from tests.support.world import until
+from tests.support.waiting import until
 from workflows.keystoneproject import reasons
 
 
@@ -14,16 +14,16 @@ async def test_a_very_long_message_of_korc_is_cut_and_holds_nothing_up(product: 
     world = product.world
     await world.plane()
     ref = await world.order()
-    await world.korc.absent(world.probe_of(ref))
-    await world.korc.let_go(world.probe_of(ref))
-    await world.korc.there(world.project_of(ref), 30)
+    await world.korc.projects.absent(world.probe_of(ref))
+    await world.korc.projects.let_go(world.probe_of(ref))
+    await world.korc.projects.there(world.project_of(ref), 30)
     words = "invalid configuration creating resource: expected 201, but got 400: " + letter * 32_000
-    await world.korc.terminal(world.project_of(ref), words)
+    await world.korc.projects.terminal(world.project_of(ref), words)
     live = await product.reads(ref, reasons.FAILED)
     message = next(c["message"] for c in live["status"]["conditions"] if c["type"] == "ProjectReady")
     assert len(message.encode()) <= 32768
     assert words[:200] in message
-    await world.korc.available(world.project_of(ref))
+    await world.korc.projects.available(world.project_of(ref))
     await product.reads(ref, reasons.PROVISIONED)
 
 
@@ -35,7 +35,7 @@ async def test_a_name_of_many_bytes_is_served_like_any_other(product: Product) -
     await product.reads(ref, reasons.PROBING)
     async with world.korc.playing():
         await product.reads(ref, reasons.PROVISIONED)
-        assert list(world.korc.keystone) == [name]
+        assert world.keystone.names("Project") == [name]
         await world.delete(ref)
         await product.gone(ref)
 
@@ -58,4 +58,4 @@ async def test_a_name_of_markup_and_quotes_is_served_like_any_other(product: Pro
     async with world.korc.playing():
         live = await product.reads(ref, reasons.PROVISIONED)
     assert live["status"]["projectName"] == name
-    assert list(world.korc.keystone) == [name]
+    assert world.keystone.names("Project") == [name]

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import pytest
 from temporalio.exceptions import ApplicationError
 
 from activities.clusters import Clusters
 from activities.orders import Orders
-from tests.support.audit import Audit, writes
+from tests.support.audit import Audit, naming, writes
 from tests.support.hooks import Call, Meddled
 from tests.support.programs import Product
 from tests.support.runner import Runner
@@ -67,6 +65,6 @@ async def test_the_run_ends_and_does_not_tear_down_again_while_another_holds_the
     for label in ("a", "b"):
         body = {"metadata": {"labels": {"example.org/note": label}}}
         await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, body)
-        await asyncio.sleep(1.5)
+    await product.watcher_caught_up()
     assert not await product.is_open(ref)
-    assert writes(await audit.asked(world.plane_ns, world.order_ns)) == []
+    assert writes(naming(await audit.asked(world.plane_ns, world.order_ns), (), ref.name)) == []

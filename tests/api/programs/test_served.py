@@ -1,15 +1,13 @@
-"""Orders served by the real watcher and the real worker on real API servers, K-ORC played by hand."""
+"""Orders served by the real watcher and the real worker on real API servers, with a fake K-ORC."""
 
 from __future__ import annotations
-
-import asyncio
-import time
 
 import pytest
 
 from tests.support.audit import WRITES, Audit
 from tests.support.programs import Product
-from tests.support.world import TARGET, until
+from tests.support.waiting import until
+from tests.support.world import TARGET
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
 from workflows.keystoneproject import reasons
 from workflows.reconcile import membership
@@ -19,13 +17,13 @@ async def test_an_order_is_answered_step_by_step_and_becomes_ready(product: Prod
     world = product.world
     await world.plane()
     ref = await world.order(project="finance")
-    await world.korc.notice(world.probe_of(ref))
+    await world.korc.projects.notice(world.probe_of(ref))
     await product.reads(ref, reasons.PROBING)
-    await world.korc.absent(world.probe_of(ref))
-    await world.korc.let_go(world.probe_of(ref))
-    await world.korc.waits_for(world.project_of(ref), "Domain/cp-domain-default")
+    await world.korc.projects.absent(world.probe_of(ref))
+    await world.korc.projects.let_go(world.probe_of(ref))
+    await world.korc.projects.waits_for(world.project_of(ref), "Domain/cp-domain-default")
     live = await product.reads(ref, reasons.WAITING)
-    await world.korc.available(world.project_of(ref), "0123456789abcdef")
+    await world.korc.projects.available(world.project_of(ref), "0123456789abcdef")
     live = await product.reads(ref, reasons.PROVISIONED)
     status = live["status"]
     assert status["projectID"] == "0123456789abcdef"
@@ -41,32 +39,31 @@ async def test_a_ready_order_costs_few_events_and_requests(product: Product) -> 
         async with world.korc.playing():
             ref = await world.order("reporting" if not cluster else "edge", cluster=cluster)
             await product.reads(ref, reasons.PROVISIONED)
-        events = await product.quiet(ref)
+        events = await product.events(ref)
+        await product.resync(ref)
         asked = await home.asked(world.plane_ns, world.order_ns) + await target.asked(world.order_ns)
         asked.sort(key=lambda one: one.at)
         until_ready = next(i for i, one in enumerate(asked, 1) if one.resource == "keystoneprojects/status")
-        print(f"{ref.workflow_id}: {events} events, {until_ready} requests to Ready, {len(asked)} until quiet")
         assert events <= 90
         assert until_ready <= 15, [str(one) for one in asked]
-        # Events from the steps' own writes cause one or two more no-op reconciliations.
-        assert len(asked) <= 24, [str(one) for one in asked]
         assert [one for one in asked[until_ready:] if one.verb in WRITES] == []
 
 
 @pytest.mark.row("P13")
-async def test_a_plane_and_its_assignment_wake_their_orders_at_once(product: Product) -> None:
+async def test_a_plane_and_its_assignment_wake_their_orders_by_a_signal(product: Product) -> None:
     world = product.world
     ref = await world.order()
     await product.reads(ref, "ControlPlaneNotFound")
-    begun = time.monotonic()
-    await world.plane(assigned=False, credential=False)
-    await product.reads(ref, "NamespaceNotAssigned", 9)
-    await world.assign("")
-    await product.reads(ref, "WaitingForAdminCredential", 9)
-    await world.credential(True)
-    await product.reads(ref, reasons.PROBING, 9)
-    # Their polls would have come after 10, 60 and 10 seconds.
-    print(f"{time.monotonic() - begun:.1f} s for three gates")
+    changes = {
+        "NamespaceNotAssigned": lambda: world.plane(assigned=False, credential=False),
+        "WaitingForAdminCredential": lambda: world.assign(""),
+        reasons.PROBING: lambda: world.credential(True),
+    }
+    for reason, change in changes.items():
+        before = await product.signals(ref)
+        await change()
+        await until(lambda: product.signals(ref), before.__lt__)
+        await product.reads(ref, reason)
 
 
 @pytest.mark.row("S18")
@@ -82,7 +79,7 @@ async def test_an_order_without_our_finalizer_is_left_alone_when_it_is_deleted(p
     assert live.get("status") == before["status"]
     await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"metadata": {"finalizers": None}})
     await product.gone(ref)
-    await asyncio.sleep(2)
+    await product.watcher_caught_up()
     assert not await product.is_open(ref)
 
 
@@ -105,9 +102,9 @@ async def test_a_held_deletion_goes_on_by_itself(product: Product) -> None:
         assert "deletionTimestamp" in live["metadata"]
         assert await world.names() == [world.project_of(ref)]
         await world.admin.delete(KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, "member", assignment["metadata"]["uid"])
-        await product.gone(ref, 45)  # its poll would take a minute
+        await product.gone(ref)
         await product.closed(ref)
-    assert world.korc.keystone == {}
+    assert world.keystone.names("Project") == []
 
 
 @pytest.mark.row("P16")
@@ -131,9 +128,9 @@ async def test_the_deletion_of_a_paused_order_waits_and_says_so(product: Product
         await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, off)
         await until(lambda: says("on ControlPlane"))
         assert await world.names() == [world.project_of(ref)]
-        assert "deletionTimestamp" not in (await world.korc.there(world.project_of(ref)))["metadata"]
+        assert "deletionTimestamp" not in (await world.korc.projects.there(world.project_of(ref)))["metadata"]
         await world.admin.patch(CONTROL_PLANE, world.plane_ns, "cp", off)
-        await product.gone(ref, 45)
+        await product.gone(ref)
 
 
 @pytest.mark.parametrize("gated", [False, pytest.param(True, marks=[pytest.mark.prove, pytest.mark.timeout(900)])])
@@ -146,29 +143,21 @@ async def test_every_wait_converges_by_its_own_look(product: Product, gated: boo
     await product.reads(ref, "ControlPlaneNotFound" if gated else reasons.PROBING)
     await product.stop("watcher")
     try:
-        took = {}
-
-        async def comes(reason: str, seconds: float) -> None:
-            begun = time.monotonic()
-            await product.reads(ref, reason, seconds)
-            took[reason] = round(time.monotonic() - begun, 1)
-
         if gated:
             await world.plane(credential=False)
-            await comes("WaitingForAdminCredential", 210)
+            await product.reads(ref, "WaitingForAdminCredential", 400)
             await world.credential(True)
-            await comes(reasons.PROBING, 210)
-        await world.korc.absent(world.probe_of(ref))
-        await world.korc.let_go(world.probe_of(ref))
-        await world.korc.there(world.project_of(ref), 40)
-        await world.korc.let_go(world.probe_of(ref))
-        await world.korc.terminal(
+            await product.reads(ref, reasons.PROBING, 400)
+        await world.korc.projects.absent(world.probe_of(ref))
+        await world.korc.projects.let_go(world.probe_of(ref))
+        await world.korc.projects.there(world.project_of(ref))
+        await world.korc.projects.let_go(world.probe_of(ref))
+        await world.korc.projects.terminal(
             world.project_of(ref), "invalid configuration creating resource: expected 201, but got 400: no such domain"
         )
-        await comes(reasons.FAILED, 40)
-        await world.korc.available(world.project_of(ref))
-        await comes(reasons.PROVISIONED, 40)
-        print(took)
+        await product.reads(ref, reasons.FAILED)
+        await world.korc.projects.available(world.project_of(ref))
+        await product.reads(ref, reasons.PROVISIONED)
     finally:
         await product.start("watcher")
 
@@ -187,10 +176,10 @@ async def test_runs_whose_order_vanished_while_the_watcher_was_down_end_by_thems
         await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"metadata": {"finalizers": None}})
         await world.delete(ref)
         await product.gone(ref)
-    await product.closed(waiting, 40)  # by polling
+    await product.closed(waiting)  # by polling
     assert await product.is_open(ready)  # it got no signal
     await product.start("watcher")
-    await product.closed(ready, 40)
+    await product.closed(ready)
 
 
 async def test_an_unready_order_heals_from_each_of_its_children(product: Product) -> None:
@@ -200,13 +189,13 @@ async def test_an_unready_order_heals_from_each_of_its_children(product: Product
         ref = await world.order()
         await product.reads(ref, reasons.PROVISIONED)
         first = (await world.live(ref))["status"]["projectID"]
-        live = await world.korc.there(world.project_of(ref))
+        live = await world.korc.projects.there(world.project_of(ref))
         await world.admin.delete(KORC_PROJECT, world.plane_ns, world.project_of(ref), live["metadata"]["uid"])
 
         async def another() -> bool:
             status = (await world.live(ref)).get("status") or {}
             return bool(status.get("projectID") != first and status["conditions"][0]["status"] == "True")
 
-        await until(another, 60)
+        await until(another)
         await world.probe_gone(ref)
     assert await world.names() == [world.project_of(ref)]

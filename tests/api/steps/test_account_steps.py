@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 from base64 import b64decode, b64encode
 from collections.abc import AsyncIterator
@@ -15,11 +14,13 @@ from activities import projection
 from activities.cluster import Object
 from activities.errors import ClusterError, NotServed
 from tests.support.audit import Audit, writes
-from tests.support.fakes import korc_by_hand as words
+from tests.support.fakes import korc_status as words
+from tests.support.fakes.rules import MAIN
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
 from tests.support.services import ACCOUNT, Registered
-from tests.support.world import retried, run, until
+from tests.support.waiting import next_second, until
+from tests.support.world import retried, run
 from workflows.api.kinds import CONTROL_PLANE, KINDS, PUSH_SECRET, SECRET, SECRET_STORE
 from workflows.keystoneservice import delivery, manifests
 from workflows.reconcile.order import OrderRef
@@ -94,7 +95,7 @@ async def test_the_admins_identity_is_refused_before_anything_is_created_and_sta
 ) -> None:
     ref = await ordered(registered, userName="Ädmin", adopt=True)
     audit = Audit(registered.world.stack)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogNotDeclared", "ServiceAccountCollision")
     assert "Delete this order" in await registered.message(ref, "AccountReady")
     assert await registered.children() == []
@@ -113,7 +114,7 @@ async def test_an_account_that_the_plane_takes_for_its_admin_keeps_all_and_is_to
     edit = {"spec": {"korc": {"adminCredential": {"userName": "IMAGES"}}}}
     await registered.admin.patch(CONTROL_PLANE, registered.world.plane_ns, "cp", edit)
     assert await registered.moved(ref)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogNotDeclared", "ServiceAccountCollision")
     assert "identity of its own" in await registered.message(ref, "AccountReady")
     assert await registered.versions() == before
@@ -136,7 +137,7 @@ async def test_an_unready_store_holds_the_account_alone_and_heals(registered: Re
     ref = await registered.order()
     async with registered.playing():
         for _ in range(3):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
         assert await registered.reasons(ref) == ("CatalogRegistered", "SecretStoreNotReady")
         message = await registered.message(ref, "AccountReady")
         for part in ("SecretStore", "openbao-tenant-store", registered.world.order_ns, "sealed"):
@@ -220,26 +221,27 @@ async def _errors(accounts: Runner, inputs: StepInput) -> AsyncIterator[Applicat
 @pytest.mark.row("A07")
 async def test_another_domain_is_imported_and_swept_and_the_planes_own_is_not(registered: Registered) -> None:
     await registered.plane()
-    registered.korc.keystone.add("Domain", "Other")
+    registered.keystone.add("Domain", "Other")
     names = {"own": {}, "other": {"domainName": "Other"}, "same": {"domainName": "Default"}}
     project = {"name": "p", "create": False}
     async with registered.playing():
         for name, more in names.items():
             ref = await registered.order(name, catalog=None, account={"project": project, **more})
-            handle = registered.name(ref, "domain") if name == "other" else "cp-domain-default"
-            registered.korc.keystone.add("Project", handle, "p")
+            domain = registered.keystone.id_of("Domain", "Other" if name == "other" else "Default")
+            referenced = registered.keystone.add("Project", "p", domainID=domain)
             await registered.reconcile_until_ready(ref)
             assert await registered.names("Domain") == (["Domain/domain"] if name == "other" else [])
             await registered.removed(ref)
             assert await registered.names("Domain") == []
-            assert ("Project", (handle, "p")) in registered.korc.keystone.rows, "a referenced project stays"
+            assert referenced in registered.keystone.rows, "a referenced project stays"
+            registered.keystone.remove(referenced)
     assert (await registered.korc.of("Domain").there("cp-domain-default"))["metadata"].get("deletionTimestamp") is None
 
 
 @pytest.mark.row("A07")
 async def test_a_plane_that_renames_its_admin_domain_in_place_moves_no_account(registered: Registered) -> None:
     await registered.plane()
-    registered.korc.keystone.add("Domain", "Other")
+    registered.keystone.add("Domain", "Other")
     ref = await registered.order(catalog=None, account={**ACCOUNT, "domainName": "Other"})
     async with registered.playing():
         await registered.reconcile_until_ready(ref)
@@ -247,7 +249,7 @@ async def test_a_plane_that_renames_its_admin_domain_in_place_moves_no_account(r
         for name in ("Other", "Default"):
             edit = {"spec": {"korc": {"adminCredential": {"domainName": name}}}}
             await registered.admin.patch(CONTROL_PLANE, registered.world.plane_ns, "cp", edit)
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
             assert (await registered.reasons(ref))[1] == "AccountProvisioned"
             assert await registered.versions() == before
 
@@ -257,30 +259,30 @@ async def test_a_plane_that_renames_its_admin_domain_in_place_moves_no_account(r
 
 async def test_a_same_named_project_and_user_are_collisions_with_their_remedies(registered: Registered) -> None:
     ref = await ordered(registered)
-    project = registered.korc.keystone.add("Project", "cp-domain-default", "imaging")
+    project = registered.keystone.add("Project", "imaging")
     async with registered.playing():
         for _ in range(3):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "ServiceAccountCollision"
         assert "project.create" in await registered.message(ref, "AccountReady")
         assert await registered.names("Project", "User", "Secret") == ["Project/project-probe", "User/user-probe"]
         await registered.removed(ref)
-        assert registered.korc.keystone.rows["Project", ("cp-domain-default", "imaging")] == project
-        user = registered.korc.keystone.add("User", "cp-domain-default", "images")
+        assert registered.keystone.id_of("Project", "imaging") == project
+        user = registered.keystone.add("User", "images")
         ref = await registered.order(catalog=None, account={"project": {"name": "imaging"}})
         for _ in range(3):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "ServiceAccountCollision"
         assert "spec.account.adopt" in await registered.message(ref, "AccountReady")
         await registered.edit(ref, account={"project": {"name": "imaging"}, "adopt": True})
         await registered.reconcile_until_ready(ref)
         # K-ORC only records the first password of a user it has taken over: the second is sent.
-        assert registered.korc.keystone.passwords[user] == delivery.password_name(ref, 2)
+        assert registered.keystone.rows[user].secret == await password(registered, ref, 2)
         assert await delivered(registered, ref) == await password(registered, ref, 2)
         assert await password(registered, ref, 1) is None
         assert (await registered.status(ref))["account"]["passwordGeneration"] == 2
         await registered.removed(ref)
-    assert registered.korc.keystone.of("User") == []
+    assert registered.keystone.names("User") == []
 
 
 async def test_consent_that_is_given_later_to_what_was_never_taken_over_rotates_nothing(registered: Registered) -> None:
@@ -288,7 +290,7 @@ async def test_consent_that_is_given_later_to_what_was_never_taken_over_rotates_
     async with registered.playing():
         await registered.reconcile_until_ready(ref)
         await registered.edit(ref, account={**ACCOUNT, "adopt": True})
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
         await registered.reconcile_until_ready(ref)
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 1
 
@@ -358,7 +360,7 @@ async def test_a_removed_role_is_swept_assignment_first_and_holds_the_block(regi
         await registered.reconcile_until_ready(ref)
     await registered.edit(ref, account={**ACCOUNT, "roles": ["reader"]})
     audit = Audit(registered.world.stack)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     slug = manifests.role_slug("member")
     assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
     asked = await audit.asked(registered.world.plane_ns)
@@ -384,15 +386,15 @@ async def test_a_password_is_made_once_and_a_nudge_makes_one_new(registered: Reg
     assert first is not None
     assert re.fullmatch(r"[A-Za-z0-9_-]{43}", first)
     for _ in range(2):
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
     assert await password(registered, ref) == first
     await nudge(registered, ref)
     assert await registered.moved(ref)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     await registered.eso.fetch(delivery.consumer_name(ref))
     # Before K-ORC acts: one new Secret, one new reference, and the old password stays.
     for _ in range(2):
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
         assert await registered.names("Secret") == [
             "Secret/images-credentials", "Secret/password-v1", "Secret/password-v2", "Secret/source",
@@ -406,8 +408,8 @@ async def test_a_password_is_made_once_and_a_nudge_makes_one_new(registered: Reg
     # Applied but not delivered: the order must not be Ready with the old password.
     async with registered.korc.playing():
         while delivery.password_name(ref, 1) in await _secret_names(registered):
-            await registered.reconcile(ref)
-    await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
     assert await delivered(registered, ref) == first
     async with registered.playing():
@@ -455,14 +457,14 @@ async def test_a_wrong_mark_is_ignored_and_a_missing_one_written(registered: Reg
         await registered.reconcile_until_ready(ref)
         before = await registered.versions()
         await nudge(registered, ref, "17")
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
         changed = set((await registered.versions()).items()) - set(before.items())
         assert [each.partition("/")[0] for each, _ in changed] == ["User"]
         hand, name = registered.hand(ref, "user")
         await registered.admin.patch(
             hand.kind, registered.world.plane_ns, name, {"metadata": {"annotations": {GENERATION: None}}}
         )
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
         await registered.reconcile_until_ready(ref)
         assert (await hand.there(name))["metadata"]["annotations"][GENERATION] == "1"
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 1
@@ -479,10 +481,10 @@ async def test_the_nudge_of_a_person_at_the_workflow_is_one_generation_however_o
     for _ in range(3):
         await retried(registered.steps.nudge_account, ask)
     async with registered.playing():
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
         await registered.reconcile_until_ready(ref)
         await retried(registered.steps.nudge_account, ask)
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
     assert (await registered.status(ref))["account"]["passwordGeneration"] == 2
     # K-ORC writes the User between our read and write. The step retries instead of overwriting.
     meddled, met = Meddled(registered.world.clusters.management), list[Object]()
@@ -520,7 +522,7 @@ async def test_a_password_that_is_lost_is_replaced_and_delivered(registered: Reg
             assert live is not None
             await registered.admin.delete(SECRET, registered.world.plane_ns, name, live["metadata"]["uid"])
             assert await registered.moved(ref)
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
             await registered.reconcile_until_ready(ref)
             assert await delivered(registered, ref) == await password(registered, ref, generation + 1)
 
@@ -565,19 +567,19 @@ async def test_a_user_that_is_made_anew_finds_no_password_of_before(registered: 
         await registered.reconcile_until_ready(ref)
         for _ in range(2):
             await nudge(registered, ref)
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
             await registered.reconcile_until_ready(ref)
         third = await password(registered, ref, 3)
         live = await hand.there(name)
         await registered.admin.delete(hand.kind, registered.world.plane_ns, name, live["metadata"]["uid"])
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
         await registered.reconcile_until_ready(ref)
         assert await registered.names("Secret") == [
             "Secret/images-credentials", "Secret/password-v1", "Secret/source",
         ]  # fmt: skip
         for _ in range(2):
             await nudge(registered, ref)
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
             await registered.reconcile_until_ready(ref)
         assert await password(registered, ref, 3) not in (None, third)
 
@@ -601,12 +603,12 @@ async def test_an_assignment_in_a_project_that_is_no_more_is_made_anew(registere
 async def test_a_user_that_took_the_name_of_one_that_vanished_is_left_alone(registered: Registered) -> None:
     """A newer K-ORC takes it over at the next change of the User."""
     ref = await ordered(registered)
-    keystone, row = registered.korc.keystone, ("User", ("cp-domain-default", "images"))
-    registered.korc.newer = True
+    keystone = registered.keystone
+    registered.korc.version = MAIN
     async with registered.playing():
         await registered.reconcile_until_ready(ref)
-        del keystone.rows[row]
-        theirs = keystone.add("User", *row[1])
+        keystone.remove(keystone.id_of("User", "images"))
+        theirs = keystone.add("User", "images")
         hand, name = registered.hand(ref, "user")
         edit = {"spec": {"resource": {"description": "edited"}}}
         await registered.admin.patch(hand.kind, registered.world.plane_ns, name, edit)
@@ -617,10 +619,10 @@ async def test_a_user_that_took_the_name_of_one_that_vanished_is_left_alone(regi
 
         await until(taken_over)
         for _ in range(4):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "ServiceAccountCollision"
     await registered.removed(ref)
-    assert keystone.rows[row] == theirs
+    assert keystone.id_of("User", "images") == theirs
 
 
 # -- delivery ---------------------------------------------------------------------------------------------------
@@ -650,7 +652,7 @@ async def test_a_push_that_fails_is_told_in_the_words_of_external_secrets(regist
     registered.eso.sealed = "could not write: OpenBao is sealed"
     async with registered.playing():
         for _ in range(4):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
         assert registered.eso.sealed in await registered.message(ref, "AccountReady")
         assert not await registered.moved(ref)
@@ -687,11 +689,11 @@ async def test_a_consumer_secret_that_was_edited_is_not_ready(registered: Regist
     assert live is not None
     edited = {**live, "data": {**live["data"], "password": b64encode(b"mine").decode()}}
     await registered.admin.update(SECRET, edited)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert (await registered.reasons(ref))[1] == "WaitingForServiceAccounts"
     assert "images-credentials" in await registered.message(ref, "AccountReady")
     await registered.eso.fetch("images-credentials")
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert (await registered.world.conditions(ref))["Ready"]["status"] == "True"
 
 
@@ -703,7 +705,7 @@ async def test_a_key_that_somebody_adds_to_the_source_is_not_written_against(reg
     body = {"data": {"note": b64encode(b"mine").decode()}}
     await registered.admin.patch(SECRET, ref.namespace, name, body)
     audit = Audit(registered.world.stack)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert writes(await audit.asked(registered.world.plane_ns, registered.world.order_ns)) == []
     assert (await registered.world.conditions(ref))["Ready"]["status"] == "True"
 
@@ -714,7 +716,7 @@ async def test_a_strangers_object_is_refused_never_written_and_outlives_the_orde
     registered: Registered, what: str
 ) -> None:
     await registered.plane()
-    registered.korc.keystone.add("Domain", "Other")
+    registered.keystone.add("Domain", "Other")
     ref = await registered.order(catalog=None, account={**ACCOUNT, "domainName": "Other"})
     store = {"kind": "SecretStore", "name": "openbao-tenant-store"}
     here = ref.namespace if what in ("source", "backup", "credentials") else registered.world.plane_ns
@@ -736,7 +738,7 @@ async def test_a_strangers_object_is_refused_never_written_and_outlives_the_orde
         await registered.korc.of("Domain").available(name, "theirs")
     async with registered.korc.playing():
         for _ in range(4):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
             if (push := (await registered.delivery(ref))[0]) and what != "backup":
                 await registered.eso.push(push["metadata"]["name"])
     assert (await registered.reasons(ref))[1] == "ServiceAccountError", await registered.status(ref)
@@ -757,7 +759,7 @@ async def test_a_latched_user_that_has_its_name_is_asked_about_before_it_is_woke
     hand, name = registered.hand(ref, "user")
     named = {"spec": {"resource": {"name": ref.name}}}
     await registered.admin.patch(hand.kind, registered.world.plane_ns, name, named)
-    await asyncio.sleep(1.1)
+    await next_second()
     await hand.terminal(name, words.REFUSED)
     assert (await registered.account(ref)).reason == "WaitingForServiceAccounts"
     probe = registered.name(ref, "user-probe")
@@ -774,7 +776,7 @@ async def test_a_password_that_was_emptied_is_replaced_by_the_next(registered: R
         await registered.reconcile_until_ready(ref)
         edit = {"data": {"password": ""}}
         await registered.admin.patch(SECRET, registered.world.plane_ns, delivery.password_name(ref, 1), edit)
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
         await registered.reconcile_until_ready(ref)
         assert (await registered.status(ref))["account"]["passwordGeneration"] == 2
         assert await delivered(registered, ref) == await password(registered, ref, 2)
@@ -820,7 +822,7 @@ async def test_a_korc_without_assignments_is_named_where_roles_are_declared_and_
     meddled = without_assignments(registered)
     async with registered.playing():
         for _ in range(6):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
         assert (await registered.reasons(ref))[1] == "ServiceAccountError"
         message = await registered.message(ref, "AccountReady")
         for part in ("'reader'", "RoleAssignment", "Install a K-ORC", "declare no roles"):

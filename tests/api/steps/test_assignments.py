@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 import uuid
 
 import pytest
 
 from tests.support import reference_orders as given
-from tests.support.fakes.korc_by_hand import REFUSED
+from tests.support.fakes.korc_status import REFUSED
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, Tenant
+from tests.support.waiting import next_second
 from tests.support.world import TARGET
 from workflows.reconcile.steps import Removal
 
@@ -65,7 +65,7 @@ async def test_the_oldest_of_equal_orders_binds(tenant: Tenant) -> None:
     await tenant.order(ROLE, "another-pair", projectRef={"name": "other"})
     await tenant.order(ROLE, "another-role", role="reader")
     oldest = await tenant.order(ROLE, "z")
-    await asyncio.sleep(1)  # creation times have whole seconds
+    await next_second()
     second, third = await tenant.order(ROLE, "b"), await tenant.order(ROLE, "c", role="Member")
     await oldest.converge()
     await oldest.delete()
@@ -126,7 +126,7 @@ async def test_an_order_on_a_target_cluster_ignores_namesakes_at_home(tenant: Te
     await order.reads("UserNotFound", 600, 'target cluster "edge-1"')
     user, project = await given.pair(tenant, TARGET)
     assert await order.converge() == {
-        "roleID": tenant.korc.keystone.rows["Role", ("member",)],
+        "roleID": tenant.keystone.id_of("Role", "member"),
         "userID": (await user.status())["userID"],
         "projectID": (await project.status())["projectID"],
     }

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import pytest
 from temporalio.exceptions import ApplicationError
 
 from activities import projection
 from activities.errors import ClusterError
 from tests.support.audit import Audit, writes
-from tests.support.fakes import korc_by_hand as words
+from tests.support.fakes import korc_status as words
 from tests.support.hooks import Call, Meddled
 from tests.support.services import CATALOG, Registered
+from tests.support.waiting import next_second
 from tests.support.world import run
 from workflows.api.keystoneservice import Catalog
 from workflows.keystoneservice import manifests
@@ -116,28 +115,28 @@ async def test_on_an_external_plane_waits_are_classified(registered: Registered)
 
 async def test_a_row_that_exists_is_a_collision_and_untouched_also_by_the_deletion(registered: Registered) -> None:
     ref = await ordered(registered)
-    strangers = registered.korc.keystone.add("Service", "image", ref.name)
+    strangers = registered.keystone.add("Service", ref.name, type="image")
     async with registered.playing():
         for _ in range(3):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
     assert (await registered.reasons(ref))[0] == "ServiceCollision"
     assert await registered.names() == ["Service/service-probe"]
     assert not await registered.moved(ref)
     await registered.removed(ref)
-    assert registered.korc.keystone.rows["Service", ("image", ref.name)] == strangers
+    assert registered.keystone.id_of("Service", ref.name) == strangers
 
 
 async def test_adopt_cures_it_and_the_row_goes_with_the_order(registered: Registered) -> None:
     ref = await ordered(registered)
-    registered.korc.keystone.add("Service", "image", ref.name)
+    registered.keystone.add("Service", ref.name, type="image")
     async with registered.playing():
-        await registered.reconcile(ref)
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
+        await registered.world.reconcile(ref)
         await registered.edit(ref, catalog={**CATALOG, "adopt": True})
         await registered.reconcile_until_ready(ref)
     assert "Service/service-probe" not in await registered.names()
     await registered.removed(ref)
-    assert registered.korc.keystone.of("Service") == []
+    assert registered.keystone.names("Service") == []
 
 
 @pytest.mark.row("C05")
@@ -200,7 +199,7 @@ async def test_available_for_an_older_generation_does_not_count(registered: Regi
 async def test_a_removed_interface_is_swept_and_holds_the_block_until_it_is_gone(registered: Registered) -> None:
     ref = await ordered(registered)
     await done(registered, ref)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     others = manifests.labels(ref)
     hand, _ = registered.hand(ref, "endpoint-public")
     spec = (await hand.there(registered.name(ref, "endpoint-public")))["spec"]
@@ -212,17 +211,17 @@ async def test_a_removed_interface_is_swept_and_holds_the_block_until_it_is_gone
         meta = {"name": name, "namespace": registered.world.plane_ns, "labels": labels}
         await registered.admin.create(hand.kind, {"metadata": meta, "spec": spec})
     await registered.edit(ref, catalog={**CATALOG, "endpoints": CATALOG["endpoints"][:1]})
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     going = registered.name(ref, "endpoint-internal")
     assert (await registered.reasons(ref))[0] == "WaitingForCatalog"
     assert going in await registered.message(ref, "CatalogReady")
     assert (await hand.there(going))["metadata"]["deletionTimestamp"]
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert (await registered.reasons(ref))[0] == "WaitingForCatalog"
     assert not await registered.moved(ref)
     await hand.let_go(going)
     assert await registered.moved(ref)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert (await registered.reasons(ref))[0] == "CatalogRegistered"
     for name in strangers:
         assert "deletionTimestamp" not in (await hand.there(name))["metadata"]
@@ -251,7 +250,7 @@ async def test_a_block_that_was_added_and_removed_before_anything_was_reported_i
         await registered.edit(ref, catalog=None)
         await registered.reconcile_until_ready(ref)
     assert await registered.names("Service", "Endpoint") == []
-    assert registered.korc.keystone.of("Service") == []
+    assert registered.keystone.names("Service") == []
 
 
 @pytest.mark.row("C11")
@@ -291,7 +290,7 @@ async def test_a_latch_without_an_id_is_cleared_only_past_a_fresh_probe(register
     hand, name = registered.hand(ref, "service")
     await registered.admin.patch(hand.kind, registered.world.plane_ns, name, {"spec": {"resource": {"name": ref.name}}})
     probe = registered.name(ref, "service-probe")
-    await asyncio.sleep(1.1)
+    await next_second()
     await hand.terminal(name, words.REFUSED)
     assert (await registered.catalog(ref)).reason == "WaitingForCatalog"
     await hand.transient(probe, words.NO_CONNECTION)
@@ -328,7 +327,7 @@ async def test_a_strangers_object_is_refused_never_written_and_outlives_the_orde
     theirs = await registered.admin.create(hand.kind, {"metadata": meta, "spec": spec})
     async with registered.korc.playing():
         for _ in range(3):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
     assert (await registered.reasons(ref))[0] == "CatalogError"
     assert "was not created by this order" in await registered.message(ref, "CatalogReady")
     assert name in await registered.message(ref, "CatalogReady")

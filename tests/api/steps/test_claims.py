@@ -37,7 +37,7 @@ async def two(world: World) -> AsyncIterator[tuple[OrderRef, OrderRef]]:
     one, other = await world.order("first", "finance"), await world.order("second", "Fínance")
     for ref in (one, other):
         await world.reconcile(ref)
-        await world.korc.absent(world.probe_of(ref))
+        await world.korc.projects.absent(world.probe_of(ref))
     yield one, other
 
 
@@ -98,7 +98,7 @@ async def test_both_at_once_again_and_again(world: World) -> None:
         tasks = {}
         for ref in refs:
             await world.reconcile(ref)
-            await world.korc.absent(world.probe_of(ref))
+            await world.korc.projects.absent(world.probe_of(ref))
             tasks[ref] = await world.inputs(ref)
         found = await asyncio.gather(*(decide(world, ref, tasks[ref]) for ref in refs))
         assert sorted(found) == sorted([reasons.COLLISION, reasons.WAITING]), turn
@@ -116,14 +116,14 @@ async def test_the_loser_waits_without_passes_and_gets_it_once_the_winner_is_gon
     assert "c5c3-claim-" in message
     before = [each["metadata"]["resourceVersion"] for each in await world.children()]
     inputs = await world.inputs(loser)
-    (verdict,) = (await retried(world.projects.provision_project, inputs)).verdicts
-    assert (await world.projects.check(inputs)).outcome.verdicts == (verdict,)
-    assert (await world.projects.check(inputs)).due is False
+    (verdict,) = (await retried(world.steps.provision_project, inputs)).verdicts
+    assert (await world.steps.check(inputs)).outcome.verdicts == (verdict,)
+    assert (await world.steps.check(inputs)).due is False
     assert [each["metadata"]["resourceVersion"] for each in await world.children()] == before
     await world.removed(winner)
     assert await world.leases() == []
-    assert (await world.projects.check(await world.inputs(loser))).due
-    await world.korc.let_go(world.project_of(winner))
+    assert (await world.steps.check(await world.inputs(loser))).due
+    await world.korc.projects.let_go(world.project_of(winner))
     await world.reconcile(loser)
     assert await made_by(world, winner, loser) == [loser]
     (lease,) = await world.leases()
@@ -138,7 +138,7 @@ async def test_the_same_name_in_another_case_is_the_same_claim_and_a_neighbour_i
     ]
     for ref in refs:
         await world.reconcile(ref)
-        await world.korc.absent(world.probe_of(ref))
+        await world.korc.projects.absent(world.probe_of(ref))
         await world.reconcile(ref)
     assert await made_by(world, *refs) == [refs[0], refs[2], refs[4]]
 
@@ -147,7 +147,7 @@ async def test_a_claim_of_nobodys_is_a_collision_that_names_the_lease(world: Wor
     await world.plane()
     ref = await world.order()
     await world.reconcile(ref)
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     inputs = await world.inputs(ref)
     assert inputs.plane is not None
     lease = manifests.claim(inputs.plane, ref.name)
@@ -164,7 +164,7 @@ async def test_a_claim_survives_a_crash_between_it_and_the_project(world: World)
     await world.plane()
     ref = await world.order()
     await world.reconcile(ref)
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     meddled = Meddled(world.clusters.management)
 
     async def die(call: Call) -> None:

@@ -25,7 +25,7 @@ async def app(tenant: Tenant, caplog: pytest.LogCaptureFixture) -> Order:
 
 def valid(tenant: Tenant) -> list[int]:
     """The generations in Keystone."""
-    return sorted(int(name.rpartition("-v")[2]) for name in tenant.korc.keystone.of("ApplicationCredential"))
+    return sorted(int(name.rpartition("-v")[2]) for name in tenant.keystone.names("ApplicationCredential"))
 
 
 @pytest.mark.row("AC03", "AC27", "AC29")

@@ -19,10 +19,14 @@ from activities.cluster import Cluster
 from activities.clusters import Clusters
 from activities.errors import ClusterError, NotServed, OpenBaoError, UsersStay
 from tests.support.audit import Audit, writes
-from tests.support.databases import Ordering, ready_on
+from tests.support.databases import Ordering
+from tests.support.fakes.conditions import set_ready
+from tests.support.fakes.keystone import SOMEBODY
+from tests.support.fakes.mariadb import Schema
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
-from tests.support.world import CRD, REGISTRATIONS, TARGET, World, definition, run, until
+from tests.support.waiting import until
+from tests.support.world import CRD, REGISTRATIONS, TARGET, World, definition, run
 from workflows.api.kinds import (
     CONTROL_PLANE,
     DATABASE,
@@ -66,14 +70,14 @@ async def test_without_an_assignment_nothing_is_read_or_written_beyond_the_plane
     await ordering.plane(assigned=False)
     ref = await ordering.order()
     audit = Audit(world.stack)
-    admitted = await ordering.reconcile(ref)
+    admitted = await ordering.world.reconcile(ref)
     assert await both(ordering, ref) == ("NamespaceNotAssigned", "NamespaceNotAssigned")
     assert {v.requeue_after for v in admitted.refused} == {60}
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert [(one.verb, one.resource) for one in asked if one.namespace == world.plane_ns] == [("get", "controlplanes")]
     assert [one.split(" ->")[0] for one in writes(asked)] == [f"patch mariadbdatabases/status {ref.key}"]
     assert not (await ordering.live(ref))["metadata"].get("finalizers")
-    assert ordering.vault.calls == []
+    assert ordering.openbao.calls == []
     assert await ordering.admin.get(SERVICE_ACCOUNT, world.plane_ns, "order-db-creds") is None
 
 
@@ -90,19 +94,19 @@ async def test_planes_that_issue_nothing_are_refused_on_both_conditions(ordering
     }
     await ordering.plane(**specs[shape])
     ref = await ordering.order()
-    admitted = await ordering.reconcile(ref)
+    admitted = await ordering.world.reconcile(ref)
     assert await both(ordering, ref) == ("DynamicCredentialsUnavailable", "DynamicCredentialsUnavailable")
     assert {v.requeue_after for v in admitted.refused} == {600}
     assert await ordering.children() == []
     assert (await ordering.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
-    assert ordering.vault.calls == []
+    assert ordering.openbao.calls == []
 
 
 @pytest.mark.row("M05")
 async def test_a_plane_that_is_not_onboarded_yet_is_waited_for(ordering: Ordering) -> None:
     await ordering.plane(credentials=False)
     ref = await ordering.order()
-    admitted = await ordering.reconcile(ref)
+    admitted = await ordering.world.reconcile(ref)
     assert await both(ordering, ref) == ("WaitingForDBCredentials", "WaitingForDBCredentials")
     assert {v.requeue_after for v in admitted.refused} == {10}
     await ordering.flip("True")
@@ -114,12 +118,12 @@ async def test_a_plane_that_is_not_onboarded_yet_is_waited_for(ordering: Orderin
 async def test_clusters_that_are_not_there(ordering: Ordering, caplog: pytest.LogCaptureFixture) -> None:
     elsewhere = OrderRef(kind="MariaDBDatabase", cluster="edge-9", namespace=ordering.world.order_ns, name="far")
     with caplog.at_level("INFO"):
-        assert (await run(ordering.orders.admit, elsewhere)).state is State.GONE
+        assert (await run(ordering.world.orders.admit, elsewhere)).state is State.GONE
     assert "edge-9" in caplog.text
     keystone = {"mode": "Managed", "targetClusterRef": {"name": "edge-9"}}
     await ordering.plane(services={"keystone": keystone})
     ref = await ordering.order()
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     assert await both(ordering, ref) == ("TargetClusterUnavailable", "WaitingForCredentials")
     assert "edge-9" in (await ordering.conditions(ref))["DatabaseReady"]["message"]
 
@@ -128,10 +132,10 @@ async def test_clusters_that_are_not_there(ordering: Ordering, caplog: pytest.Lo
 async def test_a_server_that_is_not_ready(ordering: Ordering) -> None:
     await ordering.plane(mariadb=False)
     ref = await ordering.order()
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     assert await both(ordering, ref) == ("ClusterNotReady", "WaitingForCredentials")
     await ordering.server("False")
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     assert await both(ordering, ref) == ("ClusterNotReady", "WaitingForCredentials")
     assert await ordering.children() == []
     await ordering.server()
@@ -145,13 +149,13 @@ async def test_reserved_schemas_are_refused_and_nothing_is_written(ordering: Ord
     await ordering.plane()
     ref = await ordering.order(databaseName=schema)
     audit = Audit(ordering.world.stack)
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     assert await both(ordering, ref) == ("DatabaseNameReserved", "WaitingForCredentials")
     asked = await audit.asked(ordering.world.plane_ns)
     assert writes(asked) == []
-    looked = await ordering.databases.check(await ordering.inputs(ref))
+    looked = await ordering.world.steps.check(await ordering.inputs(ref))
     assert (looked.due, [v.requeue_after for v in looked.outcome.verdicts]) == (False, [600, 600])
-    assert ordering.vault.calls == []
+    assert ordering.openbao.calls == []
 
 
 async def test_a_whole_reconciliation_writes_each_thing_once_and_in_order(ordering: Ordering) -> None:
@@ -161,20 +165,20 @@ async def test_a_whole_reconciliation_writes_each_thing_once_and_in_order(orderi
     ref = await ordering.ready()
     role = manifests.role_name(ref, world.plane_ns)
     first = ["login", "read", "run", "write", "read", "close"]
-    assert ordering.vault.calls[:6] == first, "the schema is claimed before the role is written"
-    assert ordering.vault.roles.keys() == {role}
+    assert ordering.openbao.calls[:6] == first, "the schema is claimed before the role is written"
+    assert ordering.openbao.roles.keys() == {role}
     done = [one.split(" ")[1] for one in writes(await audit.asked(world.plane_ns))]
     assert done == ["leases", "serviceaccounts", "certificates", "databases", "vaultdynamicsecrets", "externalsecrets"]
     data = await ordering.delivered(ref)
     assert data["host"] == f"mariadb.{world.plane_ns}.svc"
-    assert data["username"].startswith("v-user")
+    assert data["username"].startswith("v-order")
     # Reconciling a Ready order reads only READS.
-    audit, calls = Audit(world.stack), len(ordering.vault.calls)
-    await ordering.reconcile(ref)
+    audit, calls = Audit(world.stack), len(ordering.openbao.calls)
+    await ordering.world.reconcile(ref)
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert writes(asked) == []
     assert sorted(one.resource for one in asked) == sorted(READS)
-    assert ordering.vault.calls[calls:] == ["login", "read", "check", "close"]
+    assert ordering.openbao.calls[calls:] == ["login", "read", "check", "close"]
 
 
 @pytest.mark.row("M29")
@@ -194,7 +198,7 @@ async def test_status_says_it_all_and_keeps_it_and_there_are_no_events(ordering:
         "secretKeys": ["host", "port", "database", "username", "password"],
     }
     await ordering.without_server()
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     assert await both(ordering, ref) == ("ClusterNotReady", "WaitingForCredentials")
     after = await ordering.status(ref)
     assert {key: after[key] for key in told} == told
@@ -208,18 +212,18 @@ async def test_a_schema_that_somebody_made_by_hand_is_left_alone_and_outlives_th
     ordering: Ordering, policy: str
 ) -> None:
     await ordering.plane()
-    ordering.vault.schemas["reports"] = ""
+    ordering.mariadb.schemas["reports"] = Schema(SOMEBODY, "")
     ref = await ordering.order(deletionPolicy=policy)
     async with ordering.neighbours():
         for _ in range(2):
-            await ordering.reconcile(ref)
+            await ordering.world.reconcile(ref)
             assert await both(ordering, ref) == ("DatabaseCollision", "WaitingForCredentials")
         assert await ordering.database(ref) is None
-        assert ordering.vault.roles == {}
+        assert ordering.openbao.roles == {}
         assert "roleName" not in await ordering.status(ref)
         await ordering.delete(ref)
         await ordering.taken_down(ref)
-    assert ordering.vault.schemas == {"reports": ""}
+    assert ordering.mariadb.comments == {"reports": ""}
     assert await ordering.world.leases() == []
 
 
@@ -227,13 +231,13 @@ async def test_a_schema_that_somebody_made_by_hand_is_left_alone_and_outlives_th
 async def test_an_answer_that_is_lost_makes_no_schema_somebody_elses(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.order()
-    ordering.vault.refuse["run"] = OpenBaoError("OpenBao gave no answer")
+    ordering.openbao.refuse["run"] = OpenBaoError("OpenBao gave no answer")
     async with ordering.neighbours():
-        await run(ordering.orders.admit, ref)
+        await run(ordering.world.orders.admit, ref)
         with pytest.raises(ApplicationError, match="gave no answer"):
-            await run(ordering.databases.provision_database, await ordering.inputs(ref))
+            await run(ordering.world.steps.provision_database, await ordering.inputs(ref))
         assert await ordering.database(ref) is None, "no answer is no yes"
-        ordering.vault.refuse.clear()
+        ordering.openbao.refuse.clear()
         await ordering.reconcile_until(ref, reasons.DELIVERED)
 
 
@@ -244,9 +248,9 @@ async def test_an_order_that_was_served_before_schemas_were_claimed_is_not_asked
     (claim,) = await ordering.world.leases()
     unkeyed: dict[str, Any] = {"metadata": {"labels": {manifests.SCHEMA_KEY: None}}}
     await ordering.admin.patch(LEASE, ordering.world.plane_ns, claim["metadata"]["name"], unkeyed)
-    ordering.vault.schemas["reports"] = ""
-    audit, calls = Audit(ordering.world.stack), len(ordering.vault.calls)
-    await ordering.reconcile(ref)
+    ordering.mariadb.schemas["reports"] = Schema(SOMEBODY, "")
+    audit, calls = Audit(ordering.world.stack), len(ordering.openbao.calls)
+    await ordering.world.reconcile(ref)
     assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered")
     assert writes(await audit.asked(ordering.world.plane_ns, ordering.world.order_ns)) == []
     database = await ordering.database(ref)
@@ -258,27 +262,27 @@ async def test_an_order_that_was_served_before_schemas_were_claimed_is_not_asked
         await ordering.reconcile_until(ref, reasons.DELIVERED)
     await ordering.delete(ref)
     await ordering.taken_down(ref)
-    assert "run" not in ordering.vault.calls[calls:], "mariadb-operator drops the schema, by the Database's policy"
+    assert "run" not in ordering.openbao.calls[calls:], "mariadb-operator drops the schema, by the Database's policy"
 
 
 @pytest.mark.row("M24")
 async def test_a_schema_that_was_made_anew_by_hand_is_not_dropped_with_the_order(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready(deletionPolicy="Delete")
-    ordering.vault.schemas["reports"] = ""
+    ordering.mariadb.schemas["reports"] = Schema(SOMEBODY, "")
     database = await ordering.database(ref)
     assert database is not None
     hold = {"metadata": {"finalizers": ["example.org/hold"]}}
     await ordering.admin.patch(DATABASE, ordering.world.plane_ns, database["metadata"]["name"], hold)
     await ordering.delete(ref)
-    assert (await ordering.torn_down(ref)).left
+    assert (await ordering.world.torn_down(ref)).left
     live = await ordering.database(ref)
     assert live is not None
     assert live["spec"]["cleanupPolicy"] == "Skip"
     free: dict[str, Any] = {"metadata": {"finalizers": []}}
     await ordering.admin.patch(DATABASE, ordering.world.plane_ns, database["metadata"]["name"], free)
     await ordering.taken_down(ref)
-    assert ordering.vault.schemas == {"reports": ""}
+    assert ordering.mariadb.comments == {"reports": ""}
     assert await ordering.world.leases() == [], "the name is its owner's"
 
 
@@ -287,15 +291,15 @@ async def test_a_schema_that_was_made_anew_by_hand_is_not_dropped_with_the_order
 async def test_an_order_that_only_collided_takes_nothing_of_the_other_orders(ordering: Ordering, policy: str) -> None:
     await ordering.plane()
     await ordering.ready()
-    kept = dict(ordering.vault.schemas)
+    kept = dict(ordering.mariadb.comments)
     claims = await ordering.world.leases()
     other = await ordering.order("other", databaseName="reports", deletionPolicy=policy)
     async with ordering.neighbours():
-        await ordering.reconcile(other)
+        await ordering.world.reconcile(other)
         assert (await ordering.reasons(other))["DatabaseReady"] == "DatabaseCollision"
     await ordering.delete(other)
     await ordering.taken_down(other)
-    assert ordering.vault.schemas == kept
+    assert ordering.mariadb.comments == kept
     assert await ordering.world.leases() == claims
 
 
@@ -306,28 +310,28 @@ async def test_a_schema_that_was_made_anew_with_its_database_goes_with_the_order
     live = await ordering.database(ref)
     assert live is not None
     await ordering.admin.delete(DATABASE, ordering.world.plane_ns, live["metadata"]["name"], live["metadata"]["uid"])
-    ordering.vault.schemas.clear()  # mariadb-operator drops it with the Database
+    ordering.mariadb.schemas.clear()  # mariadb-operator drops it with the Database
     async with ordering.neighbours():
         await ordering.reconcile_until(ref, reasons.DELIVERED)
-    assert ordering.vault.schemas.keys() == {"reports"}
+    assert ordering.mariadb.comments.keys() == {"reports"}
     await ordering.delete(ref)
     await ordering.taken_down(ref)
-    assert ordering.vault.schemas == {}
+    assert ordering.mariadb.comments == {}
 
 
 @pytest.mark.row("M24")
 async def test_a_schema_that_stays_is_its_orders_again_and_goes_with_it(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready()
-    kept = dict(ordering.vault.schemas)
+    kept = dict(ordering.mariadb.comments)
     await ordering.delete(ref)
     await ordering.taken_down(ref)
-    assert ordering.vault.schemas == kept
+    assert ordering.mariadb.comments == kept
     ref = await ordering.ready(deletionPolicy="Delete")
-    assert ordering.vault.schemas == kept
+    assert ordering.mariadb.comments == kept
     await ordering.delete(ref)
     await ordering.taken_down(ref)
-    assert ordering.vault.schemas == {}
+    assert ordering.mariadb.comments == {}
     assert await ordering.world.leases() == []
 
 
@@ -335,16 +339,16 @@ async def test_a_schema_that_stays_is_its_orders_again_and_goes_with_it(ordering
 async def test_a_schema_goes_with_an_order_that_was_deleted_before_it_had_a_database(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.order()
-    ordering.vault.refuse["run"] = OpenBaoError("OpenBao gave no answer")
+    ordering.openbao.refuse["run"] = OpenBaoError("OpenBao gave no answer")
     async with ordering.neighbours():
-        await run(ordering.orders.admit, ref)
+        await run(ordering.world.orders.admit, ref)
         with pytest.raises(ApplicationError, match="gave no answer"):
-            await run(ordering.databases.provision_database, await ordering.inputs(ref))
-    assert ordering.vault.schemas.keys() == {"reports"}
-    ordering.vault.refuse.clear()
+            await run(ordering.world.steps.provision_database, await ordering.inputs(ref))
+    assert ordering.mariadb.comments.keys() == {"reports"}
+    ordering.openbao.refuse.clear()
     await ordering.delete(ref)
     await ordering.taken_down(ref)
-    assert ordering.vault.schemas == {}
+    assert ordering.mariadb.comments == {}
 
 
 @pytest.mark.row("M09")
@@ -352,15 +356,15 @@ async def test_an_order_that_was_restored_without_its_claim_learns_how_it_gets_i
     ordering: Ordering,
 ) -> None:
     await ordering.plane()
-    ordering.vault.schemas["reports"] = "the uid that the order had"
+    ordering.mariadb.schemas["reports"] = Schema(SOMEBODY, "the uid that the order had")
     ref = await ordering.order()
     async with ordering.neighbours():
-        await ordering.reconcile(ref)
+        await ordering.world.reconcile(ref)
         said = (await ordering.conditions(ref))["DatabaseReady"]
         assert said["reason"] == "DatabaseCollision"
         found = re.search(r"ALTER DATABASE `reports` COMMENT '([^']+)'", said["message"])
         assert found is not None
-        ordering.vault.schemas["reports"] = found[1]
+        ordering.mariadb.schemas["reports"] = Schema(SOMEBODY, found[1])
         await ordering.reconcile_until(ref, reasons.DELIVERED)
 
 
@@ -374,10 +378,10 @@ async def test_with_the_plane_gone_a_schema_goes_only_if_the_server_says_whose_i
     await ordering.world.delete_plane()
     await ordering.delete(ref)
     if not answers:
-        ordering.vault.refuse["login"] = OpenBaoError("OpenBao gave no answer")
-    await ordering.torn_down(ref)
+        ordering.openbao.refuse["login"] = OpenBaoError("OpenBao gave no answer")
+    await ordering.world.torn_down(ref)
     assert await ordering.find(ref) is None
-    assert bool(ordering.vault.schemas) != answers
+    assert bool(ordering.mariadb.comments) != answers
     assert len(await ordering.world.leases()) == (0 if answers else 1)
 
 
@@ -412,8 +416,8 @@ async def test_other_databases_are_gone_through_only_for_an_order_that_has_none(
     ref = await ordering.ready()
     assert None in listed
     listed.clear()
-    await ordering.reconcile(ref)
-    await run(ordering.databases.provision_database, await ordering.inputs(ref))
+    await ordering.world.reconcile(ref)
+    await run(ordering.world.steps.provision_database, await ordering.inputs(ref))
     assert set(listed) == {f"{manifests.prefix(ref)}database"}
 
 
@@ -431,7 +435,7 @@ async def test_a_new_order_reads_no_database_of_another_order(
         return found
 
     monkeypatch.setattr(Cluster, "list", recorded)
-    await ordering.reconcile(await ordering.ready())
+    await ordering.world.reconcile(await ordering.ready())
     assert schemas == {"reports"}
 
 
@@ -441,13 +445,13 @@ async def test_a_database_without_claim_and_schema_still_has_its_name(ordering: 
     await ordering.plane()
     first, namespace = await ordering.ready(), ordering.world.plane_ns
     await ordering.admin.delete_all(LEASE, namespace, manifests.marks(first, "").labels)
-    ordering.vault.schemas.clear()
+    ordering.mariadb.schemas.clear()
     if not labelled:  # as the reference operator and earlier releases create it
         bare: dict[str, Any] = {"metadata": {"labels": {manifests.SCHEMA_HASH: None}}}
         await ordering.admin.patch(DATABASE, namespace, f"{manifests.prefix(first)}database", bare)
     before, second = await ordering.database(first), await ordering.order("other", databaseName="reports")
-    await ordering.reconcile(first)
-    await ordering.reconcile(second)
+    await ordering.world.reconcile(first)
+    await ordering.world.reconcile(second)
     assert await both(ordering, second) == ("DatabaseCollision", "WaitingForCredentials")
     assert (await ordering.database(first), await ordering.world.leases()) == (before, [])
 
@@ -461,15 +465,15 @@ async def test_a_store_of_another_provider_is_refused_by_name_and_holds_no_delet
     ref = await (ordering.ready() if served else ordering.order())
     meta = {"name": "openbao-tenant-store", "namespace": ordering.world.plane_ns}
     await ordering.admin.create(SECRET_STORE, {"metadata": meta, "spec": {"provider": {"fake": {"data": []}}}})
-    ordering.vault.calls.clear()
-    await run(ordering.orders.admit, ref)
+    ordering.openbao.calls.clear()
+    await run(ordering.world.orders.admit, ref)
     with pytest.raises(ApplicationError, match=r"/openbao-tenant-store has spec\.provider\.fake") as refusal:
-        await run(ordering.databases.provision_database, await ordering.inputs(ref))
-    assert (refusal.value.type, refusal.value.non_retryable, ordering.vault.calls) == (OPENBAO, True, [])
+        await run(ordering.world.steps.provision_database, await ordering.inputs(ref))
+    assert (refusal.value.type, refusal.value.non_retryable, ordering.openbao.calls) == (OPENBAO, True, [])
     await ordering.delete(ref)
     await ordering.taken_down(ref)
-    assert ("login" in ordering.vault.calls) == served, "only the order's generator has an address"
-    assert len(ordering.vault.roles) == 1
+    assert ("login" in ordering.openbao.calls) == served, "only the order's generator has an address"
+    assert len(ordering.openbao.roles) == 1
 
 
 @pytest.mark.row("M15")
@@ -478,7 +482,7 @@ async def test_a_policy_edit_reaches_the_live_database(ordering: Ordering) -> No
     ref = await ordering.ready()
     for policy, cleanup in (("Delete", "Delete"), ("Retain", "Skip")):
         await ordering.edit(ref, deletionPolicy=policy)
-        await ordering.reconcile(ref)
+        await ordering.world.reconcile(ref)
         live = await ordering.database(ref)
         assert live is not None
         assert live["spec"]["cleanupPolicy"] == cleanup
@@ -495,23 +499,23 @@ async def test_an_authority_comes_with_tls_and_goes_without_it(ordering: Orderin
     await ordering.plane()
     ref = await ordering.ready()
     await tls("verify-full")
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     assert await both(ordering, ref) == ("DatabaseProvisioned", "WaitingForCABundle")
     assert "ca.crt" not in await ordering.delivered(ref)
     bundle = {"metadata": {"name": "ca", "namespace": world.plane_ns}, "data": {"ca.crt": b64encode(b"PEM").decode()}}
     await ordering.admin.create(SECRET, bundle)
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     assert (await ordering.delivered(ref))["ca.crt"] == "PEM"
     assert (await ordering.status(ref))["secretKeys"][-1] == "ca.crt"
-    await asyncio.sleep(1)  # the last requests may still be on their way into the log
+    await world.audit.flush()
     audit = Audit(world.stack)
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert writes(asked) == []
     assert sorted(one.resource for one in asked) == sorted((*READS, "secrets")), "and the authority"
     await ordering.admin.patch(SECRET, ref.namespace, delivered_name(ref), {"data": {"theirs": "a2VwdA=="}})
     await tls("disabled")
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     data = await ordering.delivered(ref)
     assert "ca.crt" not in data
     assert data["theirs"] == "kept"
@@ -549,7 +553,7 @@ async def test_keystone_on_another_cluster_and_in_another_namespace(ordering: Or
     keystone = {"mode": "Managed", "targetClusterRef": {"name": TARGET}, "namespace": {"name": world.order_ns}}
     await ordering.plane(mariadb=False, services={"keystone": keystone})
     await world.target.create(MARIADB, {"metadata": {"name": "mariadb", "namespace": world.order_ns}, "spec": {}})
-    await ready_on(world.target, MARIADB, world.order_ns, "mariadb")
+    await set_ready(world.target, MARIADB, world.order_ns, "mariadb")
     ref = await ordering.order(cluster=TARGET)
     name = f"{manifests.prefix(ref)}database"
 
@@ -558,7 +562,7 @@ async def test_keystone_on_another_cluster_and_in_another_namespace(ordering: Or
 
     async def schema() -> None:
         await until(made)
-        await ready_on(world.target, DATABASE, world.order_ns, name)
+        await set_ready(world.target, DATABASE, world.order_ns, name)
 
     async with ordering.neighbours(database=False):
         playing = asyncio.create_task(schema())
@@ -568,7 +572,7 @@ async def test_keystone_on_another_cluster_and_in_another_namespace(ordering: Or
     assert (await ordering.delivered(ref))["host"] == f"mariadb.{world.order_ns}.svc"
     await ordering.delete(ref)
     while await ordering.find(ref) is not None:
-        await ordering.torn_down(ref)
+        await ordering.world.torn_down(ref)
     assert not await made()
 
 
@@ -582,8 +586,8 @@ async def test_a_refreshed_credential_is_delivered_and_said_once(
         ref = await ordering.ready()
         assert text not in caplog.text
         user = await ordering.issue(manifests.credentials_name(ref))
-        await ordering.reconcile(ref)
-        await ordering.reconcile(ref)
+        await ordering.world.reconcile(ref)
+        await ordering.world.reconcile(ref)
     assert (await ordering.delivered(ref))["username"] == user
     (said,) = [record for record in caplog.records if record.message == text]
     assert said.__dict__["username"] == user
@@ -596,7 +600,7 @@ async def test_a_refreshed_credential_is_delivered_while_a_replica_of_the_server
     ref = await ordering.ready()
     await ordering.server("False")
     user = await ordering.issue(manifests.credentials_name(ref))
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     assert (await ordering.delivered(ref))["username"] == user
     assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered")
 
@@ -610,11 +614,11 @@ async def test_a_refreshed_credential_is_delivered_whatever_else_is_wrong(orderi
     user = await ordering.issue(manifests.credentials_name(ref))
     if away == "schema":
         name = f"{manifests.prefix(ref)}database"
-        await ready_on(ordering.admin, DATABASE, ordering.world.plane_ns, name, "False", "Failed")
+        await set_ready(ordering.admin, DATABASE, ordering.world.plane_ns, name, "False", "Failed")
     else:
-        ordering.vault.refuse["login"] = OpenBaoError("OpenBao answered 403 to POST auth: permission denied", 403)
+        ordering.openbao.refuse["login"] = OpenBaoError("OpenBao answered 403 to POST auth: permission denied", 403)
     with suppress(ApplicationError):
-        await run(ordering.databases.provision_database, await ordering.inputs(ref))
+        await run(ordering.world.steps.provision_database, await ordering.inputs(ref))
     assert (await ordering.delivered(ref))["username"] == user
 
 
@@ -634,16 +638,16 @@ async def test_the_time_of_a_refresh_is_that_of_the_user_that_is_delivered(order
 
     user = await ordering.write(name)
     saying = asyncio.create_task(later())
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     await saying
     assert (await ordering.status(ref))["credentialsRefreshedAt"] == when
     # A missing refresh time delays the step only briefly. The next reconciliation picks it up.
     user = await ordering.write(name)
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     assert (await ordering.delivered(ref))["username"] == user
     assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered")
     await ordering.say(name, "2031-01-02T00:00:00Z")
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     assert (await ordering.status(ref))["credentialsRefreshedAt"] == "2031-01-02T00:00:00Z"
 
 
@@ -651,15 +655,15 @@ async def test_a_wait_does_not_log_in_at_each_look(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.order()
     async with ordering.neighbours(external=False):
-        await ordering.reconcile(ref)
+        await ordering.world.reconcile(ref)
     assert (await ordering.reasons(ref))["DatabaseReady"] == "WaitingForCredentials"
-    calls = len(ordering.vault.calls)
-    looked = await ordering.databases.check(await ordering.inputs(ref))
+    calls = len(ordering.openbao.calls)
+    looked = await ordering.world.steps.check(await ordering.inputs(ref))
     assert not looked.due
     assert [v.reason for v in looked.outcome.verdicts] == ["WaitingForCredentials", "WaitingForCredentials"]
     live = await ordering.conditions(ref)
     assert looked.outcome.verdicts[0].message == live["DatabaseReady"]["message"]
-    assert ordering.vault.calls[calls:] == []
+    assert ordering.openbao.calls[calls:] == []
 
 
 @pytest.mark.parametrize("step", ["provision", "removal"])
@@ -678,11 +682,11 @@ async def test_a_client_certificate_of_a_former_authority_is_issued_anew_once(
     async def fail() -> None:
         with suppress(ApplicationError):
             if step == "provision":
-                await run(ordering.databases.provision_database, await ordering.inputs(ref))
+                await run(ordering.world.steps.provision_database, await ordering.inputs(ref))
             else:
-                await ordering.torn_down(ref)
+                await ordering.world.torn_down(ref)
 
-    ordering.vault.refuse["login"] = OpenBaoError("not of ours", untrusted=True, passing=False)
+    ordering.openbao.refuse["login"] = OpenBaoError("not of ours", untrusted=True, passing=False)
     if step == "removal":
         await ordering.delete(ref)
     before = await certificate()
@@ -697,12 +701,12 @@ async def test_openbao_refusing_is_an_error_of_its_own_kind_and_the_session_is_c
     await ordering.plane()
     ref = await ordering.order()
     async with ordering.neighbours():
-        ordering.vault.refuse["write"] = OpenBaoError("OpenBao answered 400 to POST x: no", 400)
-        await run(ordering.orders.admit, ref)
+        ordering.openbao.refuse["write"] = OpenBaoError("OpenBao answered 400 to POST x: no", 400)
+        await run(ordering.world.orders.admit, ref)
         with pytest.raises(ApplicationError) as caught:
-            await run(ordering.databases.provision_database, await ordering.inputs(ref))
+            await run(ordering.world.steps.provision_database, await ordering.inputs(ref))
     assert (caught.value.type, caught.value.non_retryable) == ("OpenBaoError", True)
-    assert ordering.vault.calls[-4:] == ["read", "run", "write", "close"]
+    assert ordering.openbao.calls[-4:] == ["read", "run", "write", "close"]
     assert await ordering.database(ref) is None, "no Database before its role"
 
 
@@ -711,16 +715,16 @@ async def test_a_role_that_openbao_stores_otherwise_is_an_error(
 ) -> None:
     await ordering.plane()
     ref = await ordering.order()
-    real = ordering.vault.write_role
+    answer = ordering.openbao.answer
 
-    async def changed(name: str, role: dict[str, Any]) -> None:
-        await real(name, {**role, "max_ttl": 60})
+    def shortening(method, path, body):
+        return answer(method, path, body and {**body, "max_ttl": 60})
 
-    monkeypatch.setattr(ordering.vault, "write_role", changed)
+    monkeypatch.setattr(ordering.openbao, "answer", shortening)
     async with ordering.neighbours():
-        await run(ordering.orders.admit, ref)
+        await run(ordering.world.orders.admit, ref)
         with pytest.raises(ApplicationError, match="otherwise than it was written"):
-            await run(ordering.databases.provision_database, await ordering.inputs(ref))
+            await run(ordering.world.steps.provision_database, await ordering.inputs(ref))
 
 
 @pytest.mark.row("M29")
@@ -734,16 +738,16 @@ async def test_a_step_that_fails_once_the_role_may_be_there_tells_its_name(
 
     async def told() -> tuple[object, ...]:
         with pytest.raises(ApplicationError) as caught:
-            await run(ordering.databases.provision_database, await ordering.inputs(ref))
+            await run(ordering.world.steps.provision_database, await ordering.inputs(ref))
         return tuple(caught.value.details)
 
     async with ordering.neighbours():
-        ordering.vault.refuse["login"] = OpenBaoError("OpenBao gave no answer")
-        await run(ordering.orders.admit, ref)
+        ordering.openbao.refuse["login"] = OpenBaoError("OpenBao gave no answer")
+        await run(ordering.world.orders.admit, ref)
         assert await told() == ()
-        ordering.vault.refuse = {"write": OpenBaoError("OpenBao gave no answer")}
+        ordering.openbao.refuse = {"write": OpenBaoError("OpenBao gave no answer")}
         assert await told() == named
-        ordering.vault.refuse.clear()
+        ordering.openbao.refuse.clear()
         real = Cluster.apply
 
         async def refused(self: Cluster, kind: Kind, *rest: Any, **more: Any) -> Any:
@@ -762,20 +766,20 @@ async def test_an_openbao_that_fails_in_teardown_holds_everything(ordering: Orde
     ref = await ordering.ready()
     before = await ordering.children()
     await ordering.delete(ref)
-    ordering.vault.refuse[call] = OpenBaoError("OpenBao answered 400 to POST x: no", 400)
+    ordering.openbao.refuse[call] = OpenBaoError("OpenBao answered 400 to POST x: no", 400)
     with pytest.raises(ApplicationError, match='removing OpenBao database role "order'):
-        await ordering.torn_down(ref)
+        await ordering.world.torn_down(ref)
     assert await ordering.children() == before
     assert await ordering.secret(ref) is not None
     assert (await ordering.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
     if call == "revoke":
-        assert ordering.vault.roles, "the role stays while its leases are not revoked"
-    ordering.vault.refuse.clear()
+        assert ordering.openbao.roles, "the role stays while its leases are not revoked"
+    ordering.openbao.refuse.clear()
     async with asyncio.timeout(30):
         while await ordering.find(ref) is not None:
-            await ordering.torn_down(ref)
+            await ordering.world.torn_down(ref)
     assert [one for one in await ordering.children() if not one.startswith("Certificate")] == []
-    assert ordering.vault.roles == {}
+    assert ordering.openbao.roles == {}
 
 
 @pytest.mark.row("M25")
@@ -784,13 +788,13 @@ async def test_a_deletion_waits_for_the_server_and_names_the_way_out(ordering: O
     ref = await ordering.ready(deletionPolicy="Delete")
     before = await ordering.children()
     await ordering.delete(ref)
-    ordering.vault.refuse["revoke"] = UsersStay("connection refused", 400, passing=True)
-    (left,) = (await ordering.torn_down(ref)).left
+    ordering.openbao.refuse["revoke"] = UsersStay("connection refused", 400, passing=True)
+    (left,) = (await ordering.world.torn_down(ref)).left
     role = manifests.role_name(ref, ordering.world.plane_ns)
     assert f"bao lease revoke -force -prefix database/mariadb/creds/{role}" in left
     assert await ordering.children() == before
     # The user follows that advice and deletes the MariaDB, which will never respond again.
-    ordering.vault.refuse = {"run": OpenBaoError("OpenBao answered 500: connection refused", 500)}
+    ordering.openbao.refuse = {"run": OpenBaoError("OpenBao answered 500: connection refused", 500)}
     await ordering.without_server()
     await ordering.taken_down(ref)
 
@@ -800,11 +804,11 @@ async def test_what_was_fetched_during_the_teardown_is_revoked_before_the_end(or
     await ordering.plane()
     ref = await ordering.ready()
     await ordering.delete(ref)
-    calls = len(ordering.vault.calls)
+    calls = len(ordering.openbao.calls)
     while await ordering.find(ref) is not None:
-        await ordering.torn_down(ref)
+        await ordering.world.torn_down(ref)
     session = ["login", "revoke", "delete", "read", "close"]
-    assert ordering.vault.calls[calls:] == [*session, *session]
+    assert ordering.openbao.calls[calls:] == [*session, *session]
 
 
 @pytest.mark.row("M25")
@@ -815,19 +819,19 @@ async def test_kinds_that_nobody_serves_hold_a_deletion_only_where_the_plane_nee
     static: dict[str, Any] = {"infrastructure": {"database": database}}
     await ordering.plane(mariadb=False, **far, **static)
     ref = await ordering.order()
-    await ordering.reconcile(ref)
+    await ordering.world.reconcile(ref)
     assert await both(ordering, ref) == ("DynamicCredentialsUnavailable", "DynamicCredentialsUnavailable")
     await ordering.delete(ref)
     dynamic = {"infrastructure": {"database": {"credentialsMode": "Dynamic"}}}
     await ordering.admin.patch(CONTROL_PLANE, ordering.world.plane_ns, "cp", {"spec": dynamic})
     with pytest.raises(ApplicationError, match="is its CRD there"):
-        await ordering.torn_down(ref)
+        await ordering.world.torn_down(ref)
     inputs = await ordering.inputs(ref)
     with pytest.raises(NotServed):
-        await ordering.databases.check_removal(inputs)
+        await ordering.world.steps.check_removal(inputs)
     await ordering.admin.patch(CONTROL_PLANE, ordering.world.plane_ns, "cp", {"spec": static})
-    assert (await ordering.databases.check_removal(await ordering.inputs(ref))).left == ()
-    await ordering.torn_down(ref)
+    assert (await ordering.world.steps.check_removal(await ordering.inputs(ref))).left == ()
+    await ordering.world.torn_down(ref)
     assert await ordering.find(ref) is None
 
 
@@ -850,15 +854,15 @@ async def test_a_role_is_said_to_be_left_once_whatever_is_there_of_the_order(
     await ordering.delete(ref)
     with caplog.at_level("WARNING"):
         for _ in range(2):
-            assert (await ordering.torn_down(ref)).left
+            assert (await ordering.world.torn_down(ref)).left
     free: dict[str, Any] = {"metadata": {"finalizers": []}}
     await ordering.admin.patch(DATABASE, ordering.world.plane_ns, held["metadata"]["name"], free)
     while await ordering.find(ref) is not None:
-        await ordering.torn_down(ref)
+        await ordering.world.torn_down(ref)
     role = manifests.role_name(ref, ordering.world.plane_ns)
     text = f'the OpenBao client certificate is gone; database role "{role}" stays in OpenBao'
     assert [record.message for record in caplog.records].count(text) == 1
-    assert ordering.vault.roles.keys() == {role}
+    assert ordering.openbao.roles.keys() == {role}
 
 
 @pytest.mark.row("M26")
@@ -869,11 +873,11 @@ async def test_with_the_plane_gone_openbao_is_looked_for_where_the_reference_has
     ref = await ordering.ready()
     await ordering.world.delete_plane()
     await ordering.delete(ref)
-    ordering.vault.refuse["login"] = OpenBaoError("OpenBao gave no answer")
+    ordering.openbao.refuse["login"] = OpenBaoError("OpenBao gave no answer")
     with caplog.at_level("ERROR"):
-        await ordering.torn_down(ref)
+        await ordering.world.torn_down(ref)
     assert await ordering.find(ref) is None
-    assert ordering.vault.servers[-1].server == "https://openbao.shared-services.svc:8200"
+    assert ordering.openbao.servers[-1].server == "https://openbao.shared-services.svc:8200"
     assert "OpenBao gave no answer" in caplog.text
     assert await ordering.secret(ref) is None
     assert await ordering.admin.get(EXTERNAL_SECRET, ordering.world.plane_ns, manifests.credentials_name(ref)) is None
@@ -893,11 +897,11 @@ async def test_a_role_is_deleted_where_it_was_made_whoever_has_gone_first(orderi
     if gone == "plane":
         await world.delete_plane()
     await ordering.delete(ref)
-    calls = len(ordering.vault.servers)
+    calls = len(ordering.openbao.servers)
     await ordering.taken_down(ref)
     there = Bao(server="https://bao.example.org", mount="kubernetes/other")
-    assert {*ordering.vault.servers[calls:]} == {there}
-    assert ordering.vault.roles == {}
+    assert {*ordering.openbao.servers[calls:]} == {there}
+    assert ordering.openbao.roles == {}
 
 
 @pytest.mark.row("M26")
@@ -915,8 +919,8 @@ async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(
             raise ClusterError(str(call), 503, "ServiceUnavailable", "not now")
 
     meddled.before = refuse
-    ordering.databases = Runner(Clusters(meddled, REGISTRATIONS), ordering.vault)
-    await ordering.torn_down(ref)
+    ordering.world.use(Runner(Clusters(meddled, REGISTRATIONS), ordering.openbao))
+    await ordering.world.torn_down(ref)
     left = (await ordering.admin.list(DATABASE, ordering.world.plane_ns))["items"]
     assert (len(refused), [each for each in left if not each["metadata"].get("deletionTimestamp")]) == (1, [])
 
@@ -927,21 +931,21 @@ async def test_a_name_too_long_for_a_label_is_released_at_once(ordering: Orderin
     short = await ordering.order(finalizers=(KIND.finalizer,))
     await ordering.delete(short)
     inputs = (await ordering.inputs(short)).model_copy(update={"ref": ref})
-    assert not (await run(ordering.databases.remove_database, inputs)).left
-    assert ordering.vault.calls == []
+    assert not (await run(ordering.world.steps.remove_database, inputs)).left
+    assert ordering.openbao.calls == []
 
 
 async def test_a_dropped_user_is_not_ready_until_it_is_replaced(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready()
-    ordering.vault.dropped.add((await ordering.delivered(ref))["username"])
-    ordering.vault.refuse["check"] = OpenBaoError("permission denied", 403)
-    await ordering.reconcile(ref)
+    ordering.mariadb.users.pop((await ordering.delivered(ref))["username"])
+    ordering.openbao.refuse["check"] = OpenBaoError("permission denied", 403)
+    await ordering.world.reconcile(ref)
     assert await both(ordering, ref) == ("DatabaseProvisioned", "Delivered"), "a failed check proves nothing"
-    ordering.vault.refuse.clear()
+    ordering.openbao.refuse.clear()
     audit = Audit(ordering.world.stack)
     for _ in range(2):
-        await ordering.reconcile(ref)
+        await ordering.world.reconcile(ref)
         assert await both(ordering, ref) == ("WaitingForCredentials", "WaitingForCredentials")
     assert [one.split(" ")[1] for one in writes(await audit.asked(ordering.world.plane_ns))] == ["externalsecrets"]
     user = await ordering.issue(manifests.credentials_name(ref))
@@ -954,20 +958,20 @@ async def test_a_deletion_names_the_mariadb_that_holds_it(ordering: Ordering) ->
     ref, namespace = await ordering.ready(), ordering.world.plane_ns
     hold = {"metadata": {"finalizers": ["database.k8s.mariadb.com/finalizer"]}}
     await ordering.admin.patch(DATABASE, namespace, f"{manifests.prefix(ref)}database", hold)
-    await ready_on(ordering.admin, MARIADB, namespace, "mariadb", "False", "PodNotReady")
+    await set_ready(ordering.admin, MARIADB, namespace, "mariadb", "False", "PodNotReady")
     await ordering.delete(ref)
-    removal = await ordering.torn_down(ref)
+    removal = await ordering.world.torn_down(ref)
     assert removal.left[-1].startswith(f"MariaDB {namespace}/mariadb to be Ready (PodNotReady")
-    assert await ordering.databases.check_removal(await ordering.inputs(ref)) == removal
+    assert await ordering.world.steps.check_removal(await ordering.inputs(ref)) == removal
 
 
 async def test_a_deletion_removes_the_role_of_an_interrupted_check(ordering: Ordering) -> None:
     await ordering.plane()
     ref = await ordering.ready()
-    ordering.vault.roles[manifests.checking_role_name(ref, ordering.world.plane_ns)] = {}
+    ordering.openbao.roles[manifests.checking_role_name(ref, ordering.world.plane_ns)] = {}
     await ordering.delete(ref)
     await ordering.taken_down(ref)
-    assert ordering.vault.roles == {}
+    assert ordering.openbao.roles == {}
 
 
 async def test_a_new_order_reads_as_not_yet_observed(ordering: Ordering) -> None:

@@ -51,12 +51,12 @@ async def test_a_withdrawn_assignment_freezes_the_order_with_its_project(world: 
     # A frozen order neither reads nor repairs drift.
     meta = {"metadata": {"labels": {"example.org/touched": "yes"}}, "spec": {"resource": {"description": "edited"}}}
     await world.admin.patch(KORC_PROJECT, world.plane_ns, world.project_of(ref), meta)
-    project = await world.korc.get(world.project_of(ref))
+    project = await world.korc.projects.get(world.project_of(ref))
     audit = Audit(world.stack)
     await world.reconcile(ref)
     asked = await audit.asked(world.plane_ns)
     assert [(one.verb, one.resource) for one in asked] == [("get", "controlplanes")]
-    assert await world.korc.get(world.project_of(ref)) == project
+    assert await world.korc.projects.get(world.project_of(ref)) == project
     after = (await world.live(ref))["status"]
     assert await world.reason(ref) == "NamespaceNotAssigned"
     for field in ("projectID", "projectName", "domainName"):
@@ -65,7 +65,7 @@ async def test_a_withdrawn_assignment_freezes_the_order_with_its_project(world: 
     # Deletion does not require the assignment.
     await world.removed(ref)
     assert await world.names() == []
-    assert world.korc.keystone == {}
+    assert world.keystone.names("Project") == []
 
 
 @pytest.mark.row("P07")
@@ -129,7 +129,7 @@ async def test_an_unready_admin_credential_is_waited_for_past_the_finalizer_and_
         await world.reconcile_until(ref, reasons.PROVISIONED)
     status = (await world.live(ref))["status"]
     assert (status["projectName"], status["domainName"]) == (ref.name, "Default")
-    assert status["projectID"] == world.korc.keystone[ref.name]
+    assert status["projectID"] == world.keystone.id_of("Project", ref.name)
     # If it is lost later, the status fields stay and the condition names the missing part.
     await world.credential(False)
     await world.reconcile(ref)

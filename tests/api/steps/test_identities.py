@@ -55,20 +55,20 @@ async def claims(registered: Registered, ref: OrderRef) -> int:
 async def test_another_identity_is_made_anew_and_the_one_before_is_taken_back(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready()
-    keystone = registered.korc.keystone
+    keystone = registered.keystone
     before = {each: await uid(registered, ref, each) for each in ("user", "service")}
     await put_back(registered, ref, account=OTHER, catalog=ENTRY)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("WaitingForCatalog", "WaitingForServiceAccounts")
     assert "service 'images' of type 'image'" in await registered.message(ref, "CatalogReady")
     assert "project 'imaging', user 'images'" in await registered.message(ref, "AccountReady")
     status = (await registered.status(ref))["account"]
     assert "passwordGeneration" not in status
-    assert keystone.of("User") == ["images"], "nothing is renamed, and nothing made before the former is gone"
+    assert keystone.names("User") == ["images"], "nothing is renamed, and nothing made before the former is gone"
     async with registered.playing():
         await registered.reconcile_until_ready(ref)
-    assert (keystone.of("User"), keystone.of("Project")) == (["newer"], ["other"])
-    assert [row[1] for row in keystone.rows if row[0] == "Service"] == [("image", "newer")]
+    assert (keystone.names("User"), keystone.names("Project")) == (["newer"], ["other"])
+    assert keystone.names("Service") == ["newer"]
     assert await claims(registered, ref) == 3, "the names of before are free"
     for each, old in before.items():
         assert await uid(registered, ref, each) != old
@@ -81,16 +81,16 @@ async def test_another_identity_is_made_anew_and_the_one_before_is_taken_back(re
 async def test_what_exists_under_the_new_name_is_a_collision_and_left_alone(registered: Registered) -> None:
     await registered.plane()
     ref = await registered.ready(catalog=None)
-    keystone = registered.korc.keystone
-    theirs = keystone.add("User", "cp-domain-default", "newer")
+    keystone = registered.keystone
+    theirs = keystone.add("User", "newer")
     await put_back(registered, ref, account={**ACCOUNT, "userName": "newer"})
     async with registered.playing():
         for _ in range(8):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
     assert (await registered.reasons(ref))[1] == "ServiceAccountCollision"
-    assert keystone.rows["User", ("cp-domain-default", "newer")] == theirs
-    assert theirs not in keystone.passwords
-    assert (keystone.of("User"), keystone.of("Project")) == (["newer"], ["imaging"]), "the project is the same"
+    assert keystone.id_of("User", "newer") == theirs
+    assert keystone.trespasses == []
+    assert (keystone.names("User"), keystone.names("Project")) == (["newer"], ["imaging"]), "the project is the same"
 
 
 async def test_two_orders_that_trade_names_do_not_wait_for_each_other(
@@ -107,31 +107,31 @@ async def test_two_orders_that_trade_names_do_not_wait_for_each_other(
     await put_back(registered, two, account={"userName": "one", "project": {"name": "one", "create": True}})
     async with registered.playing():
         for ref in (one, two):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
         async with asyncio.timeout(60):
             while {(await registered.world.conditions(ref))["Ready"]["status"] for ref in (one, two)} != {"True"}:
                 for ref in (one, two):
-                    await registered.reconcile(ref)
+                    await registered.world.reconcile(ref)
                 await asyncio.sleep(0.2)
-    assert registered.korc.keystone.of("User") == ["one", "two"]
+    assert registered.keystone.names("User") == ["one", "two"]
 
 
 @pytest.mark.parametrize("create", [True, False])
 async def test_a_project_that_is_created_or_referenced_now_is_another(registered: Registered, create: bool) -> None:
     """K-ORC never changes a managementPolicy."""
-    registered.korc.keystone.add("Project", "cp-domain-default", "given")
+    registered.keystone.add("Project", "given")
     projects = {True: {"name": "made", "create": True}, False: {"name": "given"}}
     await registered.plane()
     ref = await registered.ready(catalog=None, account={"project": projects[not create]})
     await put_back(registered, ref, account={"project": projects[create]})
     async with registered.playing():
         await registered.reconcile_until_ready(ref)
-    assert registered.korc.keystone.of("Project") == (["given", "made"] if create else ["given"])
+    assert registered.keystone.names("Project") == (["given", "made"] if create else ["given"])
 
 
 async def test_another_domain_is_another_user(registered: Registered) -> None:
     await registered.plane()
-    registered.korc.keystone.add("Domain", "Other")
+    registered.keystone.add("Domain", "Other")
     ref = await registered.ready(catalog=None)
     for domain in ("Other", ""):
         before = await uid(registered, ref, "user")
@@ -139,8 +139,8 @@ async def test_another_domain_is_another_user(registered: Registered) -> None:
         async with registered.playing():
             await registered.reconcile_until_ready(ref)
         assert await uid(registered, ref, "user") != before
-        handle = manifests.domain_name(ref) if domain else "cp-domain-default"
-        assert [row[1] for row in registered.korc.keystone.rows if row[0] == "User"] == [(handle, "images")]
+        user = registered.keystone.rows[registered.keystone.id_of("User", "images")]
+        assert user.fields["domainID"] == registered.keystone.id_of("Domain", domain or "Default")
 
 
 async def test_a_child_that_somebody_renamed_is_put_right_in_place(registered: Registered) -> None:
@@ -155,7 +155,7 @@ async def test_a_child_that_somebody_renamed_is_put_right_in_place(registered: R
         else:  # not needed once the order was checked at this generation
             await registered.admin.delete_all(LEASE, registered.world.plane_ns, manifests.labels(ref))
         async with registered.playing():
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
             await registered.reconcile_until_ready(ref)
         live = await registered.admin.get(KORC_USER, registered.world.plane_ns, name)
         assert live is not None
@@ -168,6 +168,6 @@ async def test_a_block_that_goes_and_comes_back_as_it_was_is_left_alone(register
     before = await registered.versions()
     await put_back(registered, ref, account=ACCOUNT, catalog=CATALOG)
     assert (await registered.admin.get(KEYSTONE_SERVICE, ref.namespace, ref.name) or {})["metadata"]["generation"] > 1
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogRegistered", "AccountProvisioned")
     assert await registered.versions() == before

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import dataclasses
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
@@ -19,7 +18,8 @@ from activities.orders import Orders
 from tests.support.audit import Audit, writes
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
-from tests.support.world import CRD, REGISTRATIONS, TARGET, World, definition, run, run_attempt, until
+from tests.support.waiting import next_second, until
+from tests.support.world import CRD, REGISTRATIONS, TARGET, World, definition, run, run_attempt
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
@@ -173,7 +173,7 @@ async def test_time_moves_only_with_the_status_and_ready_sums_up(world: World) -
     assert await say(said(False, "WaitingForProject"))
     first = await world.conditions(ref)
     assert (first["Ready"]["status"], first["Ready"]["reason"]) == ("False", "NotAllReady")
-    await asyncio.sleep(1.1)
+    await next_second()
     assert await say(said(False, "ProjectFailed", "other words"))
     second = await world.conditions(ref)
     assert second["ProjectReady"]["reason"] == "ProjectFailed"
@@ -305,7 +305,7 @@ async def _restore(world: World, live: dict[str, Any]) -> None:
             return False
         return True
 
-    await until(created, 60)
+    await until(created)
     await until(lambda: _served(world), 60)
 
 
@@ -358,7 +358,7 @@ async def waiting(world: World, ref: OrderRef) -> Wait:
     verdicts = admitted.refused
     if not verdicts:
         inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
-        verdicts = (await run(world.projects.provision_project, inputs)).verdicts
+        verdicts = (await run(world.steps.provision_project, inputs)).verdicts
     return Wait(
         ref=ref, generation=admitted.order.generation, paused=admitted.order.paused, verdicts=verdicts, every=10,
         refresh=600 if ref.cluster else None, words="waits for the test",
@@ -369,7 +369,7 @@ async def test_a_look_writes_nothing_and_says_when_the_next_is(world: World) -> 
     await world.plane()
     ref = await world.order()
     await world.reconcile(ref)
-    await world.korc.waits_for(world.probe_of(ref), "Domain/x")
+    await world.korc.projects.waits_for(world.probe_of(ref), "Domain/x")
     wait = await waiting(world, ref)
     audit = Audit(world.stack)
     said = await looks(world, ref, wait)
@@ -386,15 +386,15 @@ async def test_what_calls_for_a_reconciliation(world: World) -> None:
     await world.plane()
     ref = await world.order()
     await world.reconcile(ref)
-    await world.korc.waits_for(world.probe_of(ref), "Domain/x")
+    await world.korc.projects.waits_for(world.probe_of(ref), "Domain/x")
     wait = await waiting(world, ref)
     assert await looks(world, ref, wait) is not None
     # In turn: K-ORC's message, a due write, a pause, a gate, a new generation, an error, the order's end.
-    await world.korc.waits_for(world.probe_of(ref), "Domain/y")
+    await world.korc.projects.waits_for(world.probe_of(ref), "Domain/y")
     assert await looks(world, ref, wait) is None
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     assert await looks(world, ref, wait) is None
-    await world.korc.waits_for(world.probe_of(ref), "Domain/x")
+    await world.korc.projects.waits_for(world.probe_of(ref), "Domain/x")
     assert await looks(world, ref, wait) is not None
     await world.annotate(ref, "c5c3.io/paused", "true")
     assert await looks(world, ref, wait) is None
@@ -452,7 +452,7 @@ async def test_a_missing_child_calls_for_a_reconciliation_of_a_converged_order(w
     assert await looks(world, ref, wait) is not None
     await world.admin.patch(KORC_PROJECT, world.plane_ns, world.project_of(ref), edit)
     assert await looks(world, ref, wait) is None
-    live = await world.korc.there(world.project_of(ref))
+    live = await world.korc.projects.there(world.project_of(ref))
     await world.admin.delete(KORC_PROJECT, world.plane_ns, world.project_of(ref), live["metadata"]["uid"])
-    await world.korc.let_go(world.project_of(ref))
+    await world.korc.projects.let_go(world.project_of(ref))
     assert await looks(world, ref, wait) is None

@@ -84,7 +84,7 @@ async def test_a_pause_that_comes_after_the_look_holds_the_first_write(world: Wo
     inputs = await world.inputs(ref)
     await world.annotate(ref, "c5c3.io/paused", "true")
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.provision_project, inputs)
+        await run(world.steps.provision_project, inputs)
     assert caught.value.type == "OrderMoved"
     assert await world.names() == []
     await world.annotate(ref, "c5c3.io/paused", None)
@@ -94,9 +94,9 @@ async def test_a_pause_that_comes_after_the_look_holds_the_first_write(world: Wo
     removal = await world.removal(ref)
     await world.annotate(ref, "c5c3.io/paused", "true")
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.remove_project, removal)
+        await run(world.steps.remove_project, removal)
     assert caught.value.type == "OrderMoved"
-    live = await world.korc.there(world.project_of(ref))
+    live = await world.korc.projects.there(world.project_of(ref))
     assert "deletionTimestamp" not in live["metadata"]
 
 
@@ -109,7 +109,7 @@ async def test_a_pause_of_the_plane_that_comes_after_the_look_holds_the_first_wr
     inputs = await world.inputs(project)
     await pause(world, project, "plane")
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.provision_project, inputs)
+        await run(world.steps.provision_project, inputs)
     assert caught.value.type == "OrderMoved"
     assert await world.names() == []
     await world.delete_plane()
@@ -117,7 +117,7 @@ async def test_a_pause_of_the_plane_that_comes_after_the_look_holds_the_first_wr
     service = await registered.order()
     inputs = await world.inputs(service)
     await pause(world, service, "plane")
-    for step in (world.services.provision_catalog, world.services.provision_account):
+    for step in (world.steps.provision_catalog, world.steps.provision_account):
         with pytest.raises(ApplicationError) as caught:
             await run(step, inputs)
         assert caught.value.type == "OrderMoved"
@@ -133,9 +133,9 @@ async def test_with_the_plane_gone_a_paused_order_is_still_not_torn_down(world: 
     await world.annotate(ref, "c5c3.io/paused", "true")
     assert "c5c3.io/paused" in (await world.removal(ref)).order.paused
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.remove_project, inputs)
+        await run(world.steps.remove_project, inputs)
     assert caught.value.type == "OrderMoved"
-    live = await world.korc.there(world.project_of(ref))
+    live = await world.korc.projects.there(world.project_of(ref))
     assert "deletionTimestamp" not in live["metadata"]
 
 
@@ -163,11 +163,11 @@ async def test_a_paused_order_that_lost_the_name_rests(world: World) -> None:
     winner, loser = await world.order("first", "finance"), await world.order("second", "finance")
     for ref in (winner, loser):
         await world.reconcile(ref)
-        await world.korc.absent(world.probe_of(ref))
+        await world.korc.projects.absent(world.probe_of(ref))
         await world.reconcile(ref)
     await pause(world, loser, "order")
     await world.reconcile(loser)
     assert await world.reason(loser) == reasons.COLLISION
     inputs = await world.inputs(loser)
-    paused = await run(world.projects.provision_project, inputs)
-    assert (await world.projects.check(inputs)).outcome == paused
+    paused = await run(world.steps.provision_project, inputs)
+    assert (await world.steps.check(inputs)).outcome == paused

@@ -18,10 +18,11 @@ from activities.cluster import Object
 from activities.clusters import Clusters
 from activities.errors import ClusterError, Conflict
 from tests.support.audit import Audit, writes
-from tests.support.fakes import korc_by_hand as words
+from tests.support.fakes import korc_status as words
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
-from tests.support.world import REGISTRATIONS, World, retried, run, until
+from tests.support.waiting import next_second, until
+from tests.support.world import REGISTRATIONS, World, retried, run
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, Kind
 from workflows.api.korc import KorcObject
 from workflows.keystoneproject import manifests, reasons
@@ -46,7 +47,7 @@ def _short_lingering(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def provision(world: World, ref: OrderRef) -> Outcome:
-    return await retried(world.projects.provision_project, await world.inputs(ref))
+    return await retried(world.steps.provision_project, await world.inputs(ref))
 
 
 async def verdict(world: World, ref: OrderRef) -> Verdict:
@@ -57,10 +58,10 @@ async def verdict(world: World, ref: OrderRef) -> Verdict:
 async def managed(world: World, ref: OrderRef) -> str:
     """The order's managed Project, before K-ORC has processed it."""
     await provision(world, ref)
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     await provision(world, ref)
     name = world.project_of(ref)
-    await world.korc.let_go(world.probe_of(ref))
+    await world.korc.projects.let_go(world.probe_of(ref))
     assert await world.names() == [name]
     return name
 
@@ -72,10 +73,10 @@ async def test_nothing_is_created_while_the_probe_is_pending(world: World) -> No
     found = await verdict(world, ref)
     assert (found.reason, found.requeue_after) == (reasons.PROBING, 10)
     for say in (
-        world.korc.notice(world.probe_of(ref)),
-        world.korc.waits_for(world.probe_of(ref), "Domain/cp-domain-default"),
-        world.korc.transient(world.probe_of(ref), words.NO_CONNECTION),
-        world.korc.terminal(world.probe_of(ref), "invalid configuration: bad filter"),
+        world.korc.projects.notice(world.probe_of(ref)),
+        world.korc.projects.waits_for(world.probe_of(ref), "Domain/cp-domain-default"),
+        world.korc.projects.transient(world.probe_of(ref), words.NO_CONNECTION),
+        world.korc.projects.terminal(world.probe_of(ref), "invalid configuration: bad filter"),
     ):
         await say
         found = await verdict(world, ref)
@@ -99,14 +100,14 @@ async def test_interim_states_are_decided_on_at_the_end_of_a_wait(world: World, 
         return Removing(stays=not live.status.conditions)
 
     async def react() -> None:
-        await world.korc.notice(probe)
+        await world.korc.projects.notice(probe)
         await world.korc.cluster.patch(KORC_PROJECT, world.plane_ns, probe, {"status": {"id": "1"}}, sub="status")
         if reported:
-            await world.korc.available(probe)
+            await world.korc.projects.available(probe)
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(projection, "LINGER_SECONDS", 6.0)
-        async with (await world.projects._writing(inputs)).projection() as children:
+        async with (await world.steps._writing(inputs)).projection() as children:
             await asyncio.gather(children.drive(decide), react())
     states = [(bool(each.metadata.finalizers), each.status.id, bool(each.status.conditions)) for each in decided]
     assert states == [(False, "", False), (True, "1", reported)]
@@ -117,15 +118,15 @@ async def test_the_probe_and_the_project_are_what_the_contract_lists(world: Worl
     ref = await world.order(project="finance")
     uid = (await world.live(ref))["metadata"]["uid"]
     await provision(world, ref)
-    probe = await world.korc.there(world.probe_of(ref))
+    probe = await world.korc.projects.there(world.probe_of(ref))
     assert probe["spec"] == {
         "cloudCredentialsRef": {"secretName": "k-orc-clouds-yaml", "cloudName": "admin"},
         "managementPolicy": "unmanaged",
         "import": {"filter": {"name": "finance", "domainRef": "cp-domain-default"}},
     }
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     await provision(world, ref)
-    project = await world.korc.there(world.project_of(ref))
+    project = await world.korc.projects.there(world.project_of(ref))
     assert {key: project["spec"][key] for key in ("cloudCredentialsRef", "managementPolicy", "resource")} == {
         "cloudCredentialsRef": {"secretName": "cp-admin-password-cloud", "cloudName": "admin"},
         "managementPolicy": "managed",
@@ -148,18 +149,18 @@ async def test_a_project_that_is_not_available_yet_is_waited_for(world: World) -
     ref = await world.order()
     name = await managed(world, ref)
     assert (await verdict(world, ref)).reason == reasons.WAITING
-    await world.korc.waits_for(name, "Domain/cp-domain-default")
+    await world.korc.projects.waits_for(name, "Domain/cp-domain-default")
     found = await verdict(world, ref)
     assert (found.reason, found.requeue_after) == (reasons.WAITING, 10)
     assert "Domain/cp-domain-default" in found.message
     # Available, but for an old generation.
-    await world.korc.available(name, generation=0)
+    await world.korc.projects.available(name, generation=0)
     assert (await verdict(world, ref)).reason == reasons.WAITING
-    await world.korc.available(name)
+    await world.korc.projects.available(name)
     outcome = await provision(world, ref)
     assert outcome.verdicts[0].reason == reasons.PROVISIONED
     assert outcome.verdicts[0].requeue_after is None
-    live = await world.korc.there(name)
+    live = await world.korc.projects.there(name)
     assert outcome.fields == {
         "projectID": live["status"]["id"],
         "projectName": "reporting",
@@ -174,14 +175,14 @@ async def test_a_terminal_error_reads_failed_with_the_words_of_korc(world: World
     ref = await world.order()
     name = await managed(world, ref)
     text = "invalid configuration creating resource: Expected HTTP response code [201], but got 400"
-    await world.korc.terminal(name, text, reason)
-    before = await world.korc.get(name)
+    await world.korc.projects.terminal(name, text, reason)
+    before = await world.korc.projects.get(name)
     found = await verdict(world, ref)
     assert (found.reason, found.requeue_after) == (reasons.FAILED, 10)
     assert text in found.message
-    assert await world.korc.get(name) == before
+    assert await world.korc.projects.get(name) == before
     # A latch of an older generation is ignored.
-    await world.korc.say(name, ("False", reason, text), ("False", reason, text), generation=0)
+    await world.korc.projects.say(name, ("False", reason, text), ("False", reason, text), generation=0)
     assert (await verdict(world, ref)).reason == reasons.WAITING
 
 
@@ -189,8 +190,8 @@ async def test_a_resource_that_somebody_deleted_reads_failed(world: World) -> No
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
-    await world.korc.available(name, "deadbeef")
-    await world.korc.terminal(name, words.VANISHED, "UnrecoverableError", id_="deadbeef")
+    await world.korc.projects.available(name, "deadbeef")
+    await world.korc.projects.terminal(name, words.VANISHED, "UnrecoverableError", id_="deadbeef")
     found = await verdict(world, ref)
     assert found.reason == reasons.FAILED
     assert words.VANISHED in found.message
@@ -201,7 +202,7 @@ async def test_a_name_that_korc_does_not_take_reads_error_with_the_limit(world: 
     await world.plane()
     ref = await world.order(project="x" * 65)
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.provision_project, await world.inputs(ref))
+        await run(world.steps.provision_project, await world.inputs(ref))
     assert caught.value.non_retryable
     assert "64" in caught.value.message
     assert "name" in caught.value.message
@@ -217,14 +218,14 @@ async def test_an_api_server_that_refuses_the_child_is_an_error_and_never_a_verd
     assert plane is not None
     elsewhere = plane.model_copy(update={"metadata": plane.metadata.model_copy(update={"namespace": "no-such-place"})})
     with pytest.raises(ApplicationError, match="no-such-place"):
-        await run(world.projects.provision_project, inputs.model_copy(update={"plane": elsewhere}))
+        await run(world.steps.provision_project, inputs.model_copy(update={"plane": elsewhere}))
 
 
 async def test_an_existing_project_is_a_collision_and_nothing_is_written_over_it(world: World) -> None:
     await world.plane()
     ref = await world.order()
     await world.reconcile(ref)
-    await world.korc.available(world.probe_of(ref), "f00d")
+    await world.korc.projects.available(world.probe_of(ref), "f00d")
     audit = Audit(world.stack)
     found = await verdict(world, ref)
     assert (found.reason, found.requeue_after) == (reasons.COLLISION, 10)
@@ -239,7 +240,7 @@ async def test_several_existing_projects_are_a_collision_too(world: World) -> No
     await world.plane()
     ref = await world.order()
     await provision(world, ref)
-    await world.korc.terminal(world.probe_of(ref), words.AMBIGUOUS)
+    await world.korc.projects.terminal(world.probe_of(ref), words.AMBIGUOUS)
     assert (await verdict(world, ref)).reason == reasons.COLLISION
     assert await world.names() == [world.probe_of(ref)]
 
@@ -250,13 +251,13 @@ async def test_on_a_managed_plane_nothing_is_classified(world: World) -> None:
     ref = await world.order()
     await provision(world, ref)
     for text in (words.NO_CONNECTION, words.UNAUTHORIZED, "x509: certificate signed by unknown authority"):
-        await world.korc.transient(world.probe_of(ref), text)
+        await world.korc.projects.transient(world.probe_of(ref), text)
         found = await verdict(world, ref)
         assert found.reason == reasons.PROBING
         assert text in found.message
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     await provision(world, ref)
-    await world.korc.transient(world.project_of(ref), words.UNAUTHORIZED)
+    await world.korc.projects.transient(world.project_of(ref), words.UNAUTHORIZED)
     assert (await verdict(world, ref)).reason == reasons.WAITING
 
 
@@ -273,13 +274,13 @@ async def test_on_an_external_plane_the_waits_are_classified(world: World, text:
     await world.plane(external=True)
     ref = await world.order()
     await provision(world, ref)
-    await world.korc.transient(world.probe_of(ref), text)
+    await world.korc.projects.transient(world.probe_of(ref), text)
     found = await verdict(world, ref)
     assert (found.reason, found.requeue_after) == (reason, 10)
     assert f"https://keystone.example.org/v3: {text}" in found.message
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     await provision(world, ref)
-    await world.korc.transient(world.project_of(ref), text)
+    await world.korc.projects.transient(world.project_of(ref), text)
     assert (await verdict(world, ref)).reason == reason
 
 
@@ -337,14 +338,14 @@ async def test_a_foreign_probe_is_never_dropped_for_a_latched_project(world: Wor
     ref = await world.order()
     name = await untagged(world, ref)
     await world.child(world.probe_of(ref), FOREIGN)
-    await world.korc.available(world.probe_of(ref))
-    await asyncio.sleep(1.1)
-    await world.korc.terminal(name, words.REFUSED)
-    theirs = await world.korc.get(world.probe_of(ref))
+    await world.korc.projects.available(world.probe_of(ref))
+    await next_second()
+    await world.korc.projects.terminal(name, words.REFUSED)
+    theirs = await world.korc.projects.get(world.probe_of(ref))
     found = await verdict(world, ref)
     assert found.reason == reasons.ERROR
     assert world.probe_of(ref) in found.message
-    assert await world.korc.get(world.probe_of(ref)) == theirs
+    assert await world.korc.projects.get(world.probe_of(ref)) == theirs
 
 
 async def test_a_foreign_probe_does_not_decide_a_removal_and_is_left_alone(world: World) -> None:
@@ -352,15 +353,15 @@ async def test_a_foreign_probe_does_not_decide_a_removal_and_is_left_alone(world
     ref = await world.order()
     name = await untagged(world, ref)
     await world.child(world.probe_of(ref), FOREIGN)
-    await world.korc.available(world.probe_of(ref))
-    await asyncio.sleep(1.1)
-    await world.korc.terminal(name, words.REFUSED)
-    theirs = await world.korc.get(world.probe_of(ref))
+    await world.korc.projects.available(world.probe_of(ref))
+    await next_second()
+    await world.korc.projects.terminal(name, words.REFUSED)
+    theirs = await world.korc.projects.get(world.probe_of(ref))
     await world.delete(ref)
     removal = await world.torn_down(ref)
-    assert await world.korc.get(world.probe_of(ref)) == theirs
+    assert await world.korc.projects.get(world.probe_of(ref)) == theirs
     # Without a probe the Keystone project could be foreign. It is kept, and the order reports why.
-    project = await world.korc.there(name)
+    project = await world.korc.projects.there(name)
     assert "deletionTimestamp" not in project["metadata"]
     assert world.probe_of(ref) in removal.left[0]
 
@@ -369,7 +370,7 @@ async def test_a_project_that_appears_between_look_and_apply_is_not_overwritten(
     await world.plane()
     ref = await world.order()
     await provision(world, ref)
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     inputs = await world.inputs(ref)
     plane = inputs.plane
     assert plane is not None
@@ -377,7 +378,7 @@ async def test_a_project_that_appears_between_look_and_apply_is_not_overwritten(
     body = manifests.project(ref, plane, "reporting")
     with pytest.raises(Conflict):
         await projection.apply_onto(world.clusters.management, KORC_PROJECT, body, None)
-    assert await world.korc.get(world.project_of(ref)) == theirs
+    assert await world.korc.projects.get(world.project_of(ref)) == theirs
 
 
 async def test_an_apply_lands_on_the_object_that_was_read_or_on_none(world: World) -> None:
@@ -393,7 +394,7 @@ async def test_an_apply_lands_on_the_object_that_was_read_or_on_none(world: Worl
     with pytest.raises(Conflict):
         await projection.apply_onto(world.clusters.management, KORC_PROJECT, body, meta["uid"])
     await world.clusters.management.delete(KORC_PROJECT, world.plane_ns, meta["name"], meta["uid"])
-    assert await world.korc.get(meta["name"]) == again
+    assert await world.korc.projects.get(meta["name"]) == again
     assert again["metadata"]["uid"] != meta["uid"]
 
 
@@ -404,21 +405,21 @@ async def test_an_edited_project_is_brought_back_and_a_deleted_one_is_made_anew(
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
-    await world.korc.available(name)
+    await world.korc.projects.available(name)
     edit = {"spec": {"cloudCredentialsRef": {"secretName": "elsewhere"}}}
     await world.admin.patch(KORC_PROJECT, world.plane_ns, name, edit)
     assert (await verdict(world, ref)).reason == reasons.WAITING
-    live = await world.korc.there(name)
+    live = await world.korc.projects.there(name)
     assert live["spec"]["cloudCredentialsRef"]["secretName"] == "cp-admin-password-cloud"
-    await world.korc.available(name)
+    await world.korc.projects.available(name)
     assert (await verdict(world, ref)).reason == reasons.PROVISIONED
     await world.admin.delete(KORC_PROJECT, world.plane_ns, name, live["metadata"]["uid"])
     found = await verdict(world, ref)
     assert found.reason == reasons.WAITING
     assert "being deleted" in found.message
-    await world.korc.let_go(name)
+    await world.korc.projects.let_go(name)
     assert (await verdict(world, ref)).reason == reasons.PROBING
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     assert (await verdict(world, ref)).reason == reasons.WAITING
     assert name in await world.names()
 
@@ -427,15 +428,15 @@ async def test_a_probe_of_another_plane_or_name_is_asked_anew(world: World) -> N
     await world.plane()
     ref = await world.order()
     await provision(world, ref)
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     edit = {"spec": {"import": {"filter": {"name": "other"}}}}
     await world.admin.patch(KORC_PROJECT, world.plane_ns, world.probe_of(ref), edit)
-    await world.korc.absent(world.probe_of(ref))
-    old = await world.korc.there(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
+    old = await world.korc.projects.there(world.probe_of(ref))
     assert (await verdict(world, ref)).reason == reasons.PROBING
-    await world.korc.let_go(world.probe_of(ref))
+    await world.korc.projects.let_go(world.probe_of(ref))
     assert (await verdict(world, ref)).reason == reasons.PROBING
-    new = await world.korc.there(world.probe_of(ref))
+    new = await world.korc.projects.there(world.probe_of(ref))
     assert new["metadata"]["uid"] != old["metadata"]["uid"]
     assert new["spec"]["import"]["filter"]["name"] == "reporting"
     assert await world.leases() == []
@@ -455,9 +456,9 @@ async def test_a_latch_is_cleared_at_once_if_k_orc_finds_nothing_but_ours(world:
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
-    await world.korc.terminal(name, words.REFUSED)
+    await world.korc.projects.terminal(name, words.REFUSED)
     await verdict(world, ref)
-    assert _progressing(await world.korc.there(name)) is None
+    assert _progressing(await world.korc.projects.there(name)) is None
     assert await world.names() == [name]
 
 
@@ -465,35 +466,35 @@ async def test_a_latch_is_cleared_only_once_a_fresh_probe_says_absent(world: Wor
     await world.plane()
     ref = await world.order()
     name = await untagged(world, ref)
-    await asyncio.sleep(1.1)
-    await world.korc.terminal(name, words.REFUSED)
+    await next_second()
+    await world.korc.projects.terminal(name, words.REFUSED)
     # Keystone is still down, so the probe is inconclusive and the latch stays.
     assert (await verdict(world, ref)).reason == reasons.WAITING
-    await world.korc.transient(world.probe_of(ref), words.NO_CONNECTION)
+    await world.korc.projects.transient(world.probe_of(ref), words.NO_CONNECTION)
     assert (await verdict(world, ref)).reason == reasons.WAITING
-    assert _progressing(await world.korc.there(name)) == "InvalidConfiguration"
-    await world.korc.absent(world.probe_of(ref))
+    assert _progressing(await world.korc.projects.there(name)) == "InvalidConfiguration"
+    await world.korc.projects.absent(world.probe_of(ref))
     await verdict(world, ref)
-    live = await world.korc.there(name)
+    live = await world.korc.projects.there(name)
     assert _progressing(live) is None
     assert [c["type"] for c in live["status"]["conditions"]] == ["Available"]
     stamp = datetime.fromisoformat(live["metadata"]["annotations"][UNLATCHED_AT])
     assert timedelta(0) <= datetime.now(UTC) - stamp < timedelta(seconds=5)
-    await world.korc.let_go(world.probe_of(ref))
+    await world.korc.projects.let_go(world.probe_of(ref))
     # A second latch is not cleared until the backoff is over.
-    await world.korc.terminal(name, words.REFUSED)
+    await world.korc.projects.terminal(name, words.REFUSED)
     found = await verdict(world, ref)
     assert found.reason == reasons.FAILED
     assert words.REFUSED in found.message
-    assert _progressing(await world.korc.there(name)) == "InvalidConfiguration"
+    assert _progressing(await world.korc.projects.there(name)) == "InvalidConfiguration"
     past = (datetime.now(UTC) - timedelta(seconds=61)).strftime("%Y-%m-%dT%H:%M:%SZ")
     note = {"metadata": {"annotations": {UNLATCHED_AT: past}}}
     await world.admin.patch(KORC_PROJECT, world.plane_ns, name, note)
     assert (await verdict(world, ref)).reason == reasons.WAITING  # probes again first
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     await verdict(world, ref)
-    assert _progressing(await world.korc.there(name)) is None
-    await world.korc.available(name)
+    assert _progressing(await world.korc.projects.there(name)) is None
+    await world.korc.projects.available(name)
     assert (await verdict(world, ref)).reason == reasons.PROVISIONED
 
 
@@ -501,23 +502,23 @@ async def test_a_latch_is_never_cleared_onto_a_strangers_project(world: World) -
     await world.plane()
     ref = await world.order()
     name = await untagged(world, ref)
-    await asyncio.sleep(1.1)
-    await world.korc.terminal(name, words.REFUSED)
+    await next_second()
+    await world.korc.projects.terminal(name, words.REFUSED)
     await verdict(world, ref)
-    await world.korc.available(world.probe_of(ref), "strangers")
+    await world.korc.projects.available(world.probe_of(ref), "strangers")
     found = await verdict(world, ref)
     assert found.reason == reasons.COLLISION
-    assert _progressing(await world.korc.there(name)) == "InvalidConfiguration"
+    assert _progressing(await world.korc.projects.there(name)) == "InvalidConfiguration"
 
 
 async def test_a_latch_of_a_child_with_an_id_needs_no_probe(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
-    await world.korc.available(name, "known")
-    await world.korc.terminal(name, words.REFUSED.replace("creating", "updating"), id_="known")
+    await world.korc.projects.available(name, "known")
+    await world.korc.projects.terminal(name, words.REFUSED.replace("creating", "updating"), id_="known")
     await verdict(world, ref)
-    live = await world.korc.there(name)
+    live = await world.korc.projects.there(name)
     assert _progressing(live) is None
     assert live["status"]["id"] == "known"
     assert await world.names() == [name]
@@ -528,10 +529,10 @@ async def test_a_misconfiguration_stays_latched(world: World) -> None:
     ref = await world.order()
     name = await managed(world, ref)
     for text in ("Expected HTTP 201 but got 400", "Expected HTTP 201 but got 501"):
-        await world.korc.terminal(name, text)
+        await world.korc.projects.terminal(name, text)
         assert (await verdict(world, ref)).reason == reasons.FAILED
-        assert _progressing(await world.korc.there(name)) == "InvalidConfiguration"
-    await world.korc.terminal(name, words.REFUSED, "UnrecoverableError")
+        assert _progressing(await world.korc.projects.there(name)) == "InvalidConfiguration"
+    await world.korc.projects.terminal(name, words.REFUSED, "UnrecoverableError")
     assert (await verdict(world, ref)).reason == reasons.FAILED
     assert await world.names() == [name]
 
@@ -547,8 +548,8 @@ async def test_a_clear_that_is_refused_reads_so_and_one_that_meets_trouble_waits
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
-    await world.korc.available(name, "known")
-    await world.korc.terminal(name, words.REFUSED.replace("creating", "updating"), id_="known")
+    await world.korc.projects.available(name, "known")
+    await world.korc.projects.terminal(name, words.REFUSED.replace("creating", "updating"), id_="known")
     inputs = await world.inputs(ref)
     for status in (403, 404, 409, 429, 500, 503, 504):
         meddled = Meddled(world.clusters.management)
@@ -566,7 +567,7 @@ async def test_a_clear_that_is_refused_reads_so_and_one_that_meets_trouble_waits
             assert caught.value.non_retryable
         else:
             assert (await run(step, inputs)).verdicts[0].reason == reasons.FAILED
-        live = await world.korc.there(name)
+        live = await world.korc.projects.there(name)
         assert _progressing(live) == "InvalidConfiguration"
         assert UNLATCHED_AT not in live["metadata"].get("annotations", {})
 
@@ -577,7 +578,7 @@ async def test_any_name_reaches_korc_letter_by_letter(world: World) -> None:
     name = "😀\U0010ffff漢é\x7f\x85\u2028\ufeff'\"\\ud83d\\\n\t:#{}"
     ref = await world.order(project=name)
     await managed(world, ref)
-    assert (await world.korc.there(world.project_of(ref)))["spec"]["resource"]["name"] == name
+    assert (await world.korc.projects.there(world.project_of(ref)))["spec"]["resource"]["name"] == name
 
 
 async def test_a_plane_without_a_namespace_is_the_one_beside_the_order(world: World) -> None:

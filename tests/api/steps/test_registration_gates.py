@@ -63,7 +63,7 @@ async def test_a_vanished_order_ends_quietly_and_no_other_error_reads_so(registe
 @pytest.mark.row("S02", "S03", "S04")
 async def test_a_dangling_plane_is_named_on_declared_blocks_and_heals(registered: Registered) -> None:
     ref = await registered.order(catalog=None)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogNotDeclared", "ControlPlaneNotFound")
     assert f"{registered.world.plane_ns}/cp" in await registered.message(ref, "AccountReady")
     live = await registered.world.live(ref)
@@ -86,7 +86,7 @@ async def test_an_unlisted_namespace_gets_nothing_and_is_told_the_field(register
     await registered.plane(listed=False)
     ref = await registered.order()
     audit = Audit(registered.world.stack)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("NamespaceNotAllowed", "NamespaceNotAllowed")
     for type_ in ("CatalogReady", "AccountReady"):
         message = await registered.message(ref, type_)
@@ -100,7 +100,7 @@ async def test_an_unlisted_namespace_gets_nothing_and_is_told_the_field(register
     # An absent block equals an empty list.
     body = {"spec": {"korc": {"serviceRegistrations": None}}}
     await registered.admin.patch(CONTROL_PLANE, registered.world.plane_ns, "cp", body)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("NamespaceNotAllowed", "NamespaceNotAllowed")
     assert not await registered.moved(ref)
     await registered.listed(registered.world.order_ns)
@@ -126,7 +126,7 @@ async def test_the_planes_own_and_its_services_namespaces_may_register(registere
 async def test_an_unready_admin_credential_is_waited_for_and_keeps_what_is_known(registered: Registered) -> None:
     await registered.plane(credential=False)
     ref = await registered.order()
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("WaitingForAdminCredential", "WaitingForAdminCredential")
     assert await registered.children() == []
     await registered.world.credential(True)
@@ -136,7 +136,7 @@ async def test_an_unready_admin_credential_is_waited_for_and_keeps_what_is_known
     before = await registered.status(ref)
     await registered.world.credential(False)
     audit = Audit(registered.world.stack)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     after = await registered.status(ref)
     assert (after["catalog"], after["account"]) == (before["catalog"], before["account"])
     asked = await audit.asked(registered.world.plane_ns, registered.world.order_ns)
@@ -149,10 +149,10 @@ async def test_what_was_taken_out_of_a_frozen_order_is_swept_when_it_thaws(regis
     await registered.plane()
     ref = await registered.ready()
     await registered.listed()
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     frozen = await registered.versions()
     await registered.edit(ref, account=None)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("NamespaceNotAllowed", "AccountNotDeclared")
     assert await registered.versions() == frozen
     assert "account" not in await registered.status(ref)
@@ -167,7 +167,7 @@ async def test_what_was_taken_out_of_a_frozen_order_is_swept_when_it_thaws(regis
         *await registered.names("Lease"),
         "Service/service",
     ]
-    assert registered.korc.keystone.of("User") == registered.korc.keystone.of("Project") == []
+    assert registered.keystone.names("User") == registered.keystone.names("Project") == []
     assert registered.eso.bao == {}
 
 
@@ -223,12 +223,12 @@ async def test_a_name_that_is_no_label_value_is_said_creates_nothing_and_goes_at
 ) -> None:
     await registered.plane()
     ref = await stored_before_the_rules(registered, "n" * length)
-    admitted = await registered.reconcile(ref)
+    admitted = await registered.world.reconcile(ref)
     if length == 63:
         assert not admitted.refused
         return
     audit = Audit(registered.world.stack)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await registered.reasons(ref) == ("CatalogError", "ServiceAccountError")
     for type_ in ("CatalogReady", "AccountReady"):
         assert "63" in await registered.message(ref, type_)
@@ -239,7 +239,7 @@ async def test_a_name_that_is_no_label_value_is_said_creates_nothing_and_goes_at
     body = {"metadata": {"finalizers": [KIND.finalizer]}}
     await registered.admin.patch(KEYSTONE_SERVICE, ref.namespace, ref.name, body)
     await registered.world.delete(ref)
-    assert (await registered.torn_down(ref)).left == ()
+    assert (await registered.world.torn_down(ref)).left == ()
     assert await registered.world.find(ref) is None
     asked = await audit.asked(registered.world.plane_ns)
     assert writes(asked) == []
@@ -263,8 +263,8 @@ async def test_a_new_order_that_is_paused_gets_nothing_but_its_status(registered
     ref = await registered.order()
     await pause(registered, ref, where)
     audit = Audit(registered.world.stack)
-    await registered.reconcile(ref)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
+    await registered.world.reconcile(ref)
     asked = writes(await audit.asked(registered.world.plane_ns, registered.world.order_ns))
     assert status_only(asked), asked
     assert len(asked) == 1
@@ -295,7 +295,7 @@ async def test_a_served_order_that_is_paused_is_looked_at_and_not_repaired_nor_r
     _, external = await registered.delivery(ref)
     assert external is not None
     before = await registered.versions()
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await registered.versions() == before
     assert await registered.reasons(ref) == ("WaitingForCatalog", "WaitingForServiceAccounts")
     assert "c5c3.io/paused" in await registered.message(ref, "Ready")

@@ -114,7 +114,7 @@ async def test_deletion_asks_dependents_first_and_waits_for_the_last(registered:
     ref = await registered.ready()
     await registered.world.delete(ref)
     audit = Audit(registered.world.stack)
-    removal = await registered.torn_down(ref)
+    removal = await registered.world.torn_down(ref)
     deleted = [one.resource for one in await audit.asked(registered.world.plane_ns) if one.verb == "delete"]
     assert deleted == ["roleassignments", "roles", "endpoints", "endpoints", "services", "users", "projects", "secrets"]
     assert any("Service" in each and "K-ORC" in each for each in removal.left)
@@ -128,13 +128,13 @@ async def test_deletion_asks_dependents_first_and_waits_for_the_last(registered:
             each, name = registered.hand(ref, suffix)
             await each.let_go(name)
         await hand.transient(user, "Expected HTTP 204 but got 403")
-        while len((removal := await registered.torn_down(ref)).left) > 1:
+        while len((removal := await registered.world.torn_down(ref)).left) > 1:
             pass
     assert "got 403" in removal.left[0]
     assert user in removal.left[0]
-    assert await registered.world.services.check_removal(await registered.world.removal(ref)) == removal
+    assert await registered.world.steps.check_removal(await registered.world.removal(ref)) == removal
     await hand.let_go(user)
-    assert (await registered.torn_down(ref)).left == ()
+    assert (await registered.world.torn_down(ref)).left == ()
     assert await registered.world.find(ref) is None
     assert await registered.leases() == []
 
@@ -158,7 +158,7 @@ async def test_with_the_plane_gone_the_deletes_are_issued_and_the_order_goes(reg
         await run_attempt(1, registered.through(meddled).remove_registration, inputs)
     assert (await run_attempt(6, registered.steps.remove_registration, inputs)).left == ()
     registered.through(None)
-    assert (await registered.torn_down(ref)).left == ()
+    assert (await registered.world.torn_down(ref)).left == ()
     assert await registered.world.find(ref) is None
     for kind, item in await registered.children():
         assert item["metadata"].get("deletionTimestamp") or kind == "Lease", item["metadata"]["name"]
@@ -175,7 +175,7 @@ async def test_with_plane_and_store_gone_what_was_pushed_does_not_stay_behind(re
     await registered.world.delete(ref)
     await registered.world.delete_plane()
     # The fake External Secrets is not running, so it holds the object as it would without a store.
-    assert (await registered.torn_down(ref)).left == ()
+    assert (await registered.world.torn_down(ref)).left == ()
     assert await registered.world.find(ref) is None
     push, fetch = await registered.delivery(ref)
     assert fetch is None
@@ -194,7 +194,7 @@ async def test_with_the_plane_alone_gone_what_was_pushed_is_taken_back(
     await registered.world.delete(ref)
     await registered.world.delete_plane()
     async with registered.eso.playing():
-        assert (await registered.torn_down(ref)).left == ()
+        assert (await registered.world.torn_down(ref)).left == ()
     assert await registered.delivery(ref) == (None, None)
     assert registered.eso.bao == {}
 
@@ -207,7 +207,7 @@ async def test_foreign_finalizers_are_never_touched(registered: Registered) -> N
     await registered.admin.patch(KEYSTONE_SERVICE, ref.namespace, ref.name, both)
     await registered.world.delete(ref)
     async with registered.playing():
-        while (await registered.torn_down(ref)).left:
+        while (await registered.world.torn_down(ref)).left:
             pass
     live = await registered.world.live(ref)
     assert live["metadata"]["finalizers"] == ["example.org/hold"]
@@ -262,9 +262,9 @@ async def test_adopt_does_not_take_over_what_another_order_keeps_without_a_claim
     account = {**ACCOUNT, "adopt": True, "userName": first.name, "project": {"name": "elsewhere", "create": True}}
     second = await registered.order("second", catalog=catalog, account=account)
     async with registered.playing():
-        await registered.reconcile(second)
+        await registered.world.reconcile(second)
         while await registered.reasons(second) != ("ServiceCollision", "ServiceAccountCollision"):
-            await registered.reconcile(second)
+            await registered.world.reconcile(second)
     assert "which is not this order's" in await registered.message(second, "AccountReady")
 
 
@@ -300,7 +300,7 @@ async def test_an_object_that_was_presumed_absent_is_not_written(
     theirs = await registered.admin.create(SECRET, {"metadata": {"name": name, "namespace": ref.namespace}})
     audit = Audit(registered.world.stack)
     async with registered.playing():
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
     assert f"{name}: it was not created by this order" in await registered.message(ref, "AccountReady")
     assert await registered.admin.get(SECRET, ref.namespace, name) == theirs
     assert [one.code for one in await audit.asked(ref.namespace) if (one.verb, one.name) == ("patch", name)] == [409]
@@ -312,7 +312,7 @@ async def test_a_converged_order_is_read_once_and_never_written(registered: Regi
     ref = await registered.ready()
     before = (await registered.world.live(ref))["metadata"]["resourceVersion"]
     audit = Audit(registered.world.stack)
-    admitted = await registered.reconcile(ref)
+    admitted = await registered.world.reconcile(ref)
     assert admitted.found is not None, "the look of admit is the whole pass"
     asked = await audit.asked(registered.world.plane_ns, registered.world.order_ns)
     assert writes(asked) == []
@@ -364,7 +364,7 @@ async def test_every_wait_ends_by_its_own_look_and_no_look_calls_for_a_reconcili
     async def walk() -> None:
         """Reconciles until the result repeats, and releases deleted probes."""
         for _ in range(3):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
             for suffix in ("service-probe", "project-probe", "user-probe"):
                 hand, name = registered.hand(ref, suffix)
                 live = await hand.get(name)
@@ -396,7 +396,7 @@ async def killed_at(registered: Registered, ref: OrderRef, at: int, moment: str)
     setattr(meddled, moment, die)
     registered.through(meddled)
     try:
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
     except Killed:
         return True
     finally:
@@ -427,10 +427,10 @@ async def test_a_worker_that_dies_at_any_write_loses_and_doubles_nothing(
             assert password is not None
             assert consumer is not None
             assert password["password"] == consumer["password"]
-            assert len(registered.korc.keystone.of("User")) == len(registered.korc.keystone.of("Service")) == 1
+            assert len(registered.keystone.names("User")) == len(registered.keystone.names("Service")) == 1
             await registered.world.delete(ref)
             while await registered.world.find(ref) is not None:
-                await registered.torn_down(ref)
+                await registered.world.torn_down(ref)
             await registered.left_nothing()
             if not died:
                 break
@@ -455,7 +455,7 @@ async def test_a_worker_that_dies_in_a_rotation_makes_one_generation_of_it(
             await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
             died = await killed_at(registered, ref, at, moment)
             generation += 1
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
             await registered.reconcile_until_ready(ref)
             status = await registered.status(ref)
             assert status["account"]["passwordGeneration"] == generation
@@ -494,7 +494,7 @@ async def test_of_two_orders_one_held_back_at_each_of_its_writes_exactly_one_cre
     slow = await registered.order("first", **_blocks("glance"))
     quick = await registered.order("second", **_blocks("Glance"))
     for ref in (slow, quick):
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
         for suffix in ("service-probe", "user-probe", "project-probe"):
             hand, name = registered.hand(ref, suffix)
             await hand.absent(name)
@@ -525,7 +525,7 @@ async def test_of_two_orders_one_held_back_at_each_of_its_writes_exactly_one_cre
     waiting = asyncio.create_task(reached.wait())
     await asyncio.wait([slowly, waiting], return_when=asyncio.FIRST_COMPLETED)
     waiting.cancel()
-    fast = await decide(registered.world.services, quick)
+    fast = await decide(registered.world.steps, quick)
     go.set()
     said = {slow: await slowly, quick: fast}
     names = [item["metadata"]["name"] for _, item in await registered.children()]
@@ -554,10 +554,10 @@ async def test_a_project_order_and_a_registration_claim_the_same_project(registe
         await registered.world.reconcile(first)
         await registered.world.reconcile_until(first, "ProjectProvisioned")
         # Hide the name from K-ORC, so that the claim alone decides.
-        del registered.korc.keystone.rows["Project", ("cp-domain-default", "Imaging")]
+        registered.keystone.remove(registered.keystone.id_of("Project", "Imaging"))
         ref = await registered.order(catalog=None)
         for _ in range(3):
-            await registered.reconcile(ref)
+            await registered.world.reconcile(ref)
     assert (await registered.reasons(ref))[1] == "ServiceAccountCollision"
     assert "c5c3-claim-" in await registered.message(ref, "AccountReady")
 
@@ -649,7 +649,7 @@ class Reference:
 
     async def lay_down(self) -> None:
         """Creates all objects as they are once the reference operator reports Ready."""
-        admin, keystone = self.r.admin, self.r.korc.keystone
+        admin = self.r.admin
         await admin.create(SECRET, self.secret(f"{self.p}password-v1", self.plane, {"password": self.password}))
         await admin.create(SECRET, self.secret(f"{self.p}source", self.ns, self.source()))
         for name, spec in self.korc().items():
@@ -657,10 +657,7 @@ class Reference:
             mark = {"cobaltcore.c5c3.io/password-generation": "1"} if kind == "User" else {}
             meta = {"name": child, "namespace": self.plane, "labels": self.labels, "annotations": mark}
             await admin.apply(KINDS[kind], {"metadata": meta, "spec": spec}, force=True)
-            applied = {"appliedPasswordRef": f"{self.p}password-v1"} if kind == "User" else {}
-            identity = {"Service": ("image", "images"), "Project": ("cp-domain-default", "imaging"),
-                        "User": ("cp-domain-default", "images")}.get(kind, (child,))  # fmt: skip
-            await self.r.korc.of(kind).available(child, keystone.add(kind, *identity), resource=applied)
+        await self.r.korc.turn()
         # The reference leaves its labels off these two.
         mark = {"c5c3.io/keystoneservice-push-hash": self.digest}
         await admin.apply(PUSH_SECRET, self.delivery(f"{self.p}backup", self.push(), mark), force=True)
@@ -724,7 +721,7 @@ async def test_a_registration_of_the_reference_is_carried_on_with_no_write_but_t
     before = await registered.versions()
     audit = Audit(registered.world.stack)
     for _ in range(3):
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
     beside = {f"Secret/{left.p}source", f"PushSecret/{left.p}backup", "ExternalSecret/images-credentials"}
     after = await registered.versions()
     assert {name for name in after if after[name] != before.get(name)} == beside
@@ -742,7 +739,7 @@ async def test_a_registration_of_the_reference_is_carried_on_with_no_write_but_t
         hand, user = registered.hand(ref, "user")
         mark = {"metadata": {"annotations": {GENERATION: ""}}}
         await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
         await registered.reconcile_until_ready(ref)
         assert (await registered.status(ref))["account"]["passwordGeneration"] == 2
     await registered.removed(ref)
@@ -834,7 +831,7 @@ async def test_no_value_of_a_secret_is_in_any_answer_status_event_or_log(
         outcome = await run(registered.steps.provision_account, inputs)
         known = inputs.order.model_copy(update={"status": {**inputs.order.status, **outcome.fields}})
         published = await run(registered.steps.publish_account, inputs.model_copy(update={"order": known}))
-        look = await registered.world.services.check(inputs)
+        look = await registered.world.steps.check(inputs)
         for each in (inputs, outcome, published, look.outcome):
             answers.append(json.dumps([p.data.decode() for p in await pydantic_data_converter.encode([each])]))
         await gather()
@@ -848,7 +845,7 @@ async def test_no_value_of_a_secret_is_in_any_answer_status_event_or_log(
                 mark = {"metadata": {"annotations": {GENERATION: ""}}}
                 await registered.admin.patch(hand.kind, registered.world.plane_ns, user, mark)
                 await reconcile()
-                await registered.reconcile(ref)
+                await registered.world.reconcile(ref)
     assert len({each for each in secrets if len(each) == 43}) == 2, "both generations"
     live = json.dumps(await registered.world.live(ref))
     events = json.dumps((await registered.admin.list(EVENT, ref.namespace))["items"])

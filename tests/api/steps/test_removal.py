@@ -15,10 +15,11 @@ from activities import projection
 from activities.clusters import Clusters
 from activities.errors import ClusterError, NotServed
 from tests.support.audit import Audit, writes
-from tests.support.fakes import korc_by_hand as words
+from tests.support.fakes import korc_status as words
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
-from tests.support.world import REGISTRATIONS, TARGET, World, retried, run, until
+from tests.support.waiting import next_second, until
+from tests.support.world import REGISTRATIONS, TARGET, World, retried, run
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
 from workflows.keystoneproject import manifests
 from workflows.keystoneproject.kind import KIND
@@ -34,7 +35,7 @@ def _short_lingering(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def remove(world: World, ref: OrderRef) -> Removal:
-    return await retried(world.projects.remove_project, await world.removal(ref))
+    return await retried(world.steps.remove_project, await world.removal(ref))
 
 
 async def untagged(world: World, ref: OrderRef) -> None:
@@ -48,12 +49,12 @@ async def without_id(world: World, name: str = "reporting", *, tagged: bool = Fa
     await world.plane()
     ref = await world.order(name)
     await world.reconcile(ref)
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     await world.reconcile(ref)
-    await world.korc.let_go(world.probe_of(ref))
+    await world.korc.projects.let_go(world.probe_of(ref))
     if not tagged:
         await untagged(world, ref)
-    await world.korc.notice(world.project_of(ref))
+    await world.korc.projects.notice(world.project_of(ref))
     return ref
 
 
@@ -63,7 +64,7 @@ async def _no_children(world: World) -> bool:
 
 async def policy(world: World, ref: OrderRef) -> tuple[Any, bool]:
     """The managed Project's onDelete, and whether it is being deleted."""
-    live = await world.korc.there(world.project_of(ref))
+    live = await world.korc.projects.there(world.project_of(ref))
     return (live["spec"].get("managedOptions") or {}).get("onDelete"), "deletionTimestamp" in live["metadata"]
 
 
@@ -108,7 +109,7 @@ async def test_references_hold_the_deletion_assignments_first(world: World, clus
     assert ref.namespace in verdict.message
     assert removal.left == ()
     assert writes(await audit.asked(world.plane_ns, world.order_ns)) == []
-    assert (await world.projects.check_removal(await world.removal(ref))) == removal
+    assert (await world.steps.check_removal(await world.removal(ref))) == removal
     # A terminating assignment still holds the deletion.
     await home.patch(KEYSTONE_ROLE_ASSIGNMENT, ref.namespace, "a", {"metadata": {"finalizers": ["example.org/x"]}})
     for name in ("a", "b"):
@@ -139,7 +140,7 @@ async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(
     plane = (await world.inputs(ref)).plane
     assert plane is not None
     await world.clusters.management.create(KORC_PROJECT, manifests.probe(ref, plane, ref.name))
-    await world.korc.available(world.probe_of(ref))
+    await world.korc.projects.available(world.probe_of(ref))
     await world.delete(ref)
     audit = Audit(world.stack)
     removal = await remove(world, ref)
@@ -151,7 +152,7 @@ async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(
     assert (await world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
     assert len(await world.leases()) == 1
     # Another controller's finalizer holds it, and the message names the blocker.
-    await world.korc.say(
+    await world.korc.projects.say(
         world.project_of(ref),
         ("True", "Success", "OpenStack resource is available"),
         ("True", "Progressing", "Waiting for finalizer openstack.k-orc.cloud/user to be removed"),
@@ -160,9 +161,9 @@ async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(
     assert "openstack.k-orc.cloud/user" in removal.left[0]
     # Deletes that were issued are not issued again.
     assert [one.name for one in await audit.asked(world.plane_ns) if one.verb == "delete"] == deleted
-    assert (await world.projects.check_removal(await world.removal(ref))).left == removal.left
-    await world.korc.let_go(world.probe_of(ref))
-    await world.korc.let_go(world.project_of(ref))
+    assert (await world.steps.check_removal(await world.removal(ref))).left == removal.left
+    await world.korc.projects.let_go(world.probe_of(ref))
+    await world.korc.projects.let_go(world.project_of(ref))
     assert (await world.torn_down(ref)) == Removal()
     assert await world.find(ref) is None
     assert await world.leases() == []
@@ -221,16 +222,16 @@ async def test_a_plane_that_went_first_does_not_let_a_child_without_an_id_take_a
     world: World,
 ) -> None:
     ref = await without_id(world)
-    await world.korc.terminal(world.project_of(ref), words.REFUSED)
+    await world.korc.projects.terminal(world.project_of(ref), words.REFUSED)
     await world.delete_plane()
     await world.delete(ref)
-    world.korc.keystone[ref.name] = "strangers"
+    world.keystone.add("Project", ref.name)
     assert await world.torn_down(ref) == Removal()
     assert await world.find(ref) is None
     assert await policy(world, ref) == ("detach", True)
     async with world.korc.playing():
         await until(lambda: _no_children(world))
-    assert world.korc.keystone == {ref.name: "strangers"}
+    assert (world.keystone.names("Project"), world.keystone.trespasses) == ([ref.name], [])
 
 
 async def test_nothing_that_only_looks_like_a_child_is_deleted(world: World) -> None:
@@ -254,7 +255,7 @@ async def test_nothing_that_only_looks_like_a_child_is_deleted(world: World) -> 
         while await world.find(ref) is not None:
             await world.torn_down(ref)
             for name in (world.project_of(ref), leftover["metadata"]["name"]):
-                await world.korc.let_go(name)
+                await world.korc.projects.let_go(name)
     assert sorted(await world.names()) == sorted(each["metadata"]["name"] for each in kept)
     assert [each for each in await world.children() if "deletionTimestamp" in each["metadata"]] == []
 
@@ -264,8 +265,8 @@ async def test_nothing_that_only_looks_like_a_child_is_deleted(world: World) -> 
 
 async def test_with_an_id_it_is_simply_deleted(world: World) -> None:
     ref = await without_id(world)
-    await world.korc.available(world.project_of(ref))
-    await world.korc.terminal(world.project_of(ref), words.REFUSED.replace("creating", "updating"))
+    await world.korc.projects.available(world.project_of(ref))
+    await world.korc.projects.terminal(world.project_of(ref), words.REFUSED.replace("creating", "updating"))
     await world.delete(ref)
     await remove(world, ref)
     assert await policy(world, ref) == (None, True)
@@ -276,9 +277,9 @@ async def test_what_korc_never_took_up_is_simply_deleted(world: World) -> None:
     await world.plane()
     ref = await world.order()
     await world.reconcile(ref)
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     await world.reconcile(ref)
-    await world.korc.let_go(world.probe_of(ref))
+    await world.korc.projects.let_go(world.probe_of(ref))
     await world.delete(ref)
     assert await world.torn_down(ref) == Removal()
     assert await world.find(ref) is None
@@ -288,43 +289,43 @@ async def test_what_korc_takes_up_between_look_and_delete_is_not_deleted_by_name
     await world.plane()
     ref = await world.order()
     await world.reconcile(ref)
-    await world.korc.absent(world.probe_of(ref))
+    await world.korc.projects.absent(world.probe_of(ref))
     await world.reconcile(ref)
-    await world.korc.let_go(world.probe_of(ref))
+    await world.korc.projects.let_go(world.probe_of(ref))
     await untagged(world, ref)
     await world.delete(ref)
     meddled = Meddled(world.clusters.management)
 
     async def slip_in(call: Call) -> None:
         if call.method == "DELETE" and call.name == world.project_of(ref):
-            await world.korc.notice(world.project_of(ref))
+            await world.korc.projects.notice(world.project_of(ref))
 
     meddled.before = slip_in
     inputs = await world.removal(ref)
     removal = await run(Runner(Clusters(meddled, REGISTRATIONS)).remove_project, inputs)
     assert await policy(world, ref) == (None, False)
     assert "being created at this moment" in removal.left[0]
-    assert (await world.projects.check_removal(inputs)).left == removal.left
-    await world.korc.available(world.project_of(ref))
+    assert (await world.steps.check_removal(inputs)).left == removal.left
+    await world.korc.projects.available(world.project_of(ref))
     await remove(world, ref)
     assert await policy(world, ref) == (None, True)
 
 
 async def test_a_tagged_project_without_an_id_is_deleted_at_once_and_a_strangers_stays(world: World) -> None:
     ref = await without_id(world, tagged=True)
-    await world.korc.terminal(world.project_of(ref), words.REFUSED)
-    world.korc.keystone[ref.name] = "strangers"
+    await world.korc.projects.terminal(world.project_of(ref), words.REFUSED)
+    world.keystone.add("Project", ref.name)
     await world.delete(ref)
     await remove(world, ref)
     assert await policy(world, ref) == (None, True)
     async with world.korc.playing():
         await until(lambda: _no_children(world))
-    assert world.korc.keystone == {ref.name: "strangers"}
+    assert (world.keystone.names("Project"), world.keystone.trespasses) == ([ref.name], [])
 
 
 async def test_what_never_reached_keystone_is_let_go_of(world: World) -> None:
     ref = await without_id(world)
-    await world.korc.waits_for(world.project_of(ref), "Secret/cp-admin-password-cloud")
+    await world.korc.projects.waits_for(world.project_of(ref), "Secret/cp-admin-password-cloud")
     await world.delete(ref)
     await remove(world, ref)
     assert await policy(world, ref) == ("detach", True)
@@ -333,7 +334,7 @@ async def test_what_never_reached_keystone_is_let_go_of(world: World) -> None:
 
 async def test_what_is_being_created_at_this_moment_is_waited_for(world: World) -> None:
     ref = await without_id(world)
-    await world.korc.say(
+    await world.korc.projects.say(
         world.project_of(ref), ("False", "Progressing", "creating"), ("True", "Progressing", "creating")
     )
     await world.delete(ref)
@@ -341,8 +342,8 @@ async def test_what_is_being_created_at_this_moment_is_waited_for(world: World) 
     assert "being created at this moment" in removal.left[0]
     assert await policy(world, ref) == (None, False)
     assert await world.names() == [world.project_of(ref)]
-    assert (await world.projects.check_removal(await world.removal(ref))).left == removal.left
-    await world.korc.available(world.project_of(ref))
+    assert (await world.steps.check_removal(await world.removal(ref))).left == removal.left
+    await world.korc.projects.available(world.project_of(ref))
     await remove(world, ref)
     assert await policy(world, ref) == (None, True)
 
@@ -353,31 +354,32 @@ async def test_one_that_failed_is_deleted_only_after_a_fresh_probe(world: World,
     ref = await without_id(world)
     name, probe = world.project_of(ref), world.probe_of(ref)
     if how == "latched":
-        await world.korc.terminal(name, words.REFUSED)
+        await world.korc.projects.terminal(name, words.REFUSED)
     else:
-        await world.korc.transient(name, words.NO_CONNECTION)
+        await world.korc.projects.transient(name, words.NO_CONNECTION)
     await world.delete(ref)
     removal = await remove(world, ref)
     assert await policy(world, ref) == (None, False)
     assert sorted(await world.names()) == sorted([name, probe])
     assert name in removal.left[0]
     # While Keystone is down, repeated attempts change nothing.
-    await world.korc.transient(probe, words.NO_CONNECTION)
+    await world.korc.projects.transient(probe, words.NO_CONNECTION)
     for _ in range(2):
         assert words.NO_CONNECTION in (await remove(world, ref)).left[0]
     assert await policy(world, ref) == (None, False)
     if strangers:
-        world.korc.keystone[ref.name] = "strangers"
-        await world.korc.available(probe, "strangers")
+        world.keystone.add("Project", ref.name)
+        await world.korc.projects.available(probe, "strangers")
     else:
-        await world.korc.absent(probe)
+        await world.korc.projects.absent(probe)
     await remove(world, ref)
     assert await policy(world, ref) == ("detach" if strangers else None, True)
     async with world.korc.playing(), asyncio.timeout(60):
         while await world.find(ref) is not None:
             await world.torn_down(ref)
     assert await world.names() == []
-    assert world.korc.keystone == ({ref.name: "strangers"} if strangers else {})
+    assert world.keystone.names("Project") == ([ref.name] if strangers else [])
+    assert world.keystone.trespasses == []
 
 
 async def test_a_probe_older_than_the_failure_decides_nothing(world: World) -> None:
@@ -385,16 +387,16 @@ async def test_a_probe_older_than_the_failure_decides_nothing(world: World) -> N
     inputs = await world.inputs(ref)
     assert inputs.plane is not None
     await world.clusters.management.create(KORC_PROJECT, manifests.probe(ref, inputs.plane, ref.name))
-    await world.korc.absent(world.probe_of(ref))
-    old = (await world.korc.there(world.probe_of(ref)))["metadata"]["uid"]
-    await asyncio.sleep(1.1)
-    await world.korc.terminal(world.project_of(ref), words.REFUSED)
+    await world.korc.projects.absent(world.probe_of(ref))
+    old = (await world.korc.projects.there(world.probe_of(ref)))["metadata"]["uid"]
+    await next_second()
+    await world.korc.projects.terminal(world.project_of(ref), words.REFUSED)
     await world.delete(ref)
     await remove(world, ref)
     assert await policy(world, ref) == (None, False)
-    await world.korc.let_go(world.probe_of(ref))
+    await world.korc.projects.let_go(world.probe_of(ref))
     await remove(world, ref)
-    assert (await world.korc.there(world.probe_of(ref)))["metadata"]["uid"] != old
+    assert (await world.korc.projects.there(world.probe_of(ref)))["metadata"]["uid"] != old
     assert await policy(world, ref) == (None, False)
 
 
@@ -430,7 +432,7 @@ async def test_a_removal_writes_nothing_for_an_order_that_is_another_by_now(worl
     await world.order()
     before = await world.children()
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.remove_project, inputs)
+        await run(world.steps.remove_project, inputs)
     assert caught.value.type == "OrderMoved"
     assert await world.children() == before
     # Nor is the new order's finalizer taken.
@@ -445,18 +447,18 @@ async def test_the_children_of_an_order_that_went_unseen_go_unless_another_has_c
     await world.delete(ref)
     inputs = (await world.removal(ref)).model_copy(update={"gone": True})
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.remove_project, inputs)
+        await run(world.steps.remove_project, inputs)
     assert caught.value.type == "OrderMoved", "it is there yet"
     await run(world.orders.release, inputs)
     assert await world.find(ref) is None
     before = await world.children()
     await world.order()
     with pytest.raises(ApplicationError) as caught:
-        await run(world.projects.remove_project, inputs)
+        await run(world.steps.remove_project, inputs)
     assert caught.value.type == "OrderMoved"
     assert await world.children() == before
     await world.delete(ref)  # it has no finalizer yet
-    assert world.project_of(ref) in (await retried(world.projects.remove_project, inputs)).left[0]
-    await world.korc.let_go(world.project_of(ref))
-    assert (await retried(world.projects.remove_project, inputs)) == Removal()
+    assert world.project_of(ref) in (await retried(world.steps.remove_project, inputs)).left[0]
+    await world.korc.projects.let_go(world.project_of(ref))
+    assert (await retried(world.steps.remove_project, inputs)) == Removal()
     assert (await world.children(), await world.leases()) == ([], [])

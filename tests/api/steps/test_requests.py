@@ -48,7 +48,7 @@ async def test_a_removal_costs_what_it_needs(world: World) -> None:
     audit = Audit(world.stack)
     async with world.korc.playing():
         task = await world.removal(ref)
-        removal = await retried(world.projects.remove_project, task)
+        removal = await retried(world.steps.remove_project, task)
         await run(world.orders.release, task)
     asked = await audit.asked(world.plane_ns, world.order_ns)
     print(len(asked), "requests:", *asked, sep="\n  ")

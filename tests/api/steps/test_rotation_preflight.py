@@ -22,7 +22,7 @@ async def waiting(registered: Registered, monkeypatch: pytest.MonkeyPatch) -> Or
     await registered.plane()
     ref = await registered.ready(catalog=None)
     await nudge(registered, ref)
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await password(registered, ref, 2) is None
     return ref
 
@@ -42,10 +42,10 @@ async def test_an_old_fetch_is_no_proof(registered: Registered, waiting: OrderRe
     await backdate(registered, waiting)
     await registered.eso.fetch(delivery.consumer_name(waiting))
     await backdate(registered, waiting)
-    await registered.reconcile(waiting)
+    await registered.world.reconcile(waiting)
     assert await password(registered, waiting, 2) is None
     await registered.eso.fetch(delivery.consumer_name(waiting))
-    await registered.reconcile(waiting)
+    await registered.world.reconcile(waiting)
     assert await password(registered, waiting, 2) is not None
 
 
@@ -61,7 +61,7 @@ async def test_a_failing_delivery_is_repaired_while_the_rotation_waits(
         await registered.admin.patch(EXTERNAL_SECRET, waiting.namespace, name, {"spec": {"data": data}})
     await registered.eso.fetch(name)
     await backdate(registered, waiting)
-    await registered.reconcile(waiting)
+    await registered.world.reconcile(waiting)
     assert "SecretSyncedError" in await registered.message(waiting, "AccountReady")
     assert await password(registered, waiting, 2) is None
     async with registered.playing():

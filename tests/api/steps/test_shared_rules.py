@@ -85,7 +85,7 @@ async def test_an_order_of_the_reference_is_carried_on_and_torn_down_while_froze
     await world.assign()
     await order.remove()
     assert (await order.children(), await order.delivered.get(), tenant.eso.bao) == (set(), {}, {})
-    assert tenant.korc.keystone.of(kind.removeprefix("Keystone")) == []
+    assert tenant.keystone.names(kind.removeprefix("Keystone")) == []
     assert (await world.admin.list(EVENT, world.order_ns))["items"] == []
 
 

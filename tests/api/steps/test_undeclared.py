@@ -43,7 +43,7 @@ async def test_a_child_that_comes_back_goes_with_the_next_reconciliation_over_a_
         SECRET, {"metadata": restored(registered, ref, "password-v7"), "data": {"password": "b2xk"}}
     )
     async with registered.playing():
-        admitted = await registered.reconcile(ref)
+        admitted = await registered.world.reconcile(ref)
         assert admitted.found is None, "the look sees that something is to be done"
         await registered.reconcile_until_ready(ref)
     assert await registered.names() == before
@@ -68,7 +68,7 @@ async def test_a_block_that_comes_back_undeclared_goes(registered: Registered) -
     at_home = restored(registered, ref, "backup", ref.namespace)
     await registered.admin.create(PUSH_SECRET, {"metadata": at_home, "spec": push})
     async with registered.playing():
-        await registered.reconcile(ref)
+        await registered.world.reconcile(ref)
         await registered.reconcile_until_ready(ref)
     assert await registered.names() == before
 
@@ -77,7 +77,7 @@ async def test_a_block_that_comes_back_undeclared_goes(registered: Registered) -
 async def test_a_deletion_takes_what_another_order_of_the_name_has_left(registered: Registered) -> None:
     """A user is left behind if the finalizer is removed by hand, or an older spec is restored."""
     await registered.plane()
-    registered.korc.keystone.add("Domain", "Other")
+    registered.keystone.add("Domain", "Other")
     ref = await registered.ready(account={**ACCOUNT, "domainName": "Other"})
     await registered.admin.patch(KEYSTONE_SERVICE, ref.namespace, ref.name, {"metadata": {"finalizers": []}})
     await registered.world.delete(ref)
@@ -85,7 +85,7 @@ async def test_a_deletion_takes_what_another_order_of_the_name_has_left(register
     await run(registered.world.orders.admit, ref)  # adds the finalizer without reconciling
     await registered.removed(ref)
     await registered.left_nothing()
-    assert registered.korc.keystone.of("User") == []
+    assert registered.keystone.names("User") == []
 
 
 @pytest.mark.row("S12", "S14")
@@ -96,12 +96,12 @@ async def test_a_tenants_secret_under_a_passwords_name_hides_nothing(registered:
     hostile = restored(registered, ref, "password-v1", ref.namespace)
     await registered.admin.create(SECRET, {"metadata": hostile, "data": {"password": "dGhlaXJz"}})
     before = await registered.versions()
-    admitted = await registered.reconcile(ref)
+    admitted = await registered.world.reconcile(ref)
     assert admitted.found is not None
     assert await registered.versions() == before
     await registered.world.delete(ref)
     async with registered.playing():
-        while (await registered.torn_down(ref)).left:
+        while (await registered.world.torn_down(ref)).left:
             pass
     assert await registered.admin.get(SECRET, registered.world.plane_ns, hostile["name"]) is None
     assert [name for name in await registered.names() if name.startswith("Secret/password")] == []
@@ -117,5 +117,5 @@ async def test_strangers_delivery_objects_of_other_names_are_nobodys(registered:
     spec = {"refreshInterval": "1h", "secretStoreRef": store, "target": {"name": "mine"}, "data": data}
     await registered.admin.create(EXTERNAL_SECRET, {"metadata": meta, "spec": spec})
     before = await registered.versions()
-    await registered.reconcile(ref)
+    await registered.world.reconcile(ref)
     assert await registered.versions() == before

@@ -49,7 +49,7 @@ async def test_each_wait_has_its_reason_and_heals(tenant: Tenant) -> None:
         await user.reads("UserProvisioned", None, "'Ann'", "'Default'", "generation 3")
     assert hours(status.pop("lastPasswordRotation"), status.pop("nextPasswordRotation")) == 720
     assert status == {
-        "userID": tenant.korc.keystone.rows["User", (given.DOMAIN, "Ann")],
+        "userID": tenant.keystone.id_of("User", "Ann"),
         "passwordGeneration": 3,
         "secretName": "owner-credentials",
         "secretKeys": ["clouds.yaml", "password"],
@@ -65,7 +65,7 @@ async def test_each_wait_has_its_reason_and_heals(tenant: Tenant) -> None:
 @pytest.mark.row("U06")
 @pytest.mark.parametrize("first", [0, 2, None], ids=["an order first", "a registration first", "at once"])
 async def test_one_of_the_rivals_for_a_name_gets_it(tenant: Tenant, first: int | None) -> None:
-    tenant.korc.keystone.add("Project", given.DOMAIN, "service")
+    tenant.keystone.add("Project", "service")
     rivals = [
         await tenant.order(USER, "one", userName="ann"),
         await tenant.order(USER, "two", userName="Ánn"),

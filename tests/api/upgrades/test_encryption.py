@@ -20,7 +20,8 @@ from tests.support.command_line import run
 from tests.support.programs import alone
 from tests.support.upgrades.rollout import Rollout, rolling
 from tests.support.upgrades.states import all_come_out, in_every_state, touched
-from tests.support.world import made, until
+from tests.support.waiting import until
+from tests.support.world import made
 from worker.encryption import NONE
 from worker.settings import ConnectionSettings
 from worker.temporal import data_converter
@@ -95,8 +96,8 @@ async def troubled(rollout: Rollout, name: str) -> OrderRef:
     """An order with much text in its history: its project's name, K-ORC's message and its wait."""
     world = rollout.world
     ref = await world.order(name, f"{PROJECT}-{name}")
-    await world.korc.absent(world.probe_of(ref))
-    await world.korc.terminal(world.project_of(ref), WORDS)
+    await world.korc.projects.absent(world.probe_of(ref))
+    await world.korc.projects.terminal(world.project_of(ref), WORDS)
     await rollout.reads(ref, reasons.FAILED)
     await rollout.quiet(ref)
     return ref

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.upgrades.rollout import Rollout
 from tests.support.upgrades.states import all_come_out, in_every_state, one_is_in_a_step, signalling, touched
-from tests.support.world import until
+from tests.support.waiting import until
 from workflows.reconcile.order import RESYNC
 from workflows.reconcile.run import MANY_SIGNALS
 
@@ -81,7 +81,7 @@ async def test_ramping_serves_orders_with_both_and_a_killed_version_loses_none(r
     builds = {(await rollout.served_by(ref))[-1] for ref in new}
     assert builds == {"1", "2"}
     late = await world.order("late")
-    await world.korc.there(world.probe_of(late))
+    await world.korc.projects.there(world.probe_of(late))
     await rollout.make_current(second)
     await first.kill()  # mid-step, if this worker serves `late`
     async with world.korc.playing():
@@ -119,7 +119,7 @@ async def test_a_release_that_cannot_follow_fails_runs_which_come_back_clean_and
         async def passed_again() -> bool:
             return all([(await rollout.served_by(ref))[-1:] == ["1"] for ref in orders.living])
 
-        await until(passed_again, 90)
+        await until(passed_again, seconds=90)
         await rollout.becomes_ready(*orders.living)
     assert all(each.startswith("[TMPRL1100] Nondeterminism") for each in await rollout.failures())
 

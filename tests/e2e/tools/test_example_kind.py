@@ -19,8 +19,8 @@ from activities.openbao import OpenBao
 from deploy.local import kube
 from tests.support.example_kind import KORC_GROUP, REGISTRY, RESOURCE, marks
 from tests.support.stack.stage import Stage, unique
+from tests.support.waiting import until
 from tests.support.watcher.running import running
-from tests.support.world import until
 from watcher.engine import Engine
 from watcher.signals import TemporalSignaller
 from watcher.workqueue import Rates

@@ -32,7 +32,7 @@ _KEYED = {"finalizers": lambda item: item, "ownerReferences": lambda item: item[
 """Metadata lists whose items are owned separately."""
 
 
-class Server(Cluster):
+class FakeApiServer(Cluster):
     """An initially empty API server.
 
     objects  the stored objects, by place

@@ -10,15 +10,15 @@ import asyncio
 import hashlib
 import json
 from base64 import b64decode, b64encode
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
 from typing import Any
 
 from activities.cluster import Cluster, Object
 from activities.errors import ClusterError
-from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET, Kind
+from tests.support.fakes.conditions import condition, now
+from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET, VAULT_DYNAMIC_SECRET, Kind
 
 FINALIZER = "pushsecret.externalsecrets.io/finalizer"
 
@@ -30,14 +30,19 @@ def version(live: Object) -> str:
 
 
 @dataclass
-class ExternalSecretsByHand:
-    """One namespace's External Secrets. `bao` is OpenBao's content by path."""
+class FakeExternalSecrets:
+    """One namespace's External Secrets.
+
+    bao    OpenBao's stored secrets by path
+    issue  returns a new credential for a generator's path, or None if OpenBao refuses
+    """
 
     cluster: Cluster
     namespace: str
     bao: dict[str, dict[str, str]] = field(default_factory=dict)
     sealed: str = ""
     """If set, every push fails with this message."""
+    issue: Callable[[str], dict[str, str] | None] = lambda _path: None
 
     # -- single actions ------------------------------------------------------------------------------------------
 
@@ -60,26 +65,39 @@ class ExternalSecretsByHand:
         return await self._fetch(await self._there(EXTERNAL_SECRET, name))
 
     async def _fetch(self, live: Object) -> Object:
-        name, data = live["metadata"]["name"], {}
-        for each in live["spec"]["data"]:
-            value = self.bao.get(each["remoteRef"]["key"], {}).get(each["remoteRef"]["property"])
-            if value is None:
-                return await self._say(EXTERNAL_SECRET, live, "False", "SecretSyncedError", "could not get secret data")
-            data[each["secretKey"]] = b64encode(value.encode()).decode()
-        meta = live["metadata"]
-        owner = {"apiVersion": EXTERNAL_SECRET.api_version, "kind": "ExternalSecret", "name": name, "uid": meta["uid"],
-                 "controller": True, "blockOwnerDeletion": True}  # fmt: skip
-        made: Object = {
-            "metadata": {"name": live["spec"]["target"]["name"], "namespace": self.namespace,
-                         "labels": meta.get("labels") or {}, "ownerReferences": [owner]},
-            "data": data,
-        }  # fmt: skip
-        there = await self.cluster.get(SECRET, self.namespace, made["metadata"]["name"])
+        if await self.write_secret(live) is None:
+            return await self._say(EXTERNAL_SECRET, live, "False", "SecretSyncedError", "could not get secret data")
+        return await self.report_fetch(live)
+
+    async def write_secret(self, live: Object) -> dict[str, str] | None:
+        """The first half of a fetch. Returns the values, or None if they could not be read."""
+        meta, target, values = live["metadata"], live["spec"]["target"], await self._values(live["spec"])
+        if values is None:
+            return None
+        data = {key: b64encode(value.encode()).decode() for key, value in values.items()}
+        there = await self.cluster.get(SECRET, self.namespace, target["name"])
         if there is None:
-            await self.cluster.create(SECRET, made)
+            owner = {"apiVersion": EXTERNAL_SECRET.api_version, "kind": "ExternalSecret", "name": meta["name"],
+                     "uid": meta["uid"], "controller": True, "blockOwnerDeletion": True}  # fmt: skip
+            labels = ((target.get("template") or {}).get("metadata") or {}).get("labels") or meta.get("labels") or {}
+            made = {"name": target["name"], "namespace": self.namespace, "labels": labels, "ownerReferences": [owner]}
+            await self.cluster.create(SECRET, {"metadata": made, "data": data})
         elif there.get("data") != data:
             await self.cluster.update(SECRET, {**there, "data": data})
-        return await self._say(EXTERNAL_SECRET, live, "True", "SecretSynced", "secret synced", version(live))
+        return values
+
+    async def report_fetch(self, live: Object, at: str = "") -> Object:
+        """The second half of a fetch."""
+        return await self._say(EXTERNAL_SECRET, live, "True", "SecretSynced", "secret synced", version(live), at)
+
+    async def _values(self, spec: Object) -> dict[str, str] | None:
+        if "dataFrom" in spec:
+            name = spec["dataFrom"][0]["sourceRef"]["generatorRef"]["name"]
+            generator = await self.cluster.get(VAULT_DYNAMIC_SECRET, self.namespace, name)
+            return generator and self.issue(generator["spec"]["path"])
+        references = {each["secretKey"]: each["remoteRef"] for each in spec["data"]}
+        values = {key: self.bao.get(ref["key"], {}).get(ref["property"]) for key, ref in references.items()}
+        return None if None in values.values() else values
 
     async def _there(self, kind: Kind, name: str) -> Object:
         for _ in range(500):
@@ -88,10 +106,13 @@ class ExternalSecretsByHand:
             await asyncio.sleep(0.02)
         raise AssertionError(f"there is no {kind.kind} {self.namespace}/{name}")
 
-    async def _say(self, kind: Kind, live: Object, ready: str, reason: str, words: str, synced: str = "") -> Object:
-        now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-        condition = {"type": "Ready", "status": ready, "reason": reason, "message": words, "lastTransitionTime": now}
-        status: dict[str, Any] = {"conditions": [condition], "refreshTime": now}
+    async def _say(
+        self, kind: Kind, live: Object, ready: str, reason: str, words: str, synced: str = "", at: str = ""
+    ) -> Object:
+        before = ((live.get("status") or {}).get("conditions") or [{}])[0]
+        if ready == before.get("status") == "False" and before["message"] == words:
+            return live
+        status: dict[str, Any] = {"conditions": [condition(ready, reason, words)], "refreshTime": at or now()}
         if synced:
             status["syncedResourceVersion"] = synced
         return await self.cluster.patch(
@@ -148,7 +169,7 @@ class ExternalSecretsByHand:
             await self._push(live)
 
     async def _answer_fetch(self, live: Object) -> None:
-        if live["metadata"].get("deletionTimestamp") or "data" not in live["spec"]:
+        if live["metadata"].get("deletionTimestamp"):
             return
         there = await self.cluster.get(SECRET, self.namespace, live["spec"]["target"]["name"])
         synced = (live.get("status") or {}).get("syncedResourceVersion")

@@ -1,377 +1,442 @@
-"""A model of Keystone and of each K-ORC version's rules for adoption, deletion and terminal errors."""
+"""The fake K-ORC. It reconciles one namespace's objects against a `FakeKeystone`, with the real one's habits.
+
+`rules.py` lists those habits with their sources. `turn` reconciles every object once, `playing` reconciles on every
+event, and `of` lets a test write an object's status by hand instead.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from contextlib import suppress
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
+import asyncio
+from base64 import b64decode
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Any
 
-from activities.cluster import Cluster, Object
-from activities.errors import ClusterError
-from tests.support.fakes.rules import BROKEN_ENDS, FOLLOWED_BY, MADE_ANEW, MAIN
-from workflows.api.kinds import (
-    KORC_DOMAIN,
-    KORC_ENDPOINT,
-    KORC_PROJECT,
-    KORC_ROLE,
-    KORC_ROLE_ASSIGNMENT,
-    KORC_SERVICE,
-    KORC_USER,
-    SECRET,
-    Kind,
-)
+import yaml
 
-_ORDERED = (KORC_DOMAIN, KORC_ROLE, KORC_PROJECT, KORC_USER, KORC_SERVICE, KORC_ENDPOINT, KORC_ROLE_ASSIGNMENT)
-_PARTS = ("RoleAssignment", "Endpoint")
-_NAMED = ("Project", "User", "Service")
+from activities.cluster import Cluster, Object
+from activities.errors import ClusterError, NotServed
+from tests.support.fakes.keystone import FakeKeystone, Refused, Resource, Token, Unreachable
+from tests.support.fakes.korc_status import ABSENT, AMBIGUOUS, NOT_THERE, VANISHED, KorcStatus, conditions
+from tests.support.fakes.rules import BROKEN_ENDS, FOLLOWED_BY, MADE_ANEW, MAIN, V2_6
+from workflows.api import kinds
+from workflows.api.kinds import SECRET, Kind
+
+KINDS = (
+    kinds.KORC_DOMAIN,
+    kinds.KORC_ROLE,
+    kinds.KORC_PROJECT,
+    kinds.KORC_USER,
+    kinds.KORC_SERVICE,
+    kinds.KORC_ENDPOINT,
+    kinds.KORC_ROLE_ASSIGNMENT,
+    kinds.KORC_APPLICATION_CREDENTIAL,
+)
+"""Each kind comes after the kinds that it refers to."""
+
+_BY_NAME = {kind.kind: kind for kind in (*KINDS, SECRET)}
+_ASSIGNMENT, _CREDENTIAL = "RoleAssignment", "ApplicationCredential"
 _REFERENCES = {"domainRef": "Domain", "serviceRef": "Service", "defaultProjectRef": "Project", "projectRef": "Project",
                "roleRef": "Role", "userRef": "User"}  # fmt: skip
-_REFUSED = "Post \"http://127.0.0.1:5000/v3\": dial tcp 127.0.0.1:5000: connect: connection refused"  # fmt: skip
+_SECRETS = {"passwordRef": "password", "secretRef": "value"}
+"""The fields that name a Secret, with the key that is read."""
+_ADOPTED_BY = {
+    "Project": ("name", "domainID", "tags"),
+    "User": ("name", "domainID"),
+    "Service": ("name", "type"),
+    "Endpoint": ("serviceID", "interface", "url"),
+    _ASSIGNMENT: ("roleID", "userID", "projectID"),
+    _CREDENTIAL: ("name", "userID", "description"),
+}
+_UPDATED = {
+    "Project": {"name": None, "description": "", "enabled": True, "tags": []},
+    "User": {"name": None, "description": "", "enabled": True},
+    "Service": {"name": None, "type": None, "description": "", "enabled": True},
+    "Endpoint": {"interface": None, "url": None, "enabled": True},
+}
+"""The fields that are written whenever they differ, with the value that stands for an unset field."""
 
 
-class Broken(Exception):
-    """No answer from Keystone."""
+class Stop(Exception):
+    """Ends a reconciliation with this `Progressing` condition."""
+
+    def __init__(self, status: str, reason: str, message: str) -> None:
+        self.progressing = (status, reason, message)
 
 
-class Taken(Exception):
-    """Keystone answers 409."""
+def _waiting(message: str) -> Stop:
+    return Stop("True", "Progressing", message)
 
 
-@dataclass
-class Resource:
-    """A Keystone resource.
-
-    maker  the K-ORC object that it was made for, or the person who made it
-    """
-
-    kind: str
-    maker: str
-    fields: dict[str, Any]
+def _terminal(message: str, reason: str = "InvalidConfiguration") -> Stop:
+    return Stop("False", reason, message)
 
 
-@dataclass
-class Keystone:
-    """Resources by id.
+class FakeKorc:
+    """`version` is one of `rules.VERSIONS`."""
 
-    trespasses  changes and deletions that did not come from the resource's maker
-    """
+    def __init__(self, cluster: Cluster, namespace: str, keystone: FakeKeystone | None = None, version: str = V2_6):
+        self.cluster, self.namespace, self.version = cluster, namespace, version
+        self.keystone = keystone or FakeKeystone()
+        self.projects = self.of("Project")
+        self._cache: dict[tuple[str, str], Object] = {}
+        self._logins: dict[bytes, dict[str, str]] = {}
 
-    rows: dict[str, Resource] = field(default_factory=dict)
-    up: bool = True
-    trespasses: list[str] = field(default_factory=list)
-    _made: int = 0
-
-    def list(self, kind: str, wanted: Mapping[str, Any]) -> list[str]:
-        self._answer()
-        return [id_ for id_, row in self.rows.items() if row.kind == kind and _matches(row.fields, wanted)]
-
-    def create(self, kind: str, fields: dict[str, Any], maker: str) -> str:
-        self._answer()
-        unique = {key: fields.get(key) for key in ("name", "domainID")}
-        if kind in ("Project", "User", "Domain", "Role") and self.list(kind, unique):
-            raise Taken(f"{kind} {fields['name']} exists")
-        self._made += 1
-        self.rows[f"{kind.lower()}-{self._made}"] = Resource(kind, maker, fields)
-        return f"{kind.lower()}-{self._made}"
-
-    def update(self, id_: str, fields: dict[str, Any], by: str) -> None:
-        self._answer()
-        row = self.rows[id_]
-        self._note("changes", id_, by)
-        unique = {key: fields.get(key) for key in ("name", "domainID")}
-        if row.kind in ("Project", "User") and set(self.list(row.kind, unique)) - {id_}:
-            raise Taken(f"{row.kind} {fields['name']} exists")
-        row.fields = fields
-
-    def delete(self, id_: str, by: str) -> None:
-        """Cascades to a user's roles and a service's endpoints."""
-        self._answer()
-        self._note("deletes", id_, by)
-        del self.rows[id_]
-        for part in [each for each, row in self.rows.items() if row.kind in _PARTS and id_ in row.fields.values()]:
-            del self.rows[part]
-
-    def _note(self, does: str, id_: str, by: str) -> None:
-        row = self.rows[id_]
-        if by != row.maker:
-            self.trespasses.append(f"{by} {does} {row.kind} {row.fields.get('name')!r}, made by {row.maker}")
-
-    def _answer(self) -> None:
-        if not self.up:
-            raise Broken(_REFUSED)
-
-
-@dataclass
-class Korc:
-    """One namespace's K-ORC of one version. `act` reconciles every object once."""
-
-    cluster: Cluster
-    namespace: str
-    keystone: Keystone
-    version: str
-    _logged_in: bool = True
-
-    def follows(self, rule: str) -> bool:
-        return self.version in FOLLOWED_BY[rule]
+    def of(self, kind: str) -> KorcStatus:
+        return KorcStatus(self.cluster, self.namespace, _BY_NAME[kind], self._record)
 
     def restart(self) -> None:
-        """Drops the cached token."""
-        self._logged_in = False
+        """Drops the cached tokens."""
+        self._logins.clear()
 
-    async def act(self) -> None:
-        for kind in _ORDERED:
-            for live in (await self.cluster.list(kind, self.namespace))["items"]:
-                with suppress(ClusterError):  # lost a race; the next turn retries
-                    await self._reconcile(kind, live)
+    async def turn(self, only: Iterable[Kind] = KINDS) -> None:
+        """Reconciles every object of these kinds once."""
+        await self._list()
+        await self._reconcile_all(only)
 
-    async def _reconcile(self, kind: Kind, live: Object) -> None:
-        """An object's turn: generic/reconciler/controller.go."""
-        deleting = bool(live["metadata"].get("deletionTimestamp"))
-        progressing = _condition(live, "Progressing")
-        done = progressing.get("status") == "False"
-        if not deleting and done and progressing["observedGeneration"] == live["metadata"]["generation"]:
-            return
+    @asynccontextmanager
+    async def playing(self) -> AsyncIterator[None]:
+        """Reconciles on every event until the block ends."""
+        changed = asyncio.Event()
+        changed.set()
+        tasks = [asyncio.create_task(self._watch(kind, since, changed)) for kind, since in (await self._list()).items()]
+        tasks.append(asyncio.create_task(self._play(changed)))
         try:
-            if not await self._log_in(kind, live):
-                return
+            yield
+        finally:
+            for task in tasks:
+                task.cancel()
+            for result in await asyncio.gather(*tasks, return_exceptions=True):
+                if isinstance(result, Exception):
+                    raise result
+
+    # -- the cache --------------------------------------------------------------------------------------------------
+
+    async def _list(self) -> dict[Kind, str]:
+        """Fills the cache. Returns the version of each served kind."""
+        versions: dict[Kind, str] = {}
+
+        async def read(kind: Kind) -> None:
+            with suppress(NotServed):
+                found = await self.cluster.list(kind, self.namespace)
+                versions[kind] = found["metadata"]["resourceVersion"]
+                for live in found["items"]:
+                    self._keep({**live, "kind": kind.kind})
+
+        self._cache.clear()
+        await asyncio.gather(*map(read, _BY_NAME.values()))
+        return versions
+
+    async def _watch(self, kind: Kind, since: str, changed: asyncio.Event) -> None:
+        while True:
+            with suppress(ClusterError):
+                async for event in self.cluster.watch(kind, self.namespace, since, seconds=300):
+                    since = event["object"]["metadata"]["resourceVersion"]
+                    if event["type"] != "BOOKMARK":
+                        self._keep(event["object"], gone=event["type"] == "DELETED")
+                        changed.set()
+            await asyncio.sleep(0.2)
+
+    async def _play(self, changed: asyncio.Event) -> None:
+        while True:
+            await changed.wait()
+            changed.clear()
+            await self._reconcile_all(KINDS)
+
+    def _keep(self, live: Object, *, gone: bool = False) -> Object:
+        """Caches the object, unless a later version is known."""
+        meta, key = live["metadata"], (live["kind"], _name(live))
+        known = self._cache.get(key)
+        if known is None or int(known["metadata"]["resourceVersion"]) <= int(meta["resourceVersion"]):
+            self._cache[key] = live
+            if gone or ("deletionTimestamp" in meta and not meta.get("finalizers")):
+                del self._cache[key]
+        return live
+
+    async def _dependency(self, kind: str, name: str) -> Object:
+        """A miss is checked, because each kind has its own watch."""
+        live = self._cache.get((kind, name)) or await self.cluster.get(_BY_NAME[kind], self.namespace, name)
+        if live is None:
+            raise _waiting(f"Waiting for {kind}/{name} to be created")
+        if kind != SECRET.kind and not (_id(live) and _condition(live, "Available").get("status") == "True"):
+            raise _waiting(f"Waiting for {kind}/{name} to be ready")
+        return live
+
+    # -- one object's turn ------------------------------------------------------------------------------------------
+
+    async def _reconcile_all(self, only: Iterable[Kind]) -> None:
+        for kind in only:
+            for key in [key for key in self._cache if key[0] == kind.kind]:
+                try:
+                    if live := self._cache.get(key):
+                        await self._reconcile(live)
+                except ClusterError as error:  # a lost race; an event or the next turn follows
+                    if error.status == 404 and self._cache.get(key) is live:
+                        self._cache.pop(key, None)
+
+    async def _reconcile(self, live: Object) -> None:
+        deleting, before = "deletionTimestamp" in live["metadata"], _condition(live, "Progressing")
+        finished = before.get("status") == "False" and before["observedGeneration"] == live["metadata"]["generation"]
+        if finished and not deleting:
+            return
+        found, password = "", None
+        progressing = ("False", "Success", "OpenStack resource is up to date")
+        try:
+            login = await self._log_in(live)
             if deleting:
-                await self._delete(kind, live)
-            else:
-                await self._create_or_update(kind, live)
-        except Broken as error:
-            await self._say(kind, live, "True", "TransientError", str(error))
-        except Taken as error:
-            await self._say(kind, live, "False", "InvalidConfiguration", f"invalid configuration: {error}")
-
-    async def _log_in(self, kind: Kind, live: Object) -> bool:
-        secret = live["spec"]["cloudCredentialsRef"]["secretName"]
-        if await self.cluster.get(SECRET, self.namespace, secret) is None:
-            await self._say(kind, live, "True", "Progressing", f"Waiting for Secret/{secret} to be created")
-            return False
-        if not self._logged_in and not self.keystone.up:
-            raise Broken(f"providerClient authentication err: {_REFUSED}")
-        self._logged_in = True
-        return True
-
-    async def _create_or_update(self, kind: Kind, live: Object) -> None:
-        live = await self._finalized(kind, live)
-        id_, managed = _id(live), live["spec"].get("managementPolicy", "managed") == "managed"
-        if id_ and id_ not in self._there(id_):
-            if managed and self.follows(MADE_ANEW):
-                await self.cluster.patch(kind, self.namespace, _name(live), {"status": {"id": None}}, sub="status")
-                await self._say(
-                    kind, live, "True", "Progressing", "OpenStack resource was deleted externally", gone=True
-                )
+                found = self._existing(live, login)
+                await self._delete(live, login, found)
                 return
-            words = "resource has been deleted from OpenStack"
-            await self._say(kind, live, "False", "UnrecoverableError", words)
-            return
-        if not id_:
-            id_ = await self._found(kind, live) if not managed else await self._adopted_or_created(kind, live)
-        if not id_:
-            return
-        fields = await self._fields(kind, live) if managed else None
-        password = (live["spec"].get("resource") or {}).get("passwordRef")
-        applied = ((live.get("status") or {}).get("resource") or {}).get("appliedPasswordRef", password)
-        if fields is not None and (self.keystone.rows[id_].fields != fields or password != applied):
+            await self._set_finalizers(live, [_finalizer(live["kind"])])
+            found = await self._get_or_create(live, login)
+            if _managed(live):
+                password = await self._set_password(live, login, found)
+                self._update(live, login, found)
+        except Stop as stop:
+            progressing = stop.progressing
+        except (Unreachable, Refused) as error:
+            progressing = ("True", "TransientError", str(error))
+        await self._report(live, found, password, progressing)
+
+    async def _log_in(self, live: Object) -> dict[str, str]:
+        """With a cached token nothing is sent, so an outage or a refusal shows only in later requests."""
+        ref = live["spec"]["cloudCredentialsRef"]
+        document = b64decode((await self._dependency("Secret", ref["secretName"]))["data"]["clouds.yaml"])
+        if document not in self._logins:
+            auth = next(iter(yaml.safe_load(document)["clouds"].values()))["auth"]
             try:
-                self.keystone.update(id_, fields, _maker(kind, live))
-            except Broken as error:
-                await self._broken(kind, live, error, "updating", id_)
-                return
-        await self._say(kind, live, "False", "Success", "OpenStack resource is up to date", id_=id_)
+                self.keystone.log_in(auth)
+            except (Unreachable, Refused) as error:
+                raise Stop("True", "TransientError", f"providerClient authentication err: {error}") from None
+            self._logins[document] = auth
+        return self._logins[document]
 
-    async def _found(self, kind: Kind, live: Object) -> str:
-        """The result of an import."""
-        asked = live["spec"]["import"]
-        if "id" in asked:
-            if asked["id"] in self._there(asked["id"]):
-                return str(asked["id"])
-            await self._say(kind, live, "False", "UnrecoverableError", "referenced resource does not exist in OpenStack")  # noqa: E501  # fmt: skip
-            return ""
-        wanted = await self._resolved(kind, live, asked["filter"])
-        found = None if wanted is None else self._listed(kind, wanted)
-        if found is not None and len(found) > 1:
-            words = "found more than one matching OpenStack resource during import"
-            await self._say(kind, live, "False", "InvalidConfiguration", words)
-        elif found is not None and not found:
-            words = "Waiting for OpenStack resource to be created externally"
-            await self._say(kind, live, "True", "Progressing", words)
-        return found[0] if found is not None and len(found) == 1 else ""
+    async def _get_or_create(self, live: Object, login: Mapping[str, str]) -> str:
+        kind, imported = live["kind"], live["spec"].get("import") or {}
+        if _id(live):
+            if self._exists(kind, _id(live), login):
+                return _id(live)
+            if _managed(live) and self.version in FOLLOWED_BY[MADE_ANEW]:
+                await self._patch_status(live, {"id": None})
+                raise _waiting("OpenStack resource was deleted externally")
+            raise _terminal(VANISHED, "UnrecoverableError")
+        if "id" in imported:
+            if not self._exists(kind, imported["id"], login):
+                raise _terminal(NOT_THERE, "UnrecoverableError")
+            return imported["id"]
+        if "filter" in imported:
+            if found := self._search(kind, await self._resolved(imported["filter"]), login, "import"):
+                return found
+            raise _waiting(ABSENT)
+        return await self._adoptable(live, login) or await self._create(live, login)
 
-    async def _adopted_or_created(self, kind: Kind, live: Object) -> str:
-        fields = await self._fields(kind, live)
-        if fields is None:
-            return ""
-        if len(found := self._listed(kind, _adoptable(kind, fields))) > 1:
-            words = "found more than one matching OpenStack resource during adoption"
-            await self._say(kind, live, "False", "InvalidConfiguration", words)
-            return ""
+    async def _adoptable(self, live: Object, login: Mapping[str, str]) -> str:
+        kind = live["kind"]
         try:
-            return found[0] if found else self.keystone.create(kind.kind, fields, _maker(kind, live))
-        except Broken as error:
-            await self._broken(kind, live, error, "creating")
+            wanted = await self._resolved(_declared(live), _ADOPTED_BY[kind])
+        except Stop:
             return ""
+        return self._search(kind, wanted, login, "adoption")
 
-    async def _broken(self, kind: Kind, live: Object, error: Broken, doing: str, id_: str = "") -> None:
-        if self.follows(BROKEN_ENDS):
-            words = f"invalid configuration {doing} resource: {error}"
-            await self._say(kind, live, "False", "InvalidConfiguration", words, id_=id_)
-        else:
-            await self._say(kind, live, "True", "TransientError", str(error), id_=id_)
+    async def _create(self, live: Object, login: Mapping[str, str]) -> str:
+        kind, declared = live["kind"], _declared(live)
+        fields, secret = await self._resolved(declared), await self._secret(declared)
+        with self._writing("creating"):
+            token = self._token(login, kind)
+            if kind == _CREDENTIAL:
+                if token.user != fields["userID"]:
+                    raise Refused(403, "You are not authorized to perform identity:create_application_credential.")
+                roles = [{"id": self.keystone.id_of("Role", name)} for name in sorted(token.roles)]
+                fields |= {"projectID": token.project, "roles": roles}
+            return self.keystone.create(kind, fields, _maker(live), secret)
 
-    async def _delete(self, kind: Kind, live: Object) -> None:
-        """generic/reconciler/resource_actions.go, DeleteResource."""
-        mine, there = _finalizer(kind), live["metadata"].get("finalizers") or []
-        if mine not in there:
-            return
-        id_ = _id(live)
-        found = self._there(id_) if id_ else []
-        if user := await self._used_by(kind, live):
-            await self._say(kind, live, "True", "Progressing", f"Waiting for {user} to be deleted")
-            return
-        if others := [each for each in there if each != mine]:
-            await self._say(kind, live, "True", "Progressing", f"Waiting for finalizer {others[0]}")
-            return
-        detached = (live["spec"].get("managedOptions") or {}).get("onDelete") == "detach"
-        if live["spec"].get("managementPolicy", "managed") == "managed" and not detached:
-            if not id_ and (fields := await self._fields(kind, live, quiet=True)) is not None:
-                found = self._listed(kind, _adoptable(kind, fields))
-            for each in found:
-                self.keystone.delete(each, _maker(kind, live))
-        await self._apply_finalizers(kind, live, [])
+    async def _set_password(self, live: Object, login: Mapping[str, str], id_: str) -> str | None:
+        """Returns the reference to record. The first one is recorded without a request, also for an adopted user."""
+        wanted = _declared(live).get("passwordRef")
+        applied = _resource(live).get("appliedPasswordRef")
+        if wanted and applied and wanted != applied:
+            password = await self._secret(_declared(live))
+            with self._writing("updating"):
+                self._token(login, "User")
+                self.keystone.update(id_, {}, _maker(live), password)
+        return wanted
 
-    async def _used_by(self, kind: Kind, live: Object) -> str:
-        """A managed object that refers to this one."""
-        for other in _ORDERED:
-            for each in (await self.cluster.list(other, self.namespace))["items"]:
-                said = each["spec"].get("resource") or {}
-                if any(_REFERENCES.get(key) == kind.kind and value == _name(live) for key, value in said.items()):
-                    return f"{other.kind}/{_name(each)}"
+    def _update(self, live: Object, login: Mapping[str, str], id_: str) -> None:
+        declared, stored = _declared(live), self.keystone.rows[id_].fields
+        unset = _UPDATED.get(live["kind"], {})
+        changes = {key: declared[key] for key in unset if declared[key] != stored.get(key, unset[key])}
+        if changes:
+            with self._writing("updating"):
+                self._token(login, live["kind"])
+                self.keystone.update(id_, changes, _maker(live))
+
+    def _existing(self, live: Object, login: Mapping[str, str]) -> str:
+        """The resource that the status names. An assignment has no id, and is listed."""
+        if live["kind"] == _ASSIGNMENT and _resource(live):
+            return self._search(_ASSIGNMENT, _resource(live), login, "adoption")
+        return _id(live) if _id(live) and self._exists(live["kind"], _id(live), login) else ""
+
+    async def _delete(self, live: Object, login: Mapping[str, str], found: str) -> None:
+        kind, finalizers = live["kind"], live["metadata"].get("finalizers") or []
+        if _finalizer(kind) not in finalizers:
+            return
+        if holders := [each for each in (*finalizers, *self._guards(live)) if each != _finalizer(kind)]:
+            raise _waiting(f"Waiting for finalizer {holders[0]} to be removed")
+        if _managed(live) and (live["spec"].get("managedOptions") or {}).get("onDelete") != "detach":
+            if not (_id(live) or (kind == _ASSIGNMENT and _resource(live))):
+                found = await self._adoptable(live, login)
+            if found and kind == _CREDENTIAL:
+                await self._dependency("User", _declared(live)["userRef"])
+            if found:
+                self._token(login, kind)
+                self.keystone.delete(found, _maker(live))
+        await self._set_finalizers(live, [])
+
+    def _guards(self, live: Object) -> list[str]:
+        """The finalizers that K-ORC sets for managed objects that refer to this one. They are not written."""
+        return [
+            _finalizer(other["kind"])
+            for other in self._cache.values()
+            for key, name in ((other.get("spec") or {}).get("resource") or {}).items()
+            if (_REFERENCES.get(key), name) == (live["kind"], _name(live))
+        ]
+
+    # -- requests to Keystone ---------------------------------------------------------------------------------------
+
+    def _token(self, login: Mapping[str, str], kind: str, id_: str = "") -> Token:
+        """An ordinary user may read their own project and user, and manage their credentials."""
+        token = self.keystone.log_in(login)
+        if "admin" not in token.roles and kind != _CREDENTIAL and id_ not in (token.user, token.project):
+            raise Refused(403, "You are not authorized to perform the requested action.")
+        return token
+
+    def _exists(self, kind: str, id_: str, login: Mapping[str, str]) -> bool:
+        """A failed read of an application credential counts as "not found". Other kinds report the error."""
+        try:
+            self._token(login, kind, id_)
+        except (Unreachable, Refused):
+            if kind != _CREDENTIAL:
+                raise
+            return False
+        return id_ in self.keystone.rows
+
+    def _search(self, kind: str, wanted: Mapping[str, Any], login: Mapping[str, str], purpose: str) -> str:
+        """A failed list counts as an empty one."""
+        try:
+            self._token(login, kind)
+        except (Unreachable, Refused):
+            return ""
+        found = self.keystone.list(kind, wanted)
+        if len(found) > 1:
+            raise _terminal(AMBIGUOUS.replace("import", purpose))
+        return found[0] if found else ""
+
+    @contextmanager
+    def _writing(self, action: str) -> Iterator[None]:
+        """A conflict ends the retries, and in some versions a broken connection does. Other errors are retried."""
+        try:
+            yield
+        except (Unreachable, Refused) as error:
+            final = error.status == 409 if isinstance(error, Refused) else self.version in FOLLOWED_BY[BROKEN_ENDS]
+            if final:
+                raise _terminal(f"invalid configuration {action} resource: {error}") from None
+            raise
+
+    async def _resolved(self, declared: Mapping[str, Any], only: Iterable[str] | None = None) -> dict[str, Any]:
+        """The fields for Keystone, with ids in place of the names of other objects."""
+        fields = {}
+        for key, value in declared.items():
+            name = key.removesuffix("Ref") + "ID" if key in _REFERENCES else key
+            if key not in _SECRETS and (only is None or name in only):
+                fields[name] = _id(await self._dependency(_REFERENCES[key], value)) if key in _REFERENCES else value
+        return fields
+
+    async def _secret(self, declared: Mapping[str, Any]) -> str:
+        for ref, key in _SECRETS.items():
+            if ref in declared:
+                data = (await self._dependency("Secret", declared[ref])).get("data") or {}
+                if key not in data:
+                    raise _waiting(f'The Secret does not contain "{key}" key')
+                return b64decode(data[key]).decode()
         return ""
 
-    def _there(self, id_: str) -> list[str]:
-        if not self.keystone.up:
-            raise Broken(_REFUSED)
-        return [id_] if id_ in self.keystone.rows else []
+    async def _record(self, live: Object) -> None:
+        """Gives Keystone the resource that a test has declared available. A probe's result changes nothing."""
+        if _name(live).endswith("-probe") or _id(live) in self.keystone.rows:
+            return
+        fields, secret = {**_declared(live), **_resource(live)}, ""
+        if live["kind"] == _ASSIGNMENT and self.keystone.list(_ASSIGNMENT, _resource(live)):
+            return
+        with suppress(Stop):
+            secret = await self._secret(_declared(live))
+        stored = {key: value for key, value in fields.items() if not key.endswith("Ref")}
+        self.keystone.rows[_id(live) or live["metadata"]["uid"]] = Resource(live["kind"], _maker(live), stored, secret)
 
-    def _listed(self, kind: Kind, wanted: Mapping[str, Any]) -> list[str]:
-        """A list that fails reads as an empty one."""
-        try:
-            return self.keystone.list(kind.kind, wanted)
-        except Broken:
-            return []
+    # -- writes to the API server -----------------------------------------------------------------------------------
 
-    async def _fields(self, kind: Kind, live: Object, *, quiet: bool = False) -> dict[str, Any] | None:
-        """The declared resource, or None while a dependency is pending."""
-        said = dict(live["spec"].get("resource") or {})
-        if kind.kind in _NAMED:
-            said = {"name": _name(live), "description": "", "enabled": True, **said}
-        if kind is KORC_PROJECT:
-            said.setdefault("tags", [])
-        secret = said.pop("passwordRef", "")
-        if secret and await self.cluster.get(SECRET, self.namespace, secret) is None:
-            if not quiet:
-                await self._say(kind, live, "True", "Progressing", f"Waiting for Secret/{secret} to be created")
-            return None
-        return await self._resolved(kind, live, said, quiet=quiet)
+    async def _set_finalizers(self, live: Object, finalizers: list[str]) -> None:
+        """By server-side apply, so a finalizer that another manager has set stays."""
+        if finalizers and finalizers[0] in (live["metadata"].get("finalizers") or []):
+            return
+        self._keep(await self.of(live["kind"]).guard(live, finalizers))
 
-    async def _resolved(
-        self, kind: Kind, live: Object, said: Mapping[str, Any], *, quiet: bool = False
-    ) -> dict[str, Any] | None:
-        """With ids in place of names of other objects."""
-        ids: dict[str, Any] = {}
-        for key, value in said.items():
-            other = _REFERENCES.get(key)
-            if other is None:
-                ids[key] = value
-                continue
-            there = await self.cluster.get(next(k for k in _ORDERED if k.kind == other), self.namespace, value)
-            if there is None or _condition(there, "Available").get("status") != "True":
-                if not quiet:
-                    await self._say(kind, live, "True", "Progressing", f"Waiting for {other}/{value} to be created")
-                return None
-            ids[key.removesuffix("Ref") + "ID"] = _id(there)
-        return ids
+    async def _report(self, live: Object, found: str, password: str | None, progressing: tuple[str, str, str]) -> None:
+        """Without a resource, `status.resource` is dropped. The id and the applied password stay."""
+        latest = self._cache.get((live["kind"], _name(live)), live)
+        unknown = _id(latest) and not (self.version == MAIN and progressing[0] == "False")
+        available = ("Unknown" if unknown else "False", *progressing[1:])
+        resource = {"appliedPasswordRef": password or _resource(live).get("appliedPasswordRef")}
+        status = {}
+        if found:
+            available = ("True", "Success", "OpenStack resource is available")
+            resource |= {key: value for key, value in self.keystone.rows[found].fields.items() if key != "userID" or live["kind"] == _ASSIGNMENT}  # noqa: E501  # fmt: skip
+            status = {} if live["kind"] == _ASSIGNMENT else {"id": found}
+        resource = {key: value for key, value in resource.items() if value not in (None, "", [])}
+        status["conditions"] = conditions(live, available, progressing)
+        if resource != _resource(live) or any((live.get("status") or {}).get(key) != status[key] for key in status):
+            replacement = {**dict.fromkeys(_resource(live)), **resource} if resource else None
+            await self._patch_status(live, {**status, "resource": replacement})
 
-    async def _finalized(self, kind: Kind, live: Object) -> Object:
-        if _finalizer(kind) in (live["metadata"].get("finalizers") or []):
-            return live
-        return await self._apply_finalizers(kind, live, [_finalizer(kind)])
-
-    async def _apply_finalizers(self, kind: Kind, live: Object, finalizers: list[str]) -> Object:
-        meta = {"name": _name(live), "namespace": self.namespace, "uid": live["metadata"]["uid"]}
-        body = {"apiVersion": kind.api_version, "kind": kind.kind, "metadata": {**meta, "finalizers": finalizers}}
-        query = {"fieldManager": f"{_finalizer(kind)}-finalizer", "force": "true"}
-        return await self.cluster._request(
-            "PATCH", kind, self.namespace, _name(live), body=body, query=query,
-            content_type="application/apply-patch+yaml",
+    async def _patch_status(self, live: Object, status: Object) -> None:
+        patched = await self.cluster._request(
+            "PATCH", _BY_NAME[live["kind"]], self.namespace, _name(live), sub="status",
+            body={"metadata": {"uid": live["metadata"]["uid"]}, "status": status},
+            query={"fieldManager": f"{_finalizer(live['kind'])}controller"},
+            content_type="application/merge-patch+json",
         )  # fmt: skip
-
-    async def _say(
-        self, kind: Kind, live: Object, progressing: str, reason: str, words: str, *, id_: str = "", gone: bool = False
-    ) -> None:
-        """Both conditions, as generic/status/conditions.go composes them."""
-        known = "" if gone else id_ or _id(live)
-        final = progressing == "False" and reason != "Success"
-        available = "True" if id_ else "Unknown" if known and not (final and self.version == MAIN) else "False"
-        about = ("Success", "OpenStack resource is available") if available == "True" else (reason, words)
-        said = (("Available", available, *about), ("Progressing", progressing, reason, words))
-        conditions = []
-        for type_, status, why, message in said:
-            condition = {"type": type_, "status": status, "reason": why, "message": message,
-                         "observedGeneration": live["metadata"]["generation"]}  # fmt: skip
-            old = _condition(live, type_)
-            same = {key: old.get(key) for key in condition} == condition
-            now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-            conditions.append({**condition, "lastTransitionTime": old["lastTransitionTime"] if same else now})
-        said_of: Object = {"conditions": conditions}
-        if id_:
-            password = (live["spec"].get("resource") or {}).get("passwordRef")
-            resource = {**self.keystone.rows[id_].fields, **({"appliedPasswordRef": password} if password else {})}
-            said_of |= {"resource": resource} if kind is KORC_ROLE_ASSIGNMENT else {"id": id_, "resource": resource}
-        await self.cluster.patch(kind, self.namespace, _name(live), {"status": said_of}, sub="status")
+        self._keep(patched)
 
 
-def _adoptable(kind: Kind, fields: Mapping[str, Any]) -> dict[str, Any]:
-    """The filter with which the kind's actuator lists before it creates."""
-    by: Mapping[str, tuple[str, ...]] = {
-        "Project": ("name", "domainID", "tags"), "User": ("name", "domainID"), "Service": ("name", "type"),
-        "Endpoint": ("serviceID", "interface", "url"),
-    }  # fmt: skip
-    return {key: fields[key] for key in by.get(kind.kind, fields) if key in fields}
+def _declared(live: Object) -> dict[str, Any]:
+    """The spec of the resource with K-ORC's defaults. A resource without a name has the object's."""
+    defaults = {key: value for key, value in _UPDATED.get(live["kind"], {}).items() if value is not None}
+    named = {} if live["kind"] in (_ASSIGNMENT, "Endpoint") else {"name": _name(live)}
+    return {**defaults, **named, **(live["spec"].get("resource") or {})}
 
 
-def _matches(fields: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
-    """Compares names as MariaDB does. The resource may have additional tags."""
-    fold: Callable[[Any], Any] = lambda value: value.lower() if isinstance(value, str) else value  # noqa: E731
-    for key, value in wanted.items():
-        if key == "tags":
-            if not set(value) <= set(fields.get("tags") or []):
-                return False
-        elif fold(fields.get(key)) != fold(value):
-            return False
-    return True
+def _managed(live: Object) -> bool:
+    return live["spec"].get("managementPolicy", "managed") == "managed"
 
 
-def _maker(kind: Kind, live: Object) -> str:
-    return f"{kind.kind} {_name(live)}"
+def _maker(live: Object) -> str:
+    return f"{live['kind']} {_name(live)}"
 
 
 def _name(live: Object) -> str:
-    return str(live["metadata"]["name"])
+    return live["metadata"]["name"]
 
 
 def _id(live: Object) -> str:
-    return str((live.get("status") or {}).get("id") or "")
+    return (live.get("status") or {}).get("id") or ""
 
 
-def _finalizer(kind: Kind) -> str:
-    return f"{kind.group}/{kind.kind.lower()}"
+def _resource(live: Object) -> Object:
+    return (live.get("status") or {}).get("resource") or {}
+
+
+def _finalizer(kind: str) -> str:
+    return f"openstack.k-orc.cloud/{kind.lower()}"
 
 
 def _condition(live: Object, type_: str) -> Object:
-    conditions = (live.get("status") or {}).get("conditions") or []
-    return next((each for each in conditions if each["type"] == type_), {})
+    return next((each for each in (live.get("status") or {}).get("conditions") or [] if each["type"] == type_), {})

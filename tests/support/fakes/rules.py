@@ -1,6 +1,6 @@
 """The behaviour of other systems that orders depend on, by the source file of each rule.
 
-Most rules are built into the model. Rules that differ between K-ORC versions have a name that the model checks.
+Most rules are built into the fakes. Rules that differ between K-ORC versions have a name that the fake checks.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ RULES = {
     "K-ORC internal/controllers/generic/reconciler/resource_actions.go": (
         "whatever the listing finds is adopted before anything is created",
         "whatever the listing finds is deleted with an object that has no id",
+        "an import keeps its id when its filter changes",
         "an import by an id that does not exist ends the retries",
         MADE_ANEW,
     ),
@@ -32,12 +33,18 @@ RULES = {
     "K-ORC internal/controllers/user/actuator.go": (
         "a user is listed by name and domain",
         "a resource without a name has the object's",
+        "an unset `enabled` is written as true",
         "a password is sent when its reference changes, and not to a user that was adopted",
     ),
     "K-ORC internal/controllers/service/actuator.go": ("a service is listed by name and type",),
     "K-ORC internal/controllers/roleassignment/actuator.go": ("a role that is bound has no id, only what it joins",),
+    "K-ORC internal/controllers/applicationcredential/actuator.go": (
+        "a credential is listed by name, user and description",
+    ),
+    "K-ORC internal/controllers/generic/status/status.go": ("a failed reconciliation drops `status.resource`",),
+    "K-ORC internal/osclients/applicationcredential.go": ("a credential that cannot be read counts as not found",),
     "K-ORC internal/osclients/identity.go": ("a list that fails reads as an empty one",),
-    "K-ORC internal/util/errors/errors.go": ("409 ends the retries", BROKEN_ENDS),
+    "K-ORC internal/util/errors/errors.go": ("409 ends the retries; 400, 401 and 403 never do", BROKEN_ENDS),
     "K-ORC internal/util/finalizers/finalizer.go": ("its finalizer is taken off by server-side apply",),
     "K-ORC internal/util/dependency/deletion_guard.go": ("what others refer to goes after them",),
     "Keystone keystone/identity/backends/sql.py": ("names are unique in a domain, without regard to case",),

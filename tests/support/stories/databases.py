@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from activities.orders import Orders
 from tests.support.databases import Ordering
-from tests.support.fakes.mariadb import Engine, MariaDB, Operators, Schema, order_of
-from tests.support.runner import Runner
-from tests.support.stories.story import SOMEBODY, Story, event
+from tests.support.fakes.keystone import SOMEBODY
+from tests.support.fakes.mariadb import Schema, order_of
+from tests.support.stories.story import Story, event
 from tests.support.world import World
 from workflows.api.kinds import DATABASE, MARIADB_DATABASE
 from workflows.mariadbdatabase import manifests
-from workflows.reconcile.order import OrderRef
 
 SCHEMA = "invoices"
 
@@ -22,12 +20,8 @@ class Databases(Story):
 
     def __init__(self, korc: str, real: World | None = None) -> None:
         super().__init__(korc, real)
-        self.mariadb = MariaDB()
-        self.engine = Engine(self.mariadb)
-        self.operators = Operators(self.admin, self.plane, self.mariadb, self.engine)
         self.ordering = Ordering(self.world)
-        self.ordering.databases = Runner(self.world.clusters, self.engine)
-        self.ordering.orders = Orders(self.world.clusters, self.ordering.databases)
+        self.mariadb, self.engine = self.ordering.mariadb, self.ordering.openbao
 
     async def begins(self) -> None:
         await super().begins()
@@ -40,10 +34,8 @@ class Databases(Story):
 
     async def others_act(self) -> None:
         await self.ordering.certificate()
-        await self.operators.act()
-
-    async def serve(self, ref: OrderRef, *, deleting: bool) -> None:
-        await (self.ordering.torn_down(ref) if deleting else self.ordering.reconcile(ref))
+        await self.ordering.operator.turn()
+        await self.ordering.eso.turn()
 
     @event("somebody creates the schema")
     async def somebody_creates(self) -> None:
@@ -83,7 +75,7 @@ class Databases(Story):
         live = await self.admin.get(DATABASE, self.plane, child)
         if live is not None and there is not None and there.maker == order_of(child) and self.mariadb.up:
             await self.admin.delete(DATABASE, self.plane, child, live["metadata"]["uid"])
-            await self.operators.act()
+            await self.ordering.operator.turn()
 
     async def heals(self) -> None:
         await super().heals()

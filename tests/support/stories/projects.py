@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from tests.support.stories.story import SOMEBODY, Story, event, ready
+from tests.support.fakes.keystone import SOMEBODY
+from tests.support.stories.story import Story, event, ready
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 
 
@@ -23,7 +24,7 @@ class Projects(Story):
     @event("somebody deletes the project in Keystone")
     async def somebody_deletes(self) -> None:
         for id_ in self.keystone.list("Project", {"name": "atlas"}) if self.keystone.up else ():
-            del self.keystone.rows[id_]
+            self.keystone.remove(id_)
 
     @event("somebody deletes the project in Keystone and creates another one")
     async def somebody_replaces(self) -> None:

@@ -17,11 +17,11 @@ from activities.cluster import Object, _refusal
 from deploy.local import kube
 from deploy.local.api import Api
 from deploy.local.part import Stack
-from tests.support.fakes.apiserver import Server
+from tests.support.fakes.apiserver import FakeApiServer
 from workflows.api.kinds import Kind
 
 
-class RealServer(Server):
+class RealServer(FakeApiServer):
     """The management cluster of a stack, with the administrator's rights.
 
     product  the same cluster with the product's rights
@@ -120,7 +120,7 @@ class RealServer(Server):
         return meta
 
 
-class _Product(Server):
+class _Product(FakeApiServer):
     def __init__(self, server: RealServer, login: Api) -> None:
         super().__init__()
         self._server, self._login, self.watches = server, login, server.watches

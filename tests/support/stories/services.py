@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Any
 
-from activities.errors import ClusterError
+from tests.support.fakes.keystone import SOMEBODY
 from tests.support.services import CATALOG
-from tests.support.stories.story import SOMEBODY, Story, event, ready
-from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_SERVICE, PUSH_SECRET
+from tests.support.stories.story import Story, event, ready
+from workflows.api.kinds import KEYSTONE_SERVICE
 from workflows.keystoneservice import manifests
-from workflows.reconcile.order import OrderRef
 
 _BY_HAND: dict[str, dict[str, Any]] = {
     "Project": {"name": "imaging", "domainID": "default", "tags": []},
@@ -26,25 +24,13 @@ class Services(Story):
 
     kind = KEYSTONE_SERVICE
 
-    async def begins(self) -> None:
-        await super().begins()
-        self.keystone.create("Role", {"name": "reader"}, SOMEBODY)
-
     async def place(self, name: str) -> None:
         account = {"userName": "imager", "project": {"name": "imaging", "create": True}, "roles": ["reader"]}
         await self.registered.order(name, catalog={**CATALOG, "serviceName": "images"}, account=account)
 
     async def others_act(self) -> None:
         await super().others_act()
-        eso = self.registered.eso
-        with suppress(ClusterError):
-            for live in (await self.admin.list(PUSH_SECRET, self.tenant))["items"]:
-                await eso._answer_push(live)
-            for live in (await self.admin.list(EXTERNAL_SECRET, self.tenant))["items"]:
-                await eso._answer_fetch(live)
-
-    async def serve(self, ref: OrderRef, *, deleting: bool) -> None:
-        await (self.registered.torn_down(ref) if deleting else self.registered.reconcile(ref))
+        await self.registered.eso.turn()
 
     @event("somebody creates the {} in Keystone", *_BY_HAND)
     async def somebody_creates(self, kind: str) -> None:
@@ -54,7 +40,7 @@ class Services(Story):
     @event("somebody deletes the {} in Keystone", *_BY_HAND)
     async def somebody_deletes(self, kind: str) -> None:
         for id_ in self.keystone.list(kind, _named(kind)) if self.keystone.up else ():
-            self.keystone.delete(id_, self.keystone.rows[id_].maker)
+            self.keystone.remove(id_)
 
     @event("somebody deletes the {} in Keystone and creates another one", *_BY_HAND)
     async def somebody_replaces(self, kind: str) -> None:

@@ -16,19 +16,15 @@ from temporalio.exceptions import ApplicationError
 
 from activities.cluster import Object
 from activities.clusters import Clusters
-from tests.support.fakes.apiserver import Server
-from tests.support.fakes.korc import Keystone, Korc
-from tests.support.fakes.korc_by_hand import KorcByHand
+from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.fakes.keystone import INSTALLATION, SOMEBODY
 from tests.support.services import Registered
 from tests.support.stories.real import RealServer
 from tests.support.world import REGISTRATIONS, World
 from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import CONTROL_PLANE, KINDS, SECRET, Kind
+from workflows.api.kinds import CONTROL_PLANE, KINDS, Kind
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
-
-SOMEBODY = "somebody"
-"""The maker of manually created resources."""
 
 _PAUSES = {"": (0, 0), "; 10 s pass": (1, 10), "; a minute passes": (8, 8), "; 10 minutes pass": (4, 150)}
 """Pauses between events: the number of turns and the seconds after each."""
@@ -68,17 +64,17 @@ class Story:
 
     def __init__(self, korc: str, real: World | None = None) -> None:
         none = cast(Any, None)
-        self.admin = product = Server()
+        self.admin = product = FakeApiServer()
         if real is not None:
             self.admin = RealServer(real.stack)
             product, self.plane, self.tenant = self.admin.product, real.plane_ns, real.order_ns
         self.world = World(
-            stack=none, admin=self.admin, target=Server("edge-1"), clusters=Clusters(product, REGISTRATIONS),
-            plane_ns=self.plane, order_ns=self.tenant, korc=KorcByHand(self.admin, self.plane), audit=none,
+            stack=none, admin=self.admin, target=FakeApiServer("edge-1"), clusters=Clusters(product, REGISTRATIONS),
+            plane_ns=self.plane, order_ns=self.tenant, audit=none,
         )  # fmt: skip
         self.registered = Registered(self.world)
-        self.keystone = Keystone()
-        self.korc = Korc(self.admin, self.plane, self.keystone, korc)
+        self.keystone, self.korc = self.world.keystone, self.world.korc
+        self.korc.version = korc
         self._seen: dict[str, int] = {}
         self._saved: list[tuple[Kind, Object]] = []
 
@@ -199,8 +195,6 @@ class Story:
     async def begins(self) -> None:
         await self.registered.plane()
         await self.world.assign("")
-        for name in ("k-orc-clouds-yaml", "cp-admin-password-cloud"):
-            await self.admin.create(SECRET, {"metadata": {"name": name, "namespace": self.plane}})
 
     async def turns(self, count: int, seconds: float = 10) -> None:
         """Runs several rounds in which each controller acts once."""
@@ -214,7 +208,7 @@ class Story:
                 if deleting and PAUSED in (live["metadata"].get("annotations") or {}):
                     continue  # its workflow removes nothing until it resumes
                 with suppress(ApplicationError):
-                    await self.serve(self.ref(name), deleting=deleting)
+                    await (self.world.torn_down if deleting else self.world.reconcile)(self.ref(name))
                 self._seen[name] = self.admin.version
             self.admin.collect()
             await self.holds()
@@ -222,7 +216,7 @@ class Story:
 
     async def others_act(self) -> None:
         """The other controllers' turn."""
-        await self.korc.act()
+        await self.korc.turn()
 
     async def rests(self) -> None:
         """Runs until the state has been stable for a while."""
@@ -233,10 +227,6 @@ class Story:
             quiet = quiet + 1 if self.admin.version == before else 0
             if quiet == 3:
                 return
-
-    async def serve(self, ref: OrderRef, *, deleting: bool) -> None:
-        """Reconciles the order once."""
-        await (self.world.torn_down(ref) if deleting else self.world.reconcile(ref))
 
     # -- invariants -----------------------------------------------------------------------------------------------
 
@@ -263,7 +253,11 @@ class Story:
         label = f"c5c3.io/{self.kind.kind.lower()}-name"
         found = self.admin.objects.items()
         left = [f"{kind} {name}" for (kind, _, name), live in found if label in (live["metadata"].get("labels") or {})]
-        left += [f"{row.kind} {row.fields}" for row in self.keystone.rows.values() if row.maker != SOMEBODY]
+        left += [
+            f"{row.kind} {row.fields}"
+            for row in self.keystone.rows.values()
+            if row.maker not in (SOMEBODY, INSTALLATION)
+        ]
         assert not left, f"what was made for orders is left: {', '.join(left)}"
 
 

@@ -6,7 +6,7 @@ import asyncio
 from dataclasses import dataclass
 
 from tests.support.upgrades.rollout import Rollout
-from tests.support.world import until
+from tests.support.waiting import until
 from workflows.keystoneproject import reasons
 from workflows.reconcile.order import RESYNC, OrderRef
 
@@ -41,7 +41,7 @@ async def one_is_in_a_step(rollout: Rollout, orders: Orders) -> None:
     """Adds an order whose step waits several seconds for K-ORC."""
     world = rollout.world
     stepping = await world.order("stepping")
-    await world.korc.there(world.probe_of(stepping))
+    await world.korc.projects.there(world.probe_of(stepping))
     assert await world.conditions(stepping) == {}
     orders.living.append(stepping)
 

@@ -16,7 +16,7 @@ from temporalio.worker import Replayer
 
 from tests.support.sandbox import sandbox
 from tests.support.telemetry import Told
-from tests.support.world import until
+from tests.support.waiting import until
 from tests.temporal.worker.test_temporal import settings_for
 from worker import assembly
 from worker.settings import WorkerSettings

@@ -13,13 +13,13 @@ from temporalio.testing import ActivityEnvironment
 from activities import reads
 from activities.cluster import Object
 from activities.errors import ClusterError
-from tests.support.fakes.apiserver import Server
+from tests.support.fakes.apiserver import FakeApiServer
 from workflows.api.kinds import CONTROL_PLANE, Kind
 
 PLANE = (CONTROL_PLANE, "openstack", "cp")
 
 
-class Counting(Server):
+class Counting(FakeApiServer):
     """Answers each read with its number."""
 
     count = 0

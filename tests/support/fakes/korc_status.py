@@ -1,8 +1,6 @@
-"""A fake K-ORC that writes finalizers and the two conditions exactly as version 2.6.0 does.
+"""Writes the finalizer and the status of K-ORC's objects as a test dictates, in the form of version 2.6.0.
 
-No K-ORC runs in these tests' instances, so the test decides the results and their timing. `playing` reconciles
-automatically against a set of projects that stands in for Keystone. It adopts a project with matching name and tags, or
-creates one. To delete an object without an id, it uses the same lookup.
+`FakeKorc.of` provides it. It lets a test choose K-ORC's results and their timing.
 """
 
 from __future__ import annotations
@@ -10,9 +8,9 @@ from __future__ import annotations
 import asyncio
 import time
 import uuid
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass, field
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
@@ -51,19 +49,16 @@ _JOINS = (
 
 
 @dataclass
-class KorcByHand:
-    """One namespace's K-ORC for one kind. Every method acts on the object of that name."""
+class KorcStatus:
+    """The objects of one kind in one namespace. Every method acts on the object of that name.
+
+    on_available  receives each object that a test has declared available
+    """
 
     cluster: Cluster
     namespace: str
-    keystone: dict[str, str] = field(default_factory=dict)
-    """The admin domain's project ids by name. `playing` reads and writes it."""
-    tags: dict[str, list[str]] = field(default_factory=dict)
-    """The tags of the projects that K-ORC created, by id."""
-    kind: Kind = KORC_PROJECT
-    waits: bool = True
-    """Whether an action waits for an object that does not exist."""
-    _written: dict[str, int] = field(default_factory=dict)
+    kind: Kind
+    on_available: Callable[[Object], Awaitable[None]] | None = None
 
     @property
     def finalizer(self) -> str:
@@ -72,9 +67,9 @@ class KorcByHand:
     async def get(self, name: str) -> Object | None:
         return await self.cluster.get(self.kind, self.namespace, name)
 
-    async def there(self, name: str, seconds: float = 10) -> Object:
+    async def there(self, name: str, seconds: float = 60) -> Object:
         """Waits until the object exists."""
-        until = time.monotonic() + (seconds if self.waits else 0)
+        until = time.monotonic() + seconds
         while (found := await self.get(name)) is None:
             assert time.monotonic() < until, f"there is no {self.kind.kind} {self.namespace}/{name} after {seconds} s"
             await asyncio.sleep(0.02)
@@ -86,7 +81,7 @@ class KorcByHand:
         finalizers = live["metadata"].get("finalizers") or []
         if self.finalizer in finalizers or live["metadata"].get("deletionTimestamp"):
             return live
-        return await self._guard(live, [self.finalizer])
+        return await self.guard(live, [self.finalizer])
 
     async def absent(self, name: str) -> Object:
         """Reports that an import found nothing."""
@@ -102,7 +97,7 @@ class KorcByHand:
     ) -> Object:
         """Reports that the imported or managed resource exists. An existing id is kept."""
         id_ = id_ or ((await self.there(name)).get("status") or {}).get("id")
-        return await self.say(
+        live = await self.say(
             name,
             ("True", "Success", "OpenStack resource is available"),
             ("False", "Success", "OpenStack resource is up to date"),
@@ -110,6 +105,9 @@ class KorcByHand:
             generation=generation,
             resource=resource,
         )
+        if self.on_available:
+            await self.on_available(live)
+        return live
 
     async def waits_for(self, name: str, what: str) -> Object:
         words = f"Waiting for {what} to be created"
@@ -136,17 +134,7 @@ class KorcByHand:
     ) -> Object:
         """Writes both conditions: (status, reason, message) each, by a forced apply of the status as K-ORC does it."""
         live = await self.notice(name)
-        before = {c["type"]: c for c in (live.get("status") or {}).get("conditions") or []}
-        observed = live["metadata"]["generation"] if generation is None else generation
-        conditions = []
-        for type_, (status, reason, message) in (("Available", available), ("Progressing", progressing)):
-            said: Object = {"type": type_, "status": status, "reason": reason, "message": message}
-            said |= {"observedGeneration": observed}
-            old = before.get(type_, {})
-            same = {key: old.get(key) for key in said} == said
-            since = old["lastTransitionTime"] if same else datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-            conditions.append({**said, "lastTransitionTime": since})
-        status_: dict[str, Any] = {"conditions": conditions}
+        status_: dict[str, Any] = {"conditions": conditions(live, available, progressing, generation)}
         before_ = live.get("status") or {}
         known = id_ or before_.get("id")
         if known and self.kind.kind != "RoleAssignment":
@@ -167,26 +155,20 @@ class KorcByHand:
         if live is None:
             return
         with suppress(ClusterError):
-            await self._guard(live, [])
+            await self.guard(live, [])
 
-    async def _guard(self, live: Object, finalizers: list[str]) -> Object:
+    async def guard(self, live: Object, finalizers: list[str]) -> Object:
         """Applies these finalizers. This replaces K-ORC's earlier ones and keeps those of other managers."""
         meta = {key: live["metadata"][key] for key in ("name", "namespace", "uid")}
         body = {"apiVersion": self.kind.api_version, "kind": self.kind.kind}
         return await self._apply(meta["name"], {**body, "metadata": {**meta, "finalizers": finalizers}})
 
     async def _apply(self, name: str, body: Object, sub: str | None = None) -> Object:
-        live = await self.cluster._request(
+        return await self.cluster._request(
             "PATCH", self.kind, self.namespace, name, sub=sub, body=body,
             query={"fieldManager": f"{self.finalizer}controller", "force": "true"},
             content_type="application/apply-patch+yaml",
         )  # fmt: skip
-        self._written[name] = int(live["metadata"]["resourceVersion"])
-        return live
-
-    def outdated(self, live: Object) -> bool:
-        """True if this fake has written the object since that version, so another event follows."""
-        return int(live["metadata"]["resourceVersion"]) < self._written.get(live["metadata"]["name"], 0)
 
     async def _found(self, live: Object) -> dict[str, Any]:
         """The fields of the resource's status that are read."""
@@ -215,79 +197,24 @@ class KorcByHand:
                 ids[field_] = id_
         return ids
 
-    # -- automatic reconciliation --------------------------------------------------------------------------------
-
-    @asynccontextmanager
-    async def playing(self) -> AsyncIterator[None]:
-        """Reconciles every Project in the namespace until the block ends."""
-        task = asyncio.create_task(self.play())
-        try:
-            yield
-            if task.done():
-                task.result()
-        finally:
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
-
-    async def play(self) -> None:
-        while True:
-            found = await self.cluster.list(self.kind, self.namespace)
-            for item in found["items"]:
-                with suppress(ClusterError):
-                    await self._answer(item)
-            events = self.cluster.watch(self.kind, self.namespace, found["metadata"]["resourceVersion"], seconds=300)
-            with suppress(ClusterError):
-                async for event in events:
-                    if event["type"] in ("ADDED", "MODIFIED") and not self.outdated(event["object"]):
-                        with suppress(ClusterError, TimeoutError):
-                            await self._answer(event["object"])
-
-    async def _answer(self, live: Object) -> None:
-        name, wanted, status = live["metadata"]["name"], _wanted(live), live.get("status") or {}
-        managed = live["spec"].get("managementPolicy") != "unmanaged"
-        if live["metadata"].get("deletionTimestamp"):
-            detached = (live["spec"].get("managedOptions") or {}).get("onDelete") == "detach"
-            if managed and not detached:
-                doomed = status.get("id") or self._found_for(live)
-                for each, there in list(self.keystone.items()):
-                    if there == doomed:
-                        del self.keystone[each]
-            await self.let_go(name)
-            return
-        progressing = next((c for c in status.get("conditions") or [] if c["type"] == "Progressing"), None)
-        if (
-            progressing
-            and progressing["status"] == "False"
-            and progressing["observedGeneration"] == live["metadata"]["generation"]
-        ):
-            return
-        by_id = (live["spec"].get("import") or {}).get("id")
-        if managed:
-            id_ = status.get("id") or self._found_for(live)
-            if id_ is None and wanted in self.keystone:
-                await self.terminal(name, TAKEN)
-                return
-            if id_ is None:
-                id_ = self.keystone[wanted] = uuid.uuid4().hex
-                self.tags[id_] = live["spec"]["resource"].get("tags") or []
-            await self.available(name, id_)
-        elif by_id and by_id not in self.keystone.values():
-            await self.terminal(name, NOT_THERE, "UnrecoverableError")
-        elif by_id:
-            await self.available(name, by_id)
-        elif wanted in self.keystone:
-            await self.available(name, self.keystone[wanted])
-        elif progressing is None:
-            await self.absent(name)
-
-    def _found_for(self, live: Object) -> str | None:
-        """The resource that K-ORC would adopt or delete for an object without an id."""
-        id_ = self.keystone.get(_wanted(live))
-        tags = live["spec"]["resource"].get("tags") or []
-        return id_ if id_ is not None and set(tags) <= set(self.tags.get(id_, [])) else None
-
 
 def _wanted(live: Object) -> str:
     spec = live["spec"]
     name = (spec.get("resource") or {}).get("name") or ((spec.get("import") or {}).get("filter") or {}).get("name")
     return str(name or live["metadata"]["name"])
+
+
+def conditions(
+    live: Object, available: tuple[str, str, str], progressing: tuple[str, str, str], generation: int | None = None
+) -> list[Object]:
+    """Both conditions from (status, reason, message). The time of a condition changes with any of its fields."""
+    before = {each["type"]: each for each in (live.get("status") or {}).get("conditions") or []}
+    observed = live["metadata"]["generation"] if generation is None else generation
+    made = []
+    for type_, (status, reason, message) in (("Available", available), ("Progressing", progressing)):
+        new = {"type": type_, "status": status, "reason": reason, "message": message, "observedGeneration": observed}
+        old = before.get(type_, {})
+        same = {key: old.get(key) for key in new} == new
+        since = old["lastTransitionTime"] if same else datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+        made.append({**new, "lastTransitionTime": since})
+    return made

@@ -1,0 +1,13 @@
+"""A fake cert-manager for the client certificate with which the product logs in to OpenBao."""
+
+from __future__ import annotations
+
+from activities.cluster import Cluster
+from workflows.api.kinds import CERTIFICATE, SECRET
+
+
+async def issue(cluster: Cluster, namespace: str, name: str, keys: tuple[str, ...]) -> None:
+    """Creates the Secret of a Certificate that has none."""
+    if await cluster.get(CERTIFICATE, namespace, name) and not await cluster.get(SECRET, namespace, name):
+        meta = {"name": name, "namespace": namespace, "annotations": {"cert-manager.io/certificate-name": name}}
+        await cluster.create(SECRET, {"metadata": meta, "data": dict.fromkeys(keys, "cGVt")})

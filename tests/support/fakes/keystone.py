@@ -1,0 +1,216 @@
+"""A fake Keystone: resources by id, logins, and a record of who touched a resource that somebody else made.
+
+A token is valid as long as its login would succeed, because Keystone revokes the tokens of a user whose password, state
+or roles change.
+"""
+
+from __future__ import annotations
+
+import unicodedata
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Any
+
+INSTALLATION = "the installation"
+"""The maker of the resources that exist from the start."""
+SOMEBODY = "somebody"
+"""The maker of resources that a person has created by hand."""
+
+DOMAIN = "default"
+ADMIN_PASSWORD = {"username": "admin", "password": "the admin's password", "project_name": "admin",
+                  "user_domain_name": "Default", "project_domain_name": "Default"}  # fmt: skip
+ADMIN_CREDENTIAL = {"application_credential_id": "admins", "application_credential_secret": "the admin's secret"}
+
+_UNIQUE = {
+    "Domain": ("name",),
+    "Role": ("name",),
+    "Project": ("name", "domainID"),
+    "User": ("name", "domainID"),
+    "ApplicationCredential": ("name", "userID"),
+}
+_PARTS = ("RoleAssignment", "Endpoint", "ApplicationCredential")
+"""The kinds that are deleted together with a resource that they refer to."""
+
+
+class Unreachable(Exception):
+    """No response."""
+
+    def __init__(self) -> None:
+        super().__init__('Post "http://127.0.0.1:5000/v3": dial tcp 127.0.0.1:5000: connect: connection refused')
+
+
+class Refused(Exception):
+    """A response with an error status, in the words of K-ORC's client."""
+
+    def __init__(self, status: int, message: str) -> None:
+        super().__init__(f"Expected HTTP response code [200 201], but got {status} instead: {message}")
+        self.status = status
+
+
+@dataclass
+class Resource:
+    """maker   the K-ORC object that it was made for, or the person who made it
+    secret  a user's password, or the secret of an application credential
+    """
+
+    kind: str
+    maker: str
+    fields: dict[str, Any]
+    secret: str = ""
+
+
+@dataclass(frozen=True)
+class Token:
+    user: str
+    project: str
+    roles: frozenset[str]
+
+
+@dataclass
+class FakeKeystone:
+    """trespasses  changes and deletions that did not come from the resource's maker
+    lockout     the number of wrong passwords in a row that locks a user, if any
+    """
+
+    rows: dict[str, Resource] = field(default_factory=dict)
+    up: bool = True
+    trespasses: list[str] = field(default_factory=list)
+    lockout: int | None = None
+    wrong_passwords: Counter[str] = field(default_factory=Counter)
+    _made: int = 0
+
+    def __post_init__(self) -> None:
+        self.rows[DOMAIN] = Resource("Domain", INSTALLATION, {"name": "Default", "enabled": True})
+        admin, *_ = (self.add("Role", name, maker=INSTALLATION) for name in ("admin", "member", "reader"))
+        user, project = (self.add(kind, "admin", maker=INSTALLATION) for kind in ("User", "Project"))
+        self.rows[user].secret = ADMIN_PASSWORD["password"]
+        scope = {"userID": user, "projectID": project}
+        self.create("RoleAssignment", {**scope, "roleID": admin}, INSTALLATION)
+        id_, secret = ADMIN_CREDENTIAL.values()
+        self.rows[id_] = Resource("ApplicationCredential", INSTALLATION, {"name": id_, **scope, "roles": [{"id": admin}]}, secret)  # noqa: E501  # fmt: skip
+
+    # -- for tests, also during an outage ---------------------------------------------------------------------------
+
+    def add(self, kind: str, name: str, *, maker: str = SOMEBODY, **fields: Any) -> str:
+        """Creates a resource by hand, a user or project by default in the admin domain. Returns its id."""
+        defaults = {"domainID": DOMAIN} if kind in ("User", "Project") else {}
+        return self.create(kind, {"name": name, "enabled": True, **defaults, **fields}, maker)
+
+    def id_of(self, kind: str, name: str, **fields: Any) -> str:
+        (id_,) = self.list(kind, {"name": name, **fields})
+        return id_
+
+    def names(self, kind: str) -> list[str]:
+        """Without the installation's own resources."""
+        return sorted(row.fields["name"] for row in self.rows.values() if row.kind == kind and row.maker != INSTALLATION)  # noqa: E501  # fmt: skip
+
+    def remove(self, id_: str) -> None:
+        del self.rows[id_]
+        for part in [each for each, row in self.rows.items() if row.kind in _PARTS]:
+            if id_ in self.rows[part].fields.values():
+                del self.rows[part]
+
+    # -- Keystone's rules -------------------------------------------------------------------------------------------
+
+    def list(self, kind: str, wanted: Mapping[str, Any]) -> list[str]:
+        return [id_ for id_, row in self.rows.items() if row.kind == kind and _matches(row, wanted)]
+
+    def create(self, kind: str, fields: Mapping[str, Any], maker: str, secret: str = "") -> str:
+        stored = self._checked(kind, fields, "")
+        self._made += 1
+        id_ = f"{self._made:032x}"
+        self.rows[id_] = Resource(kind, maker, stored, secret)
+        return id_
+
+    def update(self, id_: str, fields: Mapping[str, Any], by: str, secret: str = "") -> None:
+        row = self.rows[id_]
+        self._note("changes", id_, by)
+        row.fields = self._checked(row.kind, {**row.fields, **fields}, id_)
+        if secret:
+            row.secret = secret
+            self.wrong_passwords.pop(id_, None)
+
+    def delete(self, id_: str, by: str) -> None:
+        self._note("deletes", id_, by)
+        self.remove(id_)
+
+    def log_in(self, auth: Mapping[str, str]) -> Token:
+        """The token for the `auth` of a clouds.yaml."""
+        if not self.up:
+            raise Unreachable
+        token = self._by_password(auth) if "password" in auth else self._by_credential(auth)
+        if token is None or not all(self._enabled(id_) for id_ in (token.user, token.project) if id_):
+            raise Refused(401, "The request you have made requires authentication.")
+        if token.project and not token.roles:
+            raise Refused(401, "The user has no access to the project.")
+        return token
+
+    def _by_password(self, auth: Mapping[str, str]) -> Token | None:
+        user = auth.get("user_id") or self._named("User", auth["username"], auth["user_domain_name"])
+        if user not in self.rows or (self.lockout and self.wrong_passwords[user] >= self.lockout):
+            return None
+        if self.rows[user].secret != auth["password"]:
+            self.wrong_passwords[user] += 1
+            return None
+        self.wrong_passwords.pop(user, None)
+        project = auth.get("project_id", "")
+        if "project_name" in auth:
+            project = self._named("Project", auth["project_name"], auth["project_domain_name"]) or "unknown"
+        return Token(user, project, self._roles(user, project))
+
+    def _by_credential(self, auth: Mapping[str, str]) -> Token | None:
+        """The credential's roles count only while its user has them."""
+        row = self.rows.get(auth["application_credential_id"])
+        if row is None or row.secret != auth["application_credential_secret"]:
+            return None
+        if (expiry := row.fields.get("expiresAt")) and datetime.fromisoformat(expiry) <= datetime.now(UTC):
+            return None
+        user, project = row.fields["userID"], row.fields["projectID"]
+        own = {self.rows[role["id"]].fields["name"] for role in row.fields["roles"] if role["id"] in self.rows}
+        return Token(user, project, self._roles(user, project) & own)
+
+    def _roles(self, user: str, project: str) -> frozenset[str]:
+        assignments = self.list("RoleAssignment", {"userID": user, "projectID": project})
+        return frozenset(self.rows[self.rows[id_].fields["roleID"]].fields["name"] for id_ in assignments)
+
+    def _named(self, kind: str, name: str, domain: str) -> str:
+        domains = self.list("Domain", {"name": domain})
+        return next((id_ for each in domains for id_ in self.list(kind, {"name": name, "domainID": each})), "")
+
+    def _enabled(self, id_: str) -> bool:
+        return id_ in self.rows and self.rows[id_].fields.get("enabled", True)
+
+    def _checked(self, kind: str, fields: Mapping[str, Any], id_: str) -> dict[str, Any]:
+        """The fields as they are stored. Names of users and projects lose their outer white space."""
+        stored = {**fields, "name": fields["name"].strip()} if kind in ("User", "Project") else dict(fields)
+        if kind in _UNIQUE and set(self.list(kind, {key: stored.get(key) for key in _UNIQUE[kind]})) - {id_}:
+            raise Refused(409, f"Duplicate entry found with name {stored['name']}.")
+        return stored
+
+    def _note(self, action: str, id_: str, by: str) -> None:
+        row = self.rows[id_]
+        if by != row.maker:
+            self.trespasses.append(f"{by} {action} {row.kind} {row.fields.get('name')!r}, made by {row.maker}")
+
+
+def _matches(row: Resource, wanted: Mapping[str, Any]) -> bool:
+    """The resource may have additional tags. The name of a service is compared exactly."""
+    for key, value in wanted.items():
+        stored = row.fields.get(key)
+        if key == "tags":
+            same = set(value) <= set(stored or ())
+        elif key == "name" and row.kind != "Service":
+            same = _collated(stored) == _collated(value)
+        else:
+            same = stored == value
+        if not same:
+            return False
+    return True
+
+
+def _collated(name: str) -> str:
+    """As MariaDB compares it: without case, accents and trailing spaces."""
+    letters = (each for each in unicodedata.normalize("NFD", name) if not unicodedata.combining(each))
+    return "".join(letters).lower().rstrip(" ")

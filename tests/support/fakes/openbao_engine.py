@@ -1,0 +1,156 @@
+"""A fake OpenBao with its database engine. It receives the requests of the product's real connection class."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncIterator, Callable, Mapping
+from concurrent.futures import Executor, Future
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from typing import Any, cast
+
+from activities.errors import OpenBaoError
+from activities.openbao import OpenBao, Session
+from activities.openbao_connection import Body, OpenBaoConnection
+from tests.support.fakes.mariadb import Away, FakeMariaDB, SqlError, order_of
+from workflows.api.mariadbdatabase import Bao
+
+
+class _Inline(Executor):
+    """An executor that runs calls immediately in this thread."""
+
+    def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
+        done = Future[Any]()
+        try:
+            done.set_result(fn(*args, **kwargs))
+        except Exception as error:
+            done.set_exception(error)
+        return done
+
+
+class FakeOpenBao(OpenBao):
+    """leases   the role of each user
+    calls    the product's operations so far
+    refuse   the error to raise, by operation
+    servers  the address of each session
+    """
+
+    def __init__(self, mariadb: FakeMariaDB) -> None:
+        super().__init__()
+        self._pool = cast(Any, _Inline())
+        self.mariadb = mariadb
+        self.roles: dict[str, Body] = {}
+        self.leases: dict[str, str] = {}
+        self.up = True
+        self.calls: list[str] = []
+        self.refuse: dict[str, OpenBaoError] = {}
+        self.servers: list[Bao] = []
+        self._users = 0
+
+    @asynccontextmanager
+    async def session(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> AsyncIterator[Any]:
+        assert all(pair.get(key) for key in ("ca.crt", "tls.crt", "tls.key"))
+        self.servers.append(bao)
+        self.record("login")
+        async with super().session(bao, pair, until) as session:
+            try:
+                yield _Recorded(session, self)
+            finally:
+                self.calls.append("close")
+
+    def record(self, operation: str) -> None:
+        self.calls.append(operation)
+        if operation in self.refuse:
+            raise self.refuse[operation]
+
+    def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> OpenBaoConnection:
+        connection = _Wire(self, bao, until)
+        connection.login(bao.mount)
+        return connection
+
+    def credential(self, path: str) -> dict[str, str] | None:
+        """A new user for External Secrets, or None."""
+        status, body = self.answer("GET", path, None) if self.up else (0, {})
+        return body["data"] if status == 200 else None
+
+    def answer(self, method: str, path: str, body: Body | None) -> tuple[int, Body]:
+        """Status and body."""
+        if path.startswith("auth/"):
+            return 200, {"auth": {"client_token": "s.token"}}
+        what, _, name = path.rpartition("/")
+        match method, what:
+            case "GET", "database/mariadb/roles":
+                return (200, {"data": self.roles[name]}) if name in self.roles else (404, {"errors": []})
+            case "POST", "database/mariadb/roles":
+                self.roles[name] = body or {}
+            case "DELETE", "database/mariadb/roles":
+                self.roles.pop(name, None)
+            case "GET", "database/mariadb/creds":
+                return self._issue(name)
+            case "POST", "sys/leases/revoke-prefix/database/mariadb/creds":
+                for user in [each for each, role in self.leases.items() if role == name]:
+                    try:
+                        self.mariadb.execute(f"DROP USER IF EXISTS '{user}'", order_of(name))
+                    except Away as error:
+                        return 500, {"errors": [str(error)]}
+                    del self.leases[user]
+            case _:
+                return 404, {"errors": [f"no handler for route {path}"]}
+        return 204, {}
+
+    def _issue(self, name: str) -> tuple[int, Body]:
+        if name not in self.roles:
+            return 400, {"errors": [f"unknown role: {name}"]}
+        self._users += 1
+        user = f"v-order-{self._users}"
+        try:
+            for statement in self.roles[name]["creation_statements"]:
+                self.mariadb.execute(statement.replace("{{name}}", user), order_of(name))
+        except (Away, SqlError) as error:
+            return 500, {"errors": [f"1 error occurred:\n\t* {error}\n\n"]}
+        self.leases[user] = name
+        return 200, {"data": {"username": user, "password": f"p-{self._users}"}}
+
+
+@dataclass
+class _Recorded:
+    """The product's session, with each operation recorded."""
+
+    session: Session
+    openbao: FakeOpenBao
+
+    async def read_role(self, name: str) -> Body | None:
+        self.openbao.record("read")
+        return await self.session.read_role(name)
+
+    async def write_role(self, name: str, role: Body) -> None:
+        self.openbao.record("write")
+        await self.session.write_role(name, role)
+
+    async def revoke(self, name: str) -> None:
+        self.openbao.record("revoke")
+        await self.session.revoke(name)
+
+    async def delete_role(self, name: str) -> None:
+        self.openbao.record("delete")
+        await self.session.delete_role(name)
+
+    async def run(self, name: str, role: Body, seconds: float | None = None) -> bool:
+        """A refused operation still takes effect, as if its response were lost."""
+        result = await self.session.run(name, role, seconds)
+        self.openbao.record("check" if "mysql.db" in role["creation_statements"][0] else "run")
+        return result
+
+
+class _Wire(OpenBaoConnection):
+    """The product's connection, with the engine at its other end."""
+
+    def __init__(self, engine: FakeOpenBao, bao: Bao, until: float) -> None:
+        super().__init__(bao, cast(Any, None), "jwt", 30, until)
+        self._engine = engine
+
+    def _answer(self, method: str, path: str, body: Body | None) -> tuple[int, bytes]:
+        if not self._engine.up:
+            raise ConnectionRefusedError("connection refused")
+        status, said = self._engine.answer(method, path, body)
+        return status, json.dumps(said).encode()
