@@ -35,8 +35,7 @@ async def test_a_revoked_or_dropped_user_is_replaced(real_stack: Stage) -> None:
             await order.resync()
             await order.is_ready()
             assert await order.logs_in(await order.delivered())
-        await order.settles()
-        assert await ground.role(f"{order.role}-check") is None
+        await until(lambda: ground.role(f"{order.role}-check"), lambda role: role is None)
 
 
 async def test_refresh_delivers_a_new_credential(real_stack: Stage) -> None:

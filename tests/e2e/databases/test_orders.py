@@ -103,7 +103,8 @@ async def test_whatever_is_deleted_or_edited_by_hand_comes_back(real_stack: Stag
         await until(lambda: ground.get(GENERATORS, credentials), lambda live: said(live)[0].endswith(order.role))
         await ground.patch(EXTERNALS, credentials, {"spec": {"refreshInterval": "1h"}})
         await until(order.external, lambda live: said(live)[1] == "24h")
-        await order.settles(120)
+        await order.resync()
+        await order.is_ready(120)
         data = await order.delivered()
         assert await order.sql(data, f"SHOW TABLES FROM `{order.effective}`") == [("t",)]
 

@@ -88,6 +88,7 @@ async def test_a_credential_is_revoked_although_keystone_refuses_its_user(tenant
     assert await tenant.credentials() == []
 
 
+@pytest.mark.prove
 async def test_a_credential_is_made_and_revoked_on_a_recreated_project(tenants: Tenants) -> None:
     """K-ORC still has a token for the former project of that name."""
     tenant = tenants()
@@ -105,6 +106,7 @@ async def test_a_credential_is_made_and_revoked_on_a_recreated_project(tenants: 
     assert await tenant.credentials() == []
 
 
+@pytest.mark.prove
 async def test_a_deleted_login_secret_does_not_hold_the_deletion(tenants: Tenants) -> None:
     tenant = tenants()
     order = tenant.credential

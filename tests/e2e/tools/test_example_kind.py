@@ -170,12 +170,19 @@ async def test_a_reference_wakes_its_source_and_holds_its_target(cluster: Cluste
     await parent.reads()
 
 
-async def test_a_date_ends_the_wait(cluster: Cluster) -> None:
+async def test_a_date_ends_the_wait(real_stack: Stage, cluster: Cluster) -> None:
     order = Example(cluster, unique("dated"))
     await order.apply()
     await order.reads(*READY)
-    await order.apply(expires=(datetime.now(UTC) + timedelta(seconds=8)).isoformat())
+    await order.apply(expires=(datetime.now(UTC) + timedelta(days=1)).isoformat())
     await order.reads(*READY)
+
+    async def has_timer() -> bool:
+        history = await real_stack.temporal.get_workflow_handle(order.ref.workflow_id).fetch_history()
+        return any(event.HasField("timer_started_event_attributes") for event in history.events)
+
+    await until(has_timer, 50)
+    await order.apply(expires=(datetime.now(UTC) + timedelta(seconds=3)).isoformat())
     await order.reads("Expired", "WaitingForGroup", "NotAllReady")
     await order.delete()
     await order.reads()

@@ -193,12 +193,6 @@ class Placed:
                 return count
             handle = self.stage.temporal.get_workflow_handle(self.workflow_id, run_id=previous)
 
-    async def steps(self) -> list[str]:
-        """The activities of its newest run, in the order in which they were scheduled."""
-        history = await self.handle.fetch_history()
-        scheduled = [event.activity_task_scheduled_event_attributes for event in history.events]
-        return [one.activity_type.name for one in scheduled if one.activity_type.name]
-
 
 @dataclass
 class Order(Placed):
