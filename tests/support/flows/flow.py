@@ -76,7 +76,11 @@ class Flow:
         return str(metadata.current_details)
 
     async def pass_time(self, **units: float) -> None:
-        """Advances this workflow's clock, at most until its last run ends."""
+        """Advances this workflow's clock, at most until its last run ends.
+
+        If the time runs out while an activity runs, the server may skip on to the following timer. A test that counts
+        polls or reconciliations therefore ends each skip well after the last of them.
+        """
         await self.env.fast_forward(self.handle, timedelta(**units))
 
     async def outlive_earlier_runs(self) -> None:

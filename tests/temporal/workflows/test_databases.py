@@ -40,7 +40,7 @@ async def test_one_on_a_target_cluster_looks_again_every_ten_minutes(serve: Serv
         await flow.settled()
         (wait,) = await flow.waits()
         assert (wait.every, wait.refresh) == (600, None)
-        await flow.pass_time(seconds=601)
+        await flow.pass_time(minutes=11)
         await until(lambda: world.looks == 1)
 
 

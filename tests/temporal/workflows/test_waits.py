@@ -94,10 +94,10 @@ async def test_an_order_on_a_target_cluster_is_checked_every_ten_minutes(serve: 
             await until(lambda checks=checks: world.looks == checks)  # type: ignore[misc]
             assert await interval(flow) == pytest.approx(600, abs=5)
             assert world.home.reads["keystoneprojects"] == checks + 1, "nothing is read between two checks"
-            await flow.pass_time(minutes=10)
+            await flow.pass_time(minutes=10, seconds=30)
         assert world.count("admit") == world.count("report") == 1
         world.find = world.provisioned().model_copy(update={"fields": {"projectID": "id-2"}})
-        await flow.pass_time(minutes=10)
+        await flow.pass_time(minutes=10, seconds=30)
         await until(lambda: world.live and world.live["status"]["projectID"] == "id-2")
 
 
@@ -194,7 +194,7 @@ async def test_a_reserved_name_is_looked_at_every_ten_minutes(serve: Serve, clus
         for times in (1, 2, 3):
             await until(lambda times=times: world.management.reads.get(PLANES) == times)  # type: ignore[misc]
             assert await interval(flow) == pytest.approx(600, abs=5)
-            await flow.pass_time(minutes=10)
+            await flow.pass_time(minutes=10, seconds=30)
         assert world.condition("ProjectReady")["reason"] == "ProjectCollision"
 
 
@@ -208,11 +208,11 @@ async def test_a_frozen_order_is_checked_every_three_minutes(serve: Serve, clust
         for times in (1, 2, 3, 4):
             await until(lambda times=times: world.management.reads.get(PLANES, 0) >= times)  # type: ignore[misc]
             assert await interval(flow) == pytest.approx(180, abs=1)
-            await flow.pass_time(minutes=3)
+            await flow.pass_time(minutes=3, seconds=20)
         assert world.count("admit") == 1
         assert world.condition("ProjectReady")["reason"] == "NamespaceNotAssigned"
         world.plane()
-        await flow.pass_time(minutes=3)
+        await flow.pass_time(minutes=3, seconds=20)
         await until(lambda: world.condition("Ready")["status"] == "True")
 
 
