@@ -13,10 +13,11 @@ from temporalio.testing import WorkflowEnvironment
 from deploy.local.parts.temporal import ONE_PARTITION
 from workflows.reconcile.search import ALL
 
-NO_TASK_DELAY = tuple(
-    f"--dynamic-config-value=history.{queue}ProcessorMaxPollRPS=1000" for queue in ("timer", "transfer")
-)
-"""By default the server reads its queues twenty times a second, which delays each timer and task by up to 50 ms."""
+NO_TASK_DELAY = ("--dynamic-config-value=history.transferProcessorMaxPollRPS=1000",)
+"""By default the server reads its tasks twenty times a second, which delays each task by up to 50 ms.
+
+The timers keep their default rate. With a faster one, a time skip sometimes ends with an extra attempt of an activity.
+"""
 
 
 def temporal_program() -> str:
