@@ -92,19 +92,30 @@ async def user(tenant: Tenant, *, cluster: str = "", delivered: bool = True) -> 
     return await report(order, userID=id_, passwordGeneration=2, lastPasswordRotation=ago(hours=1), **fields)
 
 
-async def pair(tenant: Tenant, cluster: str = "") -> tuple[Order, Order]:
-    """A user and a project."""
+async def project_of(tenant: Tenant, cluster: str = "") -> Order:
     project = await _ordered(tenant, PROJECT, cluster)
     await project["project"].create(managed(name="shop", domainRef=DOMAIN))
     await report(project, projectID=await _made(project["project"], tenant), projectName="shop", domainName="Default")
+    return project
+
+
+async def pair(tenant: Tenant, cluster: str = "") -> tuple[Order, Order]:
+    """A user and a project."""
+    project = await project_of(tenant, cluster)
     return await user(tenant, cluster=cluster, delivered=False), project
+
+
+def grant(tenant: Tenant) -> None:
+    """Gives the user of `pair` the role member in Keystone."""
+    names = {"User": "owner", "Project": "shop", "Role": "member"}
+    ids = {f"{kind.lower()}ID": tenant.keystone.id_of(kind, name) for kind, name in names.items()}
+    tenant.keystone.create("RoleAssignment", ids, SOMEBODY)
 
 
 async def member(tenant: Tenant) -> tuple[Order, Order, Order]:
     """A user, a project, and a bound role without its children."""
     owner, project = await pair(tenant)
-    ids = {"userID": (await owner.status())["userID"], "projectID": (await project.status())["projectID"]}
-    tenant.keystone.create("RoleAssignment", {**ids, "roleID": tenant.keystone.id_of("Role", "member")}, SOMEBODY)
+    grant(tenant)
     return owner, project, await report(await tenant.order(ROLE), roleID="member")
 
 

@@ -46,7 +46,7 @@ class Killed(BaseException):
 
 
 async def decide(world: World, ref: OrderRef, inputs: StepInput, cluster: Meddled | None = None) -> str:
-    projects = world.projects if cluster is None else Runner(Clusters(cluster, REGISTRATIONS))
+    projects = world.steps if cluster is None else Runner(Clusters(cluster, REGISTRATIONS))
     (verdict,) = (await retried(projects.provision_project, inputs)).verdicts
     return verdict.reason
 
@@ -120,7 +120,9 @@ async def test_the_loser_waits_without_passes_and_gets_it_once_the_winner_is_gon
     assert (await world.steps.check(inputs)).outcome.verdicts == (verdict,)
     assert (await world.steps.check(inputs)).due is False
     assert [each["metadata"]["resourceVersion"] for each in await world.children()] == before
-    await world.removed(winner)
+    await world.delete(winner)
+    while await world.find(winner) is not None:
+        await world.torn_down(winner)
     assert await world.leases() == []
     assert (await world.steps.check(await world.inputs(loser))).due
     await world.korc.projects.let_go(world.project_of(winner))

@@ -36,6 +36,7 @@ async def test_the_first_credential_follows_a_bound_role(tenant: Tenant) -> None
     with tenant.untouched():
         await app.reads("NoRoleOnProject", 600)
         await given.report(role, "RoleNotAllowed", roleID="member")
+        given.grant(tenant)
         with tenant.refusing("GET keystoneroleassignments", unserved=True):
             await app.reads("NoRoleOnProject", 600)
     await tenant.allow()

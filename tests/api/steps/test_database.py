@@ -775,9 +775,7 @@ async def test_an_openbao_that_fails_in_teardown_holds_everything(ordering: Orde
     if call == "revoke":
         assert ordering.openbao.roles, "the role stays while its leases are not revoked"
     ordering.openbao.refuse.clear()
-    async with asyncio.timeout(30):
-        while await ordering.find(ref) is not None:
-            await ordering.world.torn_down(ref)
+    await ordering.taken_down(ref)
     assert [one for one in await ordering.children() if not one.startswith("Certificate")] == []
     assert ordering.openbao.roles == {}
 
@@ -805,8 +803,7 @@ async def test_what_was_fetched_during_the_teardown_is_revoked_before_the_end(or
     ref = await ordering.ready()
     await ordering.delete(ref)
     calls = len(ordering.openbao.calls)
-    while await ordering.find(ref) is not None:
-        await ordering.world.torn_down(ref)
+    await ordering.taken_down(ref)
     session = ["login", "revoke", "delete", "read", "close"]
     assert ordering.openbao.calls[calls:] == [*session, *session]
 

@@ -264,7 +264,7 @@ async def test_with_the_control_planes_kind_missing_no_finalizer_is_released(wor
     assert live is not None
     try:
         await world.admin._request("DELETE", CRD, None, path["metadata"]["name"])
-        await until(lambda: _unserved(world), 60)
+        await until(lambda: _unserved(world))
         for step in (world.orders.examine, world.orders.admit):
             seen = await run(step, ref if step == world.orders.examine else frozen)
             assert seen.plane is None
@@ -306,7 +306,7 @@ async def _restore(world: World, live: dict[str, Any]) -> None:
         return True
 
     await until(created)
-    await until(lambda: _served(world), 60)
+    await until(lambda: _served(world))
 
 
 @pytest.mark.row("S28")

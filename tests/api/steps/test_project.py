@@ -321,7 +321,7 @@ async def test_a_foreign_object_at_the_probes_name_is_refused(world: World, answ
     await world.plane()
     ref = await world.order()
     await world.child(world.probe_of(ref), FOREIGN)
-    await getattr(world.korc, answer)(world.probe_of(ref))
+    await getattr(world.korc.projects, answer)(world.probe_of(ref))
     theirs = await world.children()
     found = await verdict(world, ref)
     assert found.reason == reasons.ERROR

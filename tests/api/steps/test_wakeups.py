@@ -46,7 +46,7 @@ async def test_signals_alone_complete_orders_that_came_together(tenant: Tenant, 
 
 @pytest.mark.row("U26", "R21", "AC28")
 async def test_each_change_signals_exactly_the_orders_that_depend_on_it(tenant: Tenant, tmp_path: Path) -> None:
-    user, project = await given.user(tenant), await given.report(await tenant.order(PROJECT))
+    user, project = await given.user(tenant), await given.project_of(tenant)
     role, app = await given.assignment(user, project), await given.credential(user)
     other = {"name": "other"}
     namesakes = [await tenant.order(kind, cluster=TARGET) for kind in (USER, ROLE, CREDENTIAL)]

@@ -169,7 +169,7 @@ class FakeExternalSecrets:
             await self._push(live)
 
     async def _answer_fetch(self, live: Object) -> None:
-        if live["metadata"].get("deletionTimestamp"):
+        if live["metadata"].get("deletionTimestamp") or live["spec"].keys().isdisjoint(("data", "dataFrom")):
             return
         there = await self.cluster.get(SECRET, self.namespace, live["spec"]["target"]["name"])
         synced = (live.get("status") or {}).get("syncedResourceVersion")
