@@ -7,11 +7,13 @@ does not change the result of a read.
 from __future__ import annotations
 
 import asyncio
+import re
 import time
 import uuid
 from bisect import bisect_right
 from collections.abc import AsyncGenerator, Iterator, Mapping
 from datetime import UTC, datetime
+from functools import reduce
 from operator import itemgetter
 from typing import Any, cast
 
@@ -266,8 +268,9 @@ def _selected(place: Place, live: Object, kind: Kind, namespace: str | None, que
         if key[1:] in labels if key.startswith("!") else key not in labels or (exact and labels[key] != value):
             return False
     for each in filter(None, query.get("fieldSelector", "").split(",")):
-        other, unlike, name = each.partition("!=")
-        if place[2] == name if unlike else place[2] != other.partition("=")[2]:
+        path, operator, wanted = re.split("(!?=)", each, maxsplit=1)
+        value = reduce(lambda found, key: (found or {}).get(key), path.split("."), live)
+        if (value == wanted) != (operator == "="):
             return False
     return True
 

@@ -7,7 +7,6 @@ or roles change.
 from __future__ import annotations
 
 import unicodedata
-from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -70,15 +69,14 @@ class Token:
 
 @dataclass
 class FakeKeystone:
-    """trespasses  changes and deletions that did not come from the resource's maker
-    lockout     the number of wrong passwords in a row that locks a user, if any
+    """trespasses   changes and deletions that did not come from the resource's maker
+    stops_after  the number of requests until an outage begins
     """
 
     rows: dict[str, Resource] = field(default_factory=dict)
     up: bool = True
     trespasses: list[str] = field(default_factory=list)
-    lockout: int | None = None
-    wrong_passwords: Counter[str] = field(default_factory=Counter)
+    stops_after: int | None = None
     _made: int = 0
 
     def __post_init__(self) -> None:
@@ -130,16 +128,22 @@ class FakeKeystone:
         row.fields = self._checked(row.kind, {**row.fields, **fields}, id_)
         if secret:
             row.secret = secret
-            self.wrong_passwords.pop(id_, None)
 
     def delete(self, id_: str, by: str) -> None:
         self._note("deletes", id_, by)
         self.remove(id_)
 
     def log_in(self, auth: Mapping[str, str]) -> Token:
-        """The token for the `auth` of a clouds.yaml."""
+        """Authenticates one request with the `auth` of a clouds.yaml."""
+        if self.stops_after == 0:
+            self.up, self.stops_after = False, None
         if not self.up:
             raise Unreachable
+        if self.stops_after:
+            self.stops_after -= 1
+        return self.token_for(auth)
+
+    def token_for(self, auth: Mapping[str, str]) -> Token:
         token = self._by_password(auth) if "password" in auth else self._by_credential(auth)
         if token is None or not all(self._enabled(id_) for id_ in (token.user, token.project) if id_):
             raise Refused(401, "The request you have made requires authentication.")
@@ -149,12 +153,8 @@ class FakeKeystone:
 
     def _by_password(self, auth: Mapping[str, str]) -> Token | None:
         user = auth.get("user_id") or self._named("User", auth["username"], auth["user_domain_name"])
-        if user not in self.rows or (self.lockout and self.wrong_passwords[user] >= self.lockout):
+        if user not in self.rows or self.rows[user].secret != auth["password"]:
             return None
-        if self.rows[user].secret != auth["password"]:
-            self.wrong_passwords[user] += 1
-            return None
-        self.wrong_passwords.pop(user, None)
         project = auth.get("project_id", "")
         if "project_name" in auth:
             project = self._named("Project", auth["project_name"], auth["project_domain_name"]) or "unknown"

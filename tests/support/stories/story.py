@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from datetime import UTC, datetime
 from typing import Any, ClassVar, TypeVar, cast
 
 from hypothesis import strategies as st
@@ -75,7 +76,7 @@ class Story:
         self.registered = Registered(self.world)
         self.keystone, self.korc = self.world.keystone, self.world.korc
         self.korc.version = korc
-        self._seen: dict[str, int] = {}
+        self._seen: dict[OrderRef, int] = {}
         self._saved: list[tuple[Kind, Object]] = []
 
     @classmethod
@@ -128,9 +129,13 @@ class Story:
 
     @event("the order {!r} is deleted", *orders)
     async def delete(self, name: str, how: str = "Background") -> None:
-        if (live := await self.find(name)) is not None:
+        for ref in self.refs(name):
+            await self.delete_order(ref, how)
+
+    async def delete_order(self, ref: OrderRef, how: str = "Background") -> None:
+        if (live := await self.world.find(ref)) is not None:
             body = {"propagationPolicy": how, "preconditions": {"uid": live["metadata"]["uid"]}}
-            await self.admin._request("DELETE", self.kind, self.tenant, name, body=body)
+            await self.admin._request("DELETE", REGISTRY.resources[ref.kind], ref.namespace, ref.name, body=body)
 
     @event("the order {!r} is deleted in the foreground", *orders)
     async def delete_in_the_foreground(self, name: str) -> None:
@@ -138,8 +143,9 @@ class Story:
 
     @event("the order {!r} is paused", *orders)
     async def pause(self, name: str, value: str | None = "true") -> None:
-        if await self.find(name) is not None:
-            await self.world.annotate(self.ref(name), PAUSED, value)
+        for ref in self.refs(name):
+            if await self.world.find(ref) is not None:
+                await self.world.annotate(ref, PAUSED, value)
 
     @event("the order {!r} goes on", *orders)
     async def go_on(self, name: str) -> None:
@@ -150,6 +156,13 @@ class Story:
 
     def ref(self, name: str) -> OrderRef:
         return OrderRef(kind=self.kind.kind, cluster="", namespace=self.tenant, name=name)
+
+    def refs(self, name: str) -> list[OrderRef]:
+        """The orders that a name stands for."""
+        return [self.ref(name)]
+
+    def all_refs(self) -> list[OrderRef]:
+        return [ref for name in self.orders for ref in self.refs(name)]
 
     # -- events in their surroundings -----------------------------------------------------------------------------
 
@@ -200,19 +213,27 @@ class Story:
         """Runs several rounds in which each controller acts once."""
         for _ in range(count):
             await self.others_act()
-            for name in self.orders:
-                live = await self.find(name)
-                if live is None or (ready(live) and self._seen.get(name) == self.admin.version):
-                    continue  # an order that is Ready waits for an event
+            for ref in self.all_refs():
+                live = await self.world.find(ref)
+                if live is None or (ready(live) and not self._woken(ref)):
+                    continue
                 deleting = "deletionTimestamp" in live["metadata"]
+                if deleting and REGISTRY[ref.kind].finalizer not in live["metadata"]["finalizers"]:
+                    continue  # it has no run any more
                 if deleting and PAUSED in (live["metadata"].get("annotations") or {}):
                     continue  # its workflow removes nothing until it resumes
                 with suppress(ApplicationError):
-                    await (self.world.torn_down if deleting else self.world.reconcile)(self.ref(name))
-                self._seen[name] = self.admin.version
+                    await (self.world.torn_down(ref) if deleting else self.world.reconcile(ref, raising=False))
+                self._seen[ref] = self.admin.version
             self.admin.collect()
             await self.holds()
             await asyncio.sleep(seconds)
+
+    def _woken(self, ref: OrderRef) -> bool:
+        """A Ready order waits for an event, a date, or the requeue that it has asked for."""
+        verdicts, now = self.world.verdicts.get(ref, ()), datetime.now(UTC)
+        due = any(each.requeue_after or (each.until and each.until <= now) for each in verdicts)
+        return due or self._seen.get(ref) != self.admin.version
 
     async def others_act(self) -> None:
         """The other controllers' turn."""
@@ -247,12 +268,14 @@ class Story:
 
     async def nothing_is_left(self) -> None:
         """Checks that no order left anything in any system."""
-        for name in self.orders:
-            live = await self.find(name)
-            assert live is None, f"the order {name!r} stays: {_says(live)}"
-        label = f"c5c3.io/{self.kind.kind.lower()}-name"
+        for ref in self.all_refs():
+            live = await self.world.find(ref)
+            assert live is None, f"the order {ref.name!r} stays: {_says(live)}"
+        labels = {f"c5c3.io/{ref.kind.lower()}-name" for ref in self.all_refs()}
         found = self.admin.objects.items()
-        left = [f"{kind} {name}" for (kind, _, name), live in found if label in (live["metadata"].get("labels") or {})]
+        left = [
+            f"{kind} {name}" for (kind, _, name), live in found if labels & set(live["metadata"].get("labels") or ())
+        ]
         left += [
             f"{row.kind} {row.fields}"
             for row in self.keystone.rows.values()

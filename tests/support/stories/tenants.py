@@ -1,0 +1,215 @@
+"""Two tenants and a service account, and what their credentials can do.
+
+Each tenant has a user, a project, a role assignment and an application credential. Every credential that was ever
+delivered is tried after every turn.
+"""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from contextlib import suppress
+
+import yaml
+
+from activities.cluster import Object
+from tests.support.fakes.external_secrets import FakeExternalSecrets
+from tests.support.fakes.keystone import ADMIN_PASSWORD, Refused, Token
+from tests.support.stories.story import Story, event, ready
+from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, SERVICE, USER, prefix
+from tests.support.world import World
+from workflows.api.kinds import CONTROL_PLANE, KORC_USER, SECRET
+from workflows.reconcile.order import OrderRef
+from workflows.registry import REGISTRY
+
+_PARTS = {"user": USER, "project": PROJECT, "role": ROLE, "credential": CREDENTIAL}
+_NAMES = ("the name of the first user", "that name in capitals", "that name after a space",
+          "the name of the service's child", "the service's interim name")  # fmt: skip
+
+
+class Tenants(Story):
+    """The orders `one` and `two` stand for whole tenants. Events on single orders concern the tenant `one`.
+
+    abandoned  orders whose finalizer was removed by hand, until they are served again
+    disabled   users that Keystone's administrator has disabled
+    changed    Keystone was changed behind K-ORC's back, or a backup was restored
+    """
+
+    def __init__(self, korc: str, real: World | None = None) -> None:
+        super().__init__(korc, real)
+        self.service = OrderRef(kind=SERVICE, cluster="", namespace=self.tenant, name="billing")
+        self.backups = FakeExternalSecrets(self.admin, self.plane)
+        self.delivered: dict[tuple[OrderRef, str], dict[str, str]] = {}
+        self.abandoned: set[OrderRef] = set()
+        self.disabled: set[str] = set()
+        self.changed = False
+
+    def part(self, tenant: str, part: str) -> OrderRef:
+        return OrderRef(kind=_PARTS[part], cluster="", namespace=self.tenant, name=f"{tenant}-{part}")
+
+    def refs(self, name: str) -> list[OrderRef]:
+        return [*(self.part(name, part) for part in _PARTS), *([self.service] if name == "two" else [])]
+
+    async def begins(self) -> None:
+        await super().begins()
+        entry = {"namespace": self.tenant, "allowedRoles": ["member", "reader"]}
+        await self.admin.patch(CONTROL_PLANE, self.plane, "cp", {"spec": {"namespaceAssignments": [entry]}})
+        await self.is_placed("one")
+        await self.turns(14)
+        assert ready(await self.world.live(self.part("one", "credential")))
+
+    async def others_act(self) -> None:
+        await super().others_act()
+        await self.backups.turn()
+        await self.registered.eso.turn()
+
+    async def _order(self, ref: OrderRef, **spec: object) -> None:
+        if await self.world.find(ref) is None:
+            spec = {"controlPlaneRef": {"name": "cp", "namespace": self.plane}, **spec}
+            body = {"metadata": {"name": ref.name, "namespace": ref.namespace}, "spec": spec}
+            await self.admin.create(REGISTRY.resources[ref.kind], body)
+
+    async def _edit(self, ref: OrderRef, **spec: object) -> None:
+        await self.admin.patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, {"spec": spec})
+
+    def _pair(self, tenant: str) -> Object:
+        return {f"{part}Ref": {"name": f"{tenant}-{part}"} for part in ("user", "project")}
+
+    # -- tenants ----------------------------------------------------------------------------------------------------
+
+    @event("the order {!r} is placed", *Story.orders, weight=2)
+    async def is_placed(self, name: str) -> None:
+        await self._order(self.part(name, "user"))
+        await self._order(self.part(name, "project"))
+        await self._order(self.part(name, "role"), role="member", **self._pair(name))
+        await self._order(self.part(name, "credential"), **self._pair(name))
+
+    @event("the service is placed", weight=3)
+    async def service_is_placed(self) -> None:
+        await self._order(self.service, account={"project": {"name": "billing", "create": True}, "roles": ["admin"]})
+
+    @event("the second tenant orders a user under {}", *_NAMES)
+    async def user_is_named(self, name: str) -> None:
+        uid = ((await self.world.find(self.service)) or {"metadata": {"uid": "0"}})["metadata"]["uid"]
+        spellings = ("one-user", "ONE-USER", " one-user", f"{prefix(self.service)}user", f"C5C3-new-{uid}")
+        await self._order(self.part("two", "user"), userName=spellings[_NAMES.index(name)])
+
+    @event("the {} is deleted", *_PARTS, weight=2)
+    async def part_is_deleted(self, part: str) -> None:
+        await self.delete_order(self.part("one", part))
+
+    @event("the role and the credential are deleted", weight=2)
+    async def access_is_withdrawn(self) -> None:
+        await self.part_is_deleted("credential")
+        await self.part_is_deleted("role")
+
+    @event("the role is replaced by force with {}", "member", "reader")
+    async def role_is_replaced(self, role: str) -> None:
+        """Its finalizer is removed by hand, as people do when a deletion waits."""
+        ref = self.part("one", "role")
+        if await self.world.find(ref) is not None:
+            await self.admin.patch(
+                REGISTRY.resources[ROLE], ref.namespace, ref.name, {"metadata": {"finalizers": None}}
+            )
+            await self.delete_order(ref)
+            self.abandoned.add(ref)
+        await self._order(ref, role=role, **self._pair("one"))
+
+    @event("the {} gets a new generation", "user", "credential", weight=2)
+    async def is_rotated(self, part: str) -> None:
+        ref, field = self.part("one", part), "passwordGeneration" if part == "user" else "credentialGeneration"
+        if (live := await self.world.find(ref)) is not None:
+            await self._edit(ref, **{field: live["spec"].get(field, 1) + 1})
+
+    # -- Keystone and its administrator -----------------------------------------------------------------------------
+
+    @event("the administrator disables the user", weight=2)
+    async def user_is_disabled(self) -> None:
+        """Only between two writes. A change that K-ORC has yet to send would enable the user, whoever made it."""
+        name = f"{prefix(self.part('one', 'user'))}user"
+        child, probe = [await self.admin.get(KORC_USER, self.plane, each) for each in (name, f"{name}-probe")]
+        if child is not None and probe is None and _idle(child) and child["status"].get("id") in self.keystone.rows:
+            self.keystone.rows[child["status"]["id"]].fields["enabled"] = False
+            self.disabled.add(child["status"]["id"])
+            self.changed = True
+
+    @event("the administrator enables the user")
+    async def user_is_enabled(self) -> None:
+        for id_ in self.disabled & self.keystone.rows.keys():
+            self.keystone.rows[id_].fields["enabled"] = True
+        self.disabled.clear()
+
+    @event("the administrator renames the project")
+    async def project_is_renamed(self) -> None:
+        for id_ in self.keystone.list("Project", {"name": "one-project"}):
+            self.keystone.rows[id_].fields["name"] = f"renamed-{id_}"
+
+    @event("Keystone refuses the plane's admin password")
+    async def admin_password_changes(self) -> None:
+        self.keystone.rows[self.keystone.id_of("User", "admin")].secret = "another"
+
+    @event("Keystone stops answering after {} more requests", "1", "2", "3", "4", "6")
+    async def keystone_stops_later(self, requests: str) -> None:
+        self.keystone.stops_after = int(requests)
+
+    async def heals(self) -> None:
+        await super().heals()
+        self.keystone.stops_after = None
+        for ref in self.abandoned:  # only an order of the same name removes what was abandoned
+            await self._order(ref, role="member", **self._pair("one"))
+        self.keystone.rows[self.keystone.id_of("User", "admin")].secret = ADMIN_PASSWORD["password"]
+
+    # -- invariants -------------------------------------------------------------------------------------------------
+
+    async def holds(self) -> None:
+        await super().holds()
+        for id_ in self.disabled & self.keystone.rows.keys():
+            assert not self.keystone.rows[id_].fields["enabled"], "a user that was disabled is enabled again"
+        for ref in self.all_refs():
+            if auth := await self._auth(ref):
+                self.delivered[ref, str(auth)] = auth
+            if (live := await self.world.find(ref)) is not None and ready(live):
+                self.abandoned.discard(ref)
+        for (ref, _), auth in self.delivered.items():
+            if token := self._token(auth):
+                assert await self.world.find(ref) is not None, f"a credential of {ref.name!r} outlives its order"
+                owner = ref if ref.kind == SERVICE else self.part(ref.name.partition("-")[0], "user")
+                maker = self.keystone.rows[token.user].maker
+                assert maker == f"User {prefix(owner)}user", f"{ref.name!r} logs in as the user of {maker}"
+        for tenant in self.orders:
+            await self._only_ordered_roles(tenant)
+
+    async def _only_ordered_roles(self, tenant: str) -> None:
+        ref, maker = self.part(tenant, "role"), f"User {prefix(self.part(tenant, 'user'))}user"
+        ordered = {live["spec"]["role"]} if (live := await self.world.find(ref)) else set()
+        rows = self.keystone.rows
+        granted = [row.fields for row in rows.values() if row.kind == "RoleAssignment"]
+        roles = {rows[each["roleID"]].fields["name"] for each in granted if rows[each["userID"]].maker == maker}
+        assert ref in self.abandoned or roles <= ordered, f"the tenant {tenant!r} has the roles {roles}, not {ordered}"
+
+    async def holds_in_the_end(self) -> None:
+        """Deletions that other orders hold end with these orders, which `nothing_is_left` checks."""
+        for ref in self.all_refs():
+            live, auth = await self.world.find(ref), await self._auth(ref)
+            served = live and ready(live) and "deletionTimestamp" not in live["metadata"]
+            if served and REGISTRY[ref.kind].delivers and not self.changed:
+                assert auth, f"{ref.name!r} is Ready without a credential"
+                assert self._token(auth), f"{ref.name!r} is Ready, and its credential is refused"
+
+    async def _auth(self, ref: OrderRef) -> dict[str, str]:
+        secret = await self.admin.get(SECRET, ref.namespace, f"{ref.name}-credentials")
+        if secret is None:
+            return {}
+        (cloud,) = yaml.load(b64decode(secret["data"]["clouds.yaml"]), yaml.CSafeLoader)["clouds"].values()
+        return cloud["auth"]
+
+    def _token(self, auth: dict[str, str]) -> Token | None:
+        """Also during an outage, because the access returns with Keystone."""
+        with suppress(Refused):
+            return self.keystone.token_for(auth)
+        return None
+
+
+def _idle(child: Object) -> bool:
+    conditions = (child.get("status") or {}).get("conditions") or []
+    progressing = next((each for each in conditions if each["type"] == "Progressing"), {})
+    return progressing.get("status") == "False" and progressing["observedGeneration"] == child["metadata"]["generation"]
