@@ -10,7 +10,7 @@ from base64 import b64decode
 
 from temporalio.exceptions import ApplicationError
 
-from activities import credentials, stores
+from activities import credentials, shared_users, stores
 from activities.cluster import Object
 from activities.context import StepContext
 from activities.delivery import Values, read_value, store_fault, with_password
@@ -146,6 +146,7 @@ async def _read(ctx: RegistrationContext, projection: Projection) -> tuple[Decid
         if account.project.create:
             probes[project["metadata"]["name"]] = manifests.project_probe(reg, account)
     block = await ctx.read(projection, "account", wanted, probes)
+    await shared_users.read(ctx, projection)
     lost = frozenset[str]()
     if account is None and block.whole:
         await projection.get(*ctx.delivery_objects())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from activities import credentials, declared, delivery, references
+from activities import credentials, declared, delivery, references, shared_users
 from activities.context import StepContext
 from activities.delivery import with_password
 from activities.projection import Projection
@@ -30,6 +30,7 @@ async def provision_user(ctx: StepContext) -> Decision:
             seen = projection.seen
             wanted = passwords.secret(order.children, order.lowest(seen) + order.due(seen))
             await projection.get(*([] if seen.of(wanted) else [wanted]))
+        await shared_users.read(ctx, projection)
         return await projection.drive(partial(decide, order, await _delays(ctx, order, projection)))
 
 

@@ -10,7 +10,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from datetime import timedelta
 
-from activities import claims, declared, references, stores
+from activities import claims, declared, references, shared_users, stores
 from activities.context import Functions, StepContext
 from activities.errors import holding_nothing
 from activities.projection import Projection
@@ -57,6 +57,7 @@ async def _delete(ctx: StepContext, stage: Delete) -> Removing:
     kinds = [each.resource.kind for each in stage.children]
     async with await declared.projection_of(ctx, may_lack=() if inputs.plane else kinds) as projection:
         await declared.read(ctx, projection, lambda _inputs, _seen: stage.children)
+        await shared_users.read(ctx, projection)
         lost = await stores.lost(ctx.management, held_pushes(marks, projection.seen))
         removing = await _in_order(
             ctx,

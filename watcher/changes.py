@@ -14,7 +14,7 @@ from activities.cluster import Object
 from workflows.api.controlplane import PAUSED
 from workflows.reconcile import korc
 from workflows.reconcile.passwords import GENERATION
-from workflows.reconcile.resource import KEYSTONE_ID
+from workflows.reconcile.resource import INTERIM, KEYSTONE_ID
 from workflows.reconcile.times import seconds
 
 PLANE_GATES = ("AdminCredentialReady", "DBCredentialsReady")
@@ -83,12 +83,12 @@ def ids(found: Object) -> tuple[str, ...]:
 
 
 def unnamed(found: Object) -> bool:
-    """True for a K-ORC child that was created without a name. The write that names it is part of its creation."""
+    """True for a K-ORC child that has yet to get its real name. The write that names it is part of its creation."""
     spec = found.get("spec")
     resource = spec.get("resource") if isinstance(spec, dict) else None
     return (
         isinstance(resource, dict)
-        and "name" not in resource
+        and str(resource.get("name", INTERIM)).startswith(INTERIM)
         and KEYSTONE_ID not in (_meta(found).get("annotations") or {})
     )
 

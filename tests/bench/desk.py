@@ -198,9 +198,9 @@ class Desk:
         meta = seen["metadata"]
         async with self._writing:
             await self.cluster.delete(KINDS[probe["kind"]], meta["namespace"], meta["name"], meta["uid"])
-        first = resource.declared(child, None, "by-hand", adopt=self._plain)
+        first = resource.declared(child, None, child["metadata"]["name"], adopt=self._plain)
         made = await self.wrote(first, labels, sights, available)
-        if "name" in first["spec"]["resource"]:
+        if first["spec"]["resource"]["name"] == child["spec"]["resource"]["name"]:
             return made
         # As for an order, a user or service gets its name once it exists. Otherwise K-ORC could adopt a foreign one.
         name = made["metadata"]["name"]

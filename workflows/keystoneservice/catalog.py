@@ -37,7 +37,7 @@ def decide_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept
     live, marks = seen.of(manifests.service(reg, catalog)), manifests.marks(reg.order, reg.uid)
     ours = live is not None and service.phase is not Phase.REFUSED
     # Clients find a service by its type, so it gets endpoints only after its name has proved free.
-    named = live is not None and not resource.only_ours("Service", live)
+    named = live is not None and not resource.is_interim(live)
     wanted = catalog.endpoints if named and service.phase not in (Phase.REFUSED, Phase.COLLISION) else ()
     joins = {"serviceID": manifests.service(reg, catalog)}
     endpoints = [decide_child(manifests.endpoint(reg, each), marks, seen, joins) for each in wanted]

@@ -17,6 +17,7 @@ from workflows.keystoneservice.manifests import Registration
 from workflows.reconcile.child import Body, Seen, key
 from workflows.reconcile.generations import CREDENTIAL, LOGIN, VALUE
 from workflows.reconcile.naming import claim_name, keystone_name_key
+from workflows.reconcile.resource import is_interim
 from workflows.reconcile.steps import StepInput
 
 Claims = frozenset[str] | None
@@ -210,7 +211,11 @@ def _own(reg: Registration, body: Body, seen: Seen) -> KorcObject | None:
 
 
 def _resource(live: KorcObject | None) -> dict[str, Any] | None:
-    return None if live is None else resource_of(live.spec)
+    """An interim name is left out, because it belongs to no identity."""
+    if live is None:
+        return None
+    interim = "resource" in live.spec and is_interim(live)
+    return {key: value for key, value in resource_of(live.spec).items() if key != "name" or not interim}
 
 
 def resource_of(spec: dict[str, Any]) -> dict[str, Any]:

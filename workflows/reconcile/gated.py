@@ -20,6 +20,7 @@ from workflows.reconcile.child import (
     ChildState,
     Phase,
     Seen,
+    annotate,
     as_declared,
     cleared,
     credited,
@@ -31,7 +32,7 @@ from workflows.reconcile.child import (
     the,
     write,
 )
-from workflows.reconcile.naming import CLAIMS, EXACT
+from workflows.reconcile.naming import CLAIMS, EXACT, keystone_name_key
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks, includes, refusal
 from workflows.reconcile.verdict import Act, Write
@@ -75,17 +76,57 @@ class Gated(Model):
 def decide_gated(order: OrderRef, gated: Gated, seen: Seen) -> ChildState:
     """The child's state and next writes. The first check that applies decides."""
     child = seen.of(gated.child)
+    if refused := _unusable_name(gated):
+        return refused
     wanted = resource.declared(gated.child, child, seen.uid, adopt=gated.adopt)
     if child is None:
         rival = _rival(gated, seen) if gated.adopt else None
         return rival or going(wanted, gated.marks, seen) or _before_creation(order, gated, wanted, seen)
     return (
         state_before_spec(child, wanted, gated.marks, seen)
+        or _shared(gated, child, seen)
         or _name_lost(gated, child, seen)
         or _outdated(gated, child, wanted, seen)
         or _stopped(gated, child, wanted, seen)
         or _reported(gated, child, wanted, seen)
     )
+
+
+def _unusable_name(gated: Gated) -> ChildState | None:
+    """An interim name is refused even with `adopt`, because K-ORC would adopt the resource for another order."""
+    name = gated.child["spec"]["resource"]["name"]
+    if not keystone_name_key(name).strip().startswith(resource.INTERIM):
+        return None
+    message = (
+        f"The name of {gated.named} begins with {resource.INTERIM!r}, which is reserved for resources that are being"
+        " created. Delete this order and create one with another name."
+    )
+    return ChildState(phase=Phase.COLLISION, message=message)
+
+
+def _shared(gated: Gated, child: KorcObject, seen: Seen) -> ChildState | None:
+    """K-ORC has adopted one order's resource for another order, which an earlier release made possible.
+
+    The collision outlasts the other order, because its owner may still have the password.
+    """
+    marked = resource.SHARED in child.metadata.annotations
+    if not marked and not resource.is_shared(gated.child["kind"], child, seen.children):
+        return None
+    if resource.is_interim(child):
+        message = f"{the(gated.child)} has adopted the resource of another order. It is detached and made again."
+        return ChildState(phase=Phase.WAITING, message=message, do=(_abandon(gated, child),))
+    message = (
+        f"{_first(gated.named)} ({child.status.id}) was given to two orders, so the owners of both may have its"
+        " password. Nothing is written for either. Delete both orders and create this one again; the last deletion"
+        " removes the user."
+    )
+    do = () if marked else (annotate(gated.child, resource.SHARED, "true"),)
+    return ChildState(phase=Phase.COLLISION, message=message, do=do)
+
+
+def _abandon(gated: Gated, child: KorcObject) -> Write:
+    """The next write that removes the child and leaves its resource."""
+    return write(Act.DELETE, gated.child) if resource.is_kept(child) else let_go(gated.child)
 
 
 def _name_lost(gated: Gated, child: KorcObject, seen: Seen) -> ChildState | None:
@@ -140,12 +181,11 @@ def _taken_over(gated: Gated, child: KorcObject, seen: Seen) -> ChildState:
     The child is detached and deleted, which preserves that resource. Provisioning then restarts with the probe.
     """
     made = resource.known_id(gated.child["kind"], child, seen.ids)
-    detached = (child.spec.get("managedOptions") or {}).get("onDelete") == "detach"
     return ChildState(
         phase=Phase.COLLISION,
         message=f"What this order made as {gated.named}, {made}, is gone from Keystone."
         f" Another one has the name in {gated.where}: {child.status.id}. {gated.remedy}",
-        do=(write(Act.DELETE, gated.child) if detached else let_go(gated.child),),
+        do=(_abandon(gated, child),),
     )
 
 
@@ -167,7 +207,7 @@ def _if_ours(gated: Gated, child: KorcObject, seen: Seen, state: ChildState) -> 
         return state
     if resource.gets_name(kind, child) and kind == "Service":
         return _unless_taken(gated, child, seen, state)  # Keystone allows duplicate service names
-    if resource.only_ours(kind, child) and not resource.gets_name(kind, child):
+    if (resource.only_ours(kind, child) or resource.is_nameless(child)) and not resource.gets_name(kind, child):
         return state
     if child.status.id:
         return state if korc.just_fetched(child, seen.now) else _if_there(gated, child, seen, state)

@@ -78,10 +78,9 @@ def decide_removal(
         body = _body(kind, child)
         if child.deleting:
             stranded = _bound(kind, child) and child.metadata.name in lost
-            foreign = not _kept(child) and resource.is_anothers(kind, child, seen.ids)
-            do += [write(Act.DETACH, body)] if stranded or foreign else []
+            do += [write(Act.DETACH, body)] if stranded or _would_delete_anothers(kind, child, seen) else []
             do += credited(child, {**body, "spec": _credentials(kind, child, plane)})
-            do += _freed(kind, child, body) if _kept(child) or plane is None else []
+            do += _freed(kind, child, body) if resource.is_kept(child) or plane is None else []
             do += revocation.release_login(child, body, seen.now)
             left.append(_to_be_gone(body, child))
             continue
@@ -91,7 +90,7 @@ def decide_removal(
         refs = child.spec.get("resource") or {}
         # Keystone removes the assignments and credentials of a deleted user by itself.
         user_stays = keep(user := refs.get("userRef", "")) or not user.startswith(marks.prefix)
-        if found.ready and plane and kind in revocation.PROBED and user_stays and not _kept(child):
+        if found.ready and plane and kind in revocation.PROBED and user_stays and not resource.is_kept(child):
             found = revocation.decide_revocation(child, body, probe_name(child), marks, plane, seen)
             needed.update(() if found.ready else (refs.get("roleRef", ""),))
         if found.ready:
@@ -193,7 +192,7 @@ def _may_go(
     since: datetime | None,
 ) -> ChildState:
     """READY if deleting the child removes the order's own resource and nothing else."""
-    if not _kept(child) and resource.is_anothers(kind, child, seen.ids):
+    if _would_delete_anothers(kind, child, seen):
         message = f"{the(body)} stands for another's resource in Keystone, {child.status.id}, which is left alone."
         return ChildState(phase=Phase.WAITING, message=message, do=(let_go(body),))
     if freed := _freed(kind, child, body):
@@ -214,6 +213,11 @@ def _may_go(
         return early
     found = ask(_gate(kind, child, body, marks, plane), child, seen, ChildState(phase=Phase.READY), since)
     return _let_go(body, let_go(body)) if found.phase is Phase.COLLISION else found
+
+
+def _would_delete_anothers(kind: str, child: KorcObject, seen: Seen) -> bool:
+    foreign = resource.is_anothers(kind, child, seen.ids) or resource.is_shared(kind, child, seen.children)
+    return foreign and not resource.is_kept(child)
 
 
 def _before_keystone(child: KorcObject, body: dict[str, Any], seen: Seen) -> ChildState | None:
@@ -237,7 +241,7 @@ def _freed(kind: str, child: KorcObject, body: dict[str, Any]) -> list[Write]:
     gets the finalizer back from K-ORC (`_lost_finalizer`).
     """
     borrowed = _borrowed(kind, child)
-    if not borrowed or not (child.status.id or korc.available(child) or _kept(child) or child.deleting):
+    if not borrowed or not (child.status.id or korc.available(child) or resource.is_kept(child) or child.deleting):
         return []
     kept = [each for each in child.metadata.finalizers if each not in borrowed]
     return [write(Act.PATCH, body, exact=True).model_copy(update={"body": {"metadata": {"finalizers": kept}}})]
@@ -262,18 +266,13 @@ def _lost_finalizer(kind: str, child: KorcObject) -> bool:
     """
     made = bool(child.status.id) or korc.available(child)
     reached = kind in _NOT_KORCS or korc.finalizer(kind) in child.metadata.finalizers
-    return made and not reached and not _kept(child)
+    return made and not reached and not resource.is_kept(child)
 
 
 def _harmless(kind: str, child: KorcObject) -> bool:
     """True if deleting the child cannot affect a foreign resource."""
     known = bool(child.status.id) or resource.only_ours(kind, child)
-    return known or _kept(child) or korc.finalizer(kind) not in child.metadata.finalizers
-
-
-def _kept(child: KorcObject) -> bool:
-    """True if the resource stays in Keystone when the child is deleted."""
-    return _unmanaged(child) or (child.spec.get("managedOptions") or {}).get("onDelete") == "detach"
+    return known or resource.is_kept(child) or korc.finalizer(kind) not in child.metadata.finalizers
 
 
 def _unmanaged(child: KorcObject) -> bool:
@@ -287,7 +286,7 @@ def _let_go(body: dict[str, Any], do: Write) -> ChildState:
 
 def _gate(kind: str, child: KorcObject, body: dict[str, Any], marks: Marks, plane: ControlPlane) -> Gated:
     """Builds the probe from the live child, because the order may no longer declare it."""
-    wanted = child.spec.get("resource") or {}
+    wanted = {**(child.spec.get("resource") or {}), "name": resource.name_of(child)}
     probe = {
         "kind": kind,
         "metadata": {**body["metadata"], "name": probe_name(child)},
@@ -297,7 +296,7 @@ def _gate(kind: str, child: KorcObject, body: dict[str, Any], marks: Marks, plan
             "import": {"filter": {field: wanted[field] for field in resource.BY_NAME[kind] if field in wanted}},
         },
     }
-    named = f"{kind.lower()} {wanted.get('name', '')!r}"
+    named = f"{kind.lower()} {wanted['name']!r}"
     return Gated(child=body, probe=probe, claim="", marks=marks, named=named, where="Keystone", remedy="")
 
 

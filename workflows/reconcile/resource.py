@@ -5,10 +5,13 @@ Service by name and type. It adopts a match, and later deletes it together with 
 only the order's own resource:
 
 - A Project is created with a tag that has the order's uid.
-- A User or Service is created without a name. K-ORC then uses the object's name, which carries the order's hash. The
-  child gets its name once it has an id, and in the same write an annotation with that id.
+- A User or Service is created under an interim name with the order's uid, which no order may ask for. The child gets
+  its real name once it has an id, and in the same write an annotation with that id.
 
-Children of an earlier release, and of the reference operator, have neither tag nor annotation. They are compared with
+A nameless child was begun by an earlier release. K-ORC uses the object's name for it, which another order may have
+asked for. It gets the interim name while it has no id, and its real name only if no other child reports that id.
+
+Children of the first release, and of the reference operator, have neither tag nor annotation. They are compared with
 the id in the order's status, and a different id may be a foreign resource. An order with `adopt` accepts any resource
 of the name, so its children are named from the start.
 """
@@ -27,6 +30,12 @@ BY_NAME = {"Project": ("name", "domainRef"), "User": ("name", "domainRef"), "Ser
 KEYSTONE_ID = "c5c3.io/keystone-id"
 """Annotation of a User or Service: the id in Keystone of the resource that got the child's name."""
 
+INTERIM = "c5c3-new-"
+"""The prefix of interim names. The uid follows it, but a restore changes the order's uid."""
+
+SHARED = "c5c3.io/shared-user"
+"""Annotation of a User that was found to report the same id as another order's."""
+
 _TAG = "c5c3-order-"
 
 Ids = Mapping[str, str]
@@ -43,9 +52,12 @@ def declared(wanted: Mapping[str, Any], live: KorcObject | None, uid: str, *, ad
     if wanted["kind"] == "Project":
         tags = _resource(live).get("tags") if live else [f"{_TAG}{uid}"]
         resource |= {"tags": tags} if tags else {}
-    elif not adopt and (live is None or (_unnamed(live) and not (live.status.id and korc.available(live)))):
+    elif not adopt and (live is None or (is_nameless(live) and not live.status.id)):
+        resource["name"] = f"{INTERIM}{uid}"
+    elif not adopt and live is not None and is_interim(live) and not (live.status.id and korc.available(live)):
         del resource["name"]
-    elif live is not None and (_unnamed(live) or KEYSTONE_ID in live.metadata.annotations):
+        resource |= {} if is_nameless(live) else {"name": name_of(live)}
+    elif live is not None and (is_interim(live) or KEYSTONE_ID in live.metadata.annotations):
         id_ = live.status.id or live.metadata.annotations.get(KEYSTONE_ID)
         meta = {**meta, "annotations": {**meta.get("annotations", {}), **({KEYSTONE_ID: id_} if id_ else {})}}
     return {**wanted, "metadata": meta, "spec": {**wanted["spec"], "resource": resource}}
@@ -55,19 +67,30 @@ def only_ours(kind: str, child: KorcObject) -> bool:
     """True if K-ORC can find nothing but the order's own resource for the child."""
     if kind == "Project":
         return any(str(tag).startswith(_TAG) for tag in _resource(child).get("tags") or ())
-    return kind in BY_NAME and _unnamed(child)
+    return kind in BY_NAME and name_of(child).startswith(INTERIM)
 
 
 def gets_name(kind: str, child: KorcObject) -> bool:
     """True if the child's resource exists and has yet to get its name."""
-    return kind != "Project" and _unnamed(child) and bool(child.status.id)
+    return kind != "Project" and is_interim(child) and bool(child.status.id)
 
 
 def never_named(kind: str, child: KorcObject) -> bool:
-    """True if the child cannot be in use: it has no resource, or the resource still has the object's name."""
+    """True if the child cannot be in use: it has no resource, or the resource still has its interim name."""
     if not child.status.id:
-        return only_ours(kind, child)
-    return kind != "Project" and str(child.status.resource.get("name")) == child.metadata.name
+        return only_ours(kind, child) or is_nameless(child)
+    return kind != "Project" and is_interim_name(str(child.status.resource.get("name")), child)
+
+
+def is_shared(kind: str, child: KorcObject, children: Mapping[str, KorcObject]) -> bool:
+    """True if another managed child has the same resource. One that has only adopted it so far does not count."""
+    return bool(child.status.id) and any(
+        name.startswith(f"{kind}/")
+        and other.metadata.uid != child.metadata.uid
+        and other.status.id == child.status.id
+        and not (is_kept(other) or is_interim(other))
+        for name, other in children.items()
+    )
 
 
 def known_id(kind: str, child: KorcObject, ids: Ids) -> str:
@@ -102,8 +125,28 @@ def _managed(child: KorcObject) -> bool:
     return bool(child.spec.get("managementPolicy", "managed") == "managed")
 
 
-def _unnamed(child: KorcObject) -> bool:
+def is_kept(child: KorcObject) -> bool:
+    """True if the resource stays in Keystone when the child is deleted."""
+    return not _managed(child) or (child.spec.get("managedOptions") or {}).get("onDelete") == "detach"
+
+
+def name_of(child: KorcObject) -> str:
+    """The name that K-ORC gives to the resource of a managed child."""
+    return str(_resource(child).get("name") or child.metadata.name)
+
+
+def is_nameless(child: KorcObject) -> bool:
     return "name" not in _resource(child)
+
+
+def is_interim(child: KorcObject) -> bool:
+    """True if a User or Service does not declare its real name yet."""
+    return is_nameless(child) or name_of(child).startswith(INTERIM)
+
+
+def is_interim_name(name: str, child: KorcObject) -> bool:
+    """True for a name that the child's resource can have in Keystone before it gets its real one."""
+    return name.startswith(INTERIM) or name == child.metadata.name
 
 
 def _resource(child: KorcObject | None) -> dict[str, Any]:

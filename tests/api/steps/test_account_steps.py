@@ -81,7 +81,7 @@ async def applied(registered: Registered, ref: OrderRef, generation: int = 1) ->
     hand, name = registered.hand(ref, "user")
     sent = {"appliedPasswordRef": delivery.password_name(ref, generation)}
     await hand.available(name, "user-1", resource=sent)
-    if "name" not in (await hand.there(name))["spec"]["resource"]:
+    if (await hand.there(name))["spec"]["resource"]["name"].startswith("c5c3-new-"):
         await registered.account(ref)
         await hand.available(name, "user-1", resource=sent)
 

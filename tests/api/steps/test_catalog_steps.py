@@ -42,7 +42,8 @@ async def named(registered: Registered, ref: OrderRef) -> None:
     """The Service exists, and a second probe has found its name free."""
     hand, name = registered.hand(ref, "service")
     probe = registered.name(ref, "service-probe")
-    assert "name" not in (await hand.there(name))["spec"]["resource"]
+    uid = (await registered.world.live(ref))["metadata"]["uid"]
+    assert (await hand.there(name))["spec"]["resource"]["name"] == f"c5c3-new-{uid}"
     await hand.available(name)
     await registered.catalog(ref)
     await hand.absent(probe)

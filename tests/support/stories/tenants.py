@@ -62,13 +62,13 @@ class Tenants(Story):
         await self.backups.turn()
         await self.registered.eso.turn()
 
-    async def _order(self, ref: OrderRef, **spec: object) -> None:
+    async def order(self, ref: OrderRef, **spec: object) -> None:
         if await self.world.find(ref) is None:
             spec = {"controlPlaneRef": {"name": "cp", "namespace": self.plane}, **spec}
             body = {"metadata": {"name": ref.name, "namespace": ref.namespace}, "spec": spec}
             await self.admin.create(REGISTRY.resources[ref.kind], body)
 
-    async def _edit(self, ref: OrderRef, **spec: object) -> None:
+    async def edit(self, ref: OrderRef, **spec: object) -> None:
         await self.admin.patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, {"spec": spec})
 
     def _pair(self, tenant: str) -> Object:
@@ -78,20 +78,20 @@ class Tenants(Story):
 
     @event("the order {!r} is placed", *Story.orders, weight=2)
     async def is_placed(self, name: str) -> None:
-        await self._order(self.part(name, "user"))
-        await self._order(self.part(name, "project"))
-        await self._order(self.part(name, "role"), role="member", **self._pair(name))
-        await self._order(self.part(name, "credential"), **self._pair(name))
+        await self.order(self.part(name, "user"))
+        await self.order(self.part(name, "project"))
+        await self.order(self.part(name, "role"), role="member", **self._pair(name))
+        await self.order(self.part(name, "credential"), **self._pair(name))
 
     @event("the service is placed", weight=3)
     async def service_is_placed(self) -> None:
-        await self._order(self.service, account={"project": {"name": "billing", "create": True}, "roles": ["admin"]})
+        await self.order(self.service, account={"project": {"name": "billing", "create": True}, "roles": ["admin"]})
 
     @event("the second tenant orders a user under {}", *_NAMES)
     async def user_is_named(self, name: str) -> None:
         uid = ((await self.world.find(self.service)) or {"metadata": {"uid": "0"}})["metadata"]["uid"]
         spellings = ("one-user", "ONE-USER", " one-user", f"{prefix(self.service)}user", f"C5C3-new-{uid}")
-        await self._order(self.part("two", "user"), userName=spellings[_NAMES.index(name)])
+        await self.order(self.part("two", "user"), userName=spellings[_NAMES.index(name)])
 
     @event("the {} is deleted", *_PARTS, weight=2)
     async def part_is_deleted(self, part: str) -> None:
@@ -112,13 +112,13 @@ class Tenants(Story):
             )
             await self.delete_order(ref)
             self.abandoned.add(ref)
-        await self._order(ref, role=role, **self._pair("one"))
+        await self.order(ref, role=role, **self._pair("one"))
 
     @event("the {} gets a new generation", "user", "credential", weight=2)
     async def is_rotated(self, part: str) -> None:
         ref, field = self.part("one", part), "passwordGeneration" if part == "user" else "credentialGeneration"
         if (live := await self.world.find(ref)) is not None:
-            await self._edit(ref, **{field: live["spec"].get(field, 1) + 1})
+            await self.edit(ref, **{field: live["spec"].get(field, 1) + 1})
 
     # -- Keystone and its administrator -----------------------------------------------------------------------------
 
@@ -155,7 +155,7 @@ class Tenants(Story):
         await super().heals()
         self.keystone.stops_after = None
         for ref in self.abandoned:  # only an order of the same name removes what was abandoned
-            await self._order(ref, role="member", **self._pair("one"))
+            await self.order(ref, role="member", **self._pair("one"))
         self.keystone.rows[self.keystone.id_of("User", "admin")].secret = ADMIN_PASSWORD["password"]
 
     # -- invariants -------------------------------------------------------------------------------------------------

@@ -152,7 +152,8 @@ def catalog_of(live: Live, *, adopt: bool = False) -> Decision:
 
 
 def unnamed(body: Body) -> Body:
-    resource = {name: value for name, value in body["spec"]["resource"].items() if name != "name"}
+    """With the interim name from before a restore."""
+    resource = {**body["spec"]["resource"], "name": "c5c3-new-former-uid"}
     return {**body, "spec": {**body["spec"], "resource": resource}}
 
 
@@ -161,11 +162,11 @@ def test_a_service_gets_its_name_once_it_exists_and_the_name_is_known_to_be_free
     live.claims[manifests.service_claim(live.reg, CATALOG)] = live.me
     live.put(manifests.service_probe(live.reg, CATALOG), *ABSENT)
     create = catalog_of(live).do[0]
-    assert create.body["spec"]["resource"] == {"type": "image", "enabled": True}
+    assert create.body["spec"]["resource"] == {"type": "image", "enabled": True, "name": f"c5c3-new-{live.seen.uid}"}
     live.drop(manifests.service_probe(live.reg, CATALOG))
     live.put(unnamed(service))
     assert does(catalog_of(live)) == [], "K-ORC is at it"
-    live.put(unnamed(service), *DONE, id_="s-1", resource={"name": f"{P}service"})
+    live.put(unnamed(service), *DONE, id_="s-1", resource={"name": "c5c3-new-former-uid"})
     assert does(catalog_of(live)) == [(Act.CREATE, *SERVICE_PROBE)], "no endpoint yet: clients find it by its type"
     live.put(manifests.service_probe(live.reg, CATALOG), *ABSENT, age=timedelta(0))
     decision = catalog_of(live)
@@ -218,13 +219,13 @@ def test_a_user_gets_its_name_once_it_exists_and_is_ready_once_keystone_has_it()
     live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
     live.put(manifests.user_probe(live.reg, ACCOUNT), *ABSENT)
     create = next(write for write in account_of(live).do if write.act is Act.APPLY)
-    assert "name" not in create.body["spec"]["resource"]
+    assert create.body["spec"]["resource"]["name"] == f"c5c3-new-{live.seen.uid}"
     live.drop(manifests.user_probe(live.reg, ACCOUNT))
-    put_user(live, named=False, called=f"{P}user", id_="u-1")
+    put_user(live, named=False, called="c5c3-new-former-uid", id_="u-1")
     (name,) = account_of(live).do
     assert (name.act, name.body["spec"]["resource"]["name"]) == (Act.APPLY, "images")
     assert name.body["metadata"]["annotations"][KEYSTONE_ID] == "u-1"
-    put_user(live, called=f"{P}user", id_="u-1", annotations={KEYSTONE_ID: "u-1"})
+    put_user(live, called="c5c3-new-former-uid", id_="u-1", annotations={KEYSTONE_ID: "u-1"})
     assert (account_of(live).verdict.reason, account_of(live).do) == ("WaitingForServiceAccounts", ())
     put_user(live, id_="u-1", annotations={KEYSTONE_ID: "u-1"})
     assert account_of(live).verdict.reason == "AccountProvisioned"
@@ -233,7 +234,7 @@ def test_a_user_gets_its_name_once_it_exists_and_is_ready_once_keystone_has_it()
 def test_a_user_whose_name_was_taken_meanwhile_goes_and_the_order_collides() -> None:
     live = with_project_and_password()
     refused = (AVAILABLE, stopped(CONFLICT)[0])
-    put_user(live, *refused, called=f"{P}user", id_="u-1", annotations={KEYSTONE_ID: "u-1"})
+    put_user(live, *refused, called="c5c3-new-former-uid", id_="u-1", annotations={KEYSTONE_ID: "u-1"})
     assert does(account_of(live)) == [(Act.CREATE, *USER_PROBE)]
     assert does(account_of(live, adopt=True))[0] == (Act.DELETE, *USER), "it is made anew under the name"
     live.put(manifests.user_probe(live.reg, ACCOUNT), *DONE, id_="theirs", age=timedelta(0))
