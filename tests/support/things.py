@@ -78,7 +78,7 @@ def korc(
         **({"labels": labels} if labels is not None else {}),
         **({"deletionTimestamp": NOW.isoformat()} if deleting else {}),
     }
-    status = {"conditions": conditions, **({"id": id_} if id_ else {})}
+    status = {"conditions": conditions, **({"id": id_, "resource": {"enabled": True}} if id_ else {})}
     return KorcObject.model_validate({"metadata": meta, "spec": body["spec"], "status": status})
 
 

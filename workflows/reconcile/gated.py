@@ -1,9 +1,12 @@
 """Decides on a managed child for which K-ORC could adopt an existing resource: probe, claim, then create.
 
 A child is created so that K-ORC cannot adopt anything for it (`workflows.reconcile.resource`). The probe reports a
-collision before anything is created. A named child is written only after an import has proved that its resource still
-exists, because a write wakes K-ORC, and some versions search by name again if the resource is gone. A child of an
-earlier release without an id is woken or deleted only after a probe for its name.
+collision before anything is created. A child of an earlier release without an id is woken or deleted only after a probe
+for its name.
+
+A write wakes K-ORC, which then makes the resource match the whole spec, and in some versions searches by name again if
+the resource is gone. So a child with an id is written only after an import by that id. The write carries `enabled` as
+imported, and a resource that was renamed or deleted is not written.
 """
 
 from __future__ import annotations
@@ -42,6 +45,9 @@ _LONGEST_IMPORT = 36
 
 PROBE_TRUST = timedelta(minutes=2)
 """The age at which a resolved probe is repeated. An import does not detect that its resource was deleted."""
+
+WRITE_TRUST = timedelta(seconds=30)
+"""The age up to which an import's result permits a write."""
 
 
 class Gated(Model):
@@ -88,6 +94,7 @@ def decide_gated(order: OrderRef, gated: Gated, seen: Seen) -> ChildState:
         or _name_lost(gated, child, seen)
         or _outdated(gated, child, wanted, seen)
         or _stopped(gated, child, wanted, seen)
+        or _disabled(gated, child, wanted, seen)
         or _reported(gated, child, wanted, seen)
     )
 
@@ -145,23 +152,36 @@ def _outdated(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Chil
         do = (write(Act.APPLY, wanted, exact=gated.exact),)
         update = ChildState(phase=Phase.WAITING, message=message, do=do, child=child)
         # Only a change of the spec wakes K-ORC.
-        return update if includes(child.spec, wanted["spec"]) else _if_ours(gated, child, seen, update)
+        return update if includes(child.spec, wanted["spec"]) else _if_ours(gated, child, wanted, seen, update)
     return None
 
 
 def _stopped(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> ChildState | None:
     """K-ORC has stopped although another attempt can succeed."""
     if stalled := refreshed(child, wanted, seen.now):
-        return _if_ours(gated, child, seen, stalled)
+        return _if_ours(gated, child, wanted, seen, stalled)
     if korc.transport_latched(child) or (gated.adopt and korc.conflicts(child) and not child.status.id):
         clear = cleared(child, wanted, seen.now)
-        return _if_ours(gated, child, seen, clear) if clear.do else clear
+        return _if_ours(gated, child, wanted, seen, clear) if clear.do else clear
     if not child.status.id and korc.idle(child) and korc.terminal(child) is None:
         # The id was removed from the status, and an idle K-ORC would not search for it.
         message = f"{the(wanted)} has lost the id of its resource, which K-ORC is to find again."
         do = (write(Act.UNLATCH, wanted),)
-        return _if_ours(gated, child, seen, ChildState(phase=Phase.WAITING, message=message, do=do, child=child))
+        return _if_ours(
+            gated, child, wanted, seen, ChildState(phase=Phase.WAITING, message=message, do=do, child=child)
+        )
     return None
+
+
+def _disabled(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> ChildState | None:
+    """The last write found the resource disabled. The import is repeated until it is enabled again."""
+    if not (resource.declares_disabled(child) and child.status.id and korc.up_to_date(child)):
+        return None
+    message = (
+        f"{_first(gated.named)} ({child.status.id}) is disabled in Keystone. The order never enables it, and goes on"
+        " once Keystone's administrator has."
+    )
+    return _if_there(gated, child, wanted, seen, ChildState(phase=Phase.FAILED, message=message))
 
 
 def _reported(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> ChildState:
@@ -200,18 +220,18 @@ def _refused_name(gated: Gated, child: KorcObject, seen: Seen) -> ChildState:
     return _unless_taken(gated, child, seen, cleared(child, gated.child, seen.now))
 
 
-def _if_ours(gated: Gated, child: KorcObject, seen: Seen, state: ChildState) -> ChildState:
+def _if_ours(gated: Gated, child: KorcObject, wanted: Body, seen: Seen, state: ChildState) -> ChildState:
     """Returns `state`, whose write wakes K-ORC, once K-ORC can find only the order's own resource."""
     kind = gated.child["kind"]
-    if gated.adopt:
-        return state
-    if resource.gets_name(kind, child) and kind == "Service":
-        return _unless_taken(gated, child, seen, state)  # Keystone allows duplicate service names
-    if (resource.only_ours(kind, child) or resource.is_nameless(child)) and not resource.gets_name(kind, child):
-        return state
-    if child.status.id:
-        return state if korc.just_fetched(child, seen.now) else _if_there(gated, child, seen, state)
-    return ask(gated, child, seen, state) if korc.idle(child) else state
+    if not child.status.id:
+        harmless = gated.adopt or resource.only_ours(kind, child) or resource.is_nameless(child)
+        return state if harmless or not korc.idle(child) else ask(gated, child, seen, state)
+    if resource.gets_name(kind, child):
+        if kind == "Service" and not gated.adopt:
+            return _unless_taken(gated, child, seen, state)  # Keystone allows duplicate service names
+        if korc.just_fetched(child, seen.now):
+            return state
+    return _if_there(gated, child, wanted, seen, state)
 
 
 def _unless_taken(gated: Gated, child: KorcObject, seen: Seen, free: ChildState) -> ChildState:
@@ -221,8 +241,8 @@ def _unless_taken(gated: Gated, child: KorcObject, seen: Seen, free: ChildState)
     return state.model_copy(update={"do": (write(Act.DELETE, gated.child),)}) if taken else state
 
 
-def _if_there(gated: Gated, child: KorcObject, seen: Seen, state: ChildState) -> ChildState:
-    """Returns `state` if an import by the child's id proves that its resource still exists."""
+def _if_there(gated: Gated, child: KorcObject, wanted: Body, seen: Seen, state: ChildState) -> ChildState:
+    """Returns `state` if an import by the child's id finds the resource as K-ORC has left it."""
     id_ = child.status.id
     if len(id_) <= _LONGEST_IMPORT:
         by_id = {**gated.probe, "spec": {**gated.probe["spec"], "import": {"id": id_}}}
@@ -230,15 +250,40 @@ def _if_there(gated: Gated, child: KorcObject, seen: Seen, state: ChildState) ->
     answer = _probe_result(gated, child, seen)
     if isinstance(answer, ChildState):
         return answer
-    drop = (write(Act.DELETE, gated.probe),) if _stale(answer, seen) else ()
     if korc.read_probe(answer) is korc.Probe.RESOLVED and answer.status.id == id_:
-        message = f"Whether {gated.named} still exists is asked anew."
-        return ChildState(phase=Phase.WAITING, message=message, do=drop) if drop else state
-    message = (
-        f"{_first(gated.named)} is gone from Keystone, where it was {id_}. {the(gated.child)} is left as it is, because"
-        f" K-ORC could take over what has the name by now. {gated.recreate}"
+        state = _as_imported(gated, child, wanted, answer, state)
+    elif not (gated.adopt or resource.only_ours(gated.child["kind"], child)) or not state.do:
+        message = (
+            f"{_first(gated.named)} is gone from Keystone, where it was {id_}. {the(gated.child)} is left as it is,"
+            f" because K-ORC could take over what has the name by now. {gated.recreate}"
+        )
+        state = ChildState(phase=Phase.FAILED, message=message)
+    drop = (write(Act.DELETE, gated.probe),)
+    if not state.do:
+        return state.model_copy(update={"do": drop}) if _stale(answer, seen) else state
+    if _stale(answer, seen) or seen.now - (korc.latched_since(answer) or seen.now) > WRITE_TRUST:
+        return ChildState(phase=Phase.WAITING, message=f"{_first(gated.named)} is read from Keystone again.", do=drop)
+    return state
+
+
+def _as_imported(gated: Gated, child: KorcObject, wanted: Body, probe: KorcObject, state: ChildState) -> ChildState:
+    """Changes `state` so that its write undoes nothing that Keystone's administrator has done."""
+    if not korc.available(probe):
+        return state  # K-ORC has reported only the id
+    if name := resource.renamed_to(child, wanted, probe):
+        message = (
+            f"{_first(gated.named)} ({child.status.id}) was renamed to {name!r} in Keystone. It is not written, because"
+            " K-ORC would undo that. The order goes on once it has its name again."
+        )
+        return ChildState(phase=Phase.FAILED, message=message)
+    enabled = probe.status.resource.get("enabled") is True
+    if enabled != resource.declares_disabled(child):
+        return state
+    body = {**wanted, "spec": {**wanted["spec"], "resource": {**wanted["spec"]["resource"], "enabled": enabled}}}
+    message = f"{the(wanted)} has yet to be brought up to date."
+    return ChildState(
+        phase=Phase.WAITING, message=message, do=(write(Act.APPLY, body, exact=gated.exact),), child=child
     )
-    return ChildState(phase=Phase.FAILED, message=message, do=drop)
 
 
 def _before_creation(order: OrderRef, gated: Gated, wanted: Body, seen: Seen) -> ChildState:

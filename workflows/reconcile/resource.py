@@ -43,12 +43,14 @@ Ids = Mapping[str, str]
 
 
 def declared(wanted: Mapping[str, Any], live: KorcObject | None, uid: str, *, adopt: bool) -> dict[str, Any]:
-    """The manifest for the child's current stage. Existing tags stay, and so does a name without an annotation.
+    """The manifest for the child's current stage. Existing tags stay, and a disabled resource stays disabled.
 
     uid    the order's uid
     adopt  the order adopts an existing resource of the name
     """
     resource, meta = dict(wanted["spec"]["resource"]), wanted["metadata"]
+    if live is not None and declares_disabled(live):
+        resource["enabled"] = False
     if wanted["kind"] == "Project":
         tags = _resource(live).get("tags") if live else [f"{_TAG}{uid}"]
         resource |= {"tags": tags} if tags else {}
@@ -61,6 +63,17 @@ def declared(wanted: Mapping[str, Any], live: KorcObject | None, uid: str, *, ad
         id_ = live.status.id or live.metadata.annotations.get(KEYSTONE_ID)
         meta = {**meta, "annotations": {**meta.get("annotations", {}), **({KEYSTONE_ID: id_} if id_ else {})}}
     return {**wanted, "metadata": meta, "spec": {**wanted["spec"], "resource": resource}}
+
+
+def declares_disabled(child: KorcObject) -> bool:
+    return _resource(child).get("enabled") is False
+
+
+def renamed_to(child: KorcObject, wanted: Mapping[str, Any], probe: KorcObject) -> str:
+    """The name that the probe has found, unless the product has given it or is about to."""
+    name = str(probe.status.resource.get("name") or "")
+    ours = (name_of(child), wanted["spec"]["resource"].get("name", ""))
+    return "" if name.strip() in map(str.strip, ours) or is_interim_name(name, child) else name
 
 
 def only_ours(kind: str, child: KorcObject) -> bool:

@@ -119,3 +119,65 @@ async def test_orders_that_share_a_user_both_report_it_and_the_last_one_deletes_
     await story.delete_order(story.service)
     await story.turns(10)
     assert shared not in story.keystone.rows
+
+
+# -- Keystone's administrator -----------------------------------------------------------------------------------------
+
+
+async def rotated_by_hand(story, ref):
+    if ref == story.service:
+        emptied = {"metadata": {"annotations": {"cobaltcore.c5c3.io/password-generation": ""}}}
+        await story.admin.patch(KORC_USER, story.plane, f"{prefix(ref)}user", emptied)
+    else:
+        await story.edit(ref, passwordGeneration=2)
+
+
+@pytest.mark.parametrize("order", ["user", "service", "adopting service"])
+@story_test
+async def test_a_disabled_user_gets_a_new_password_and_stays_disabled(story, order):
+    ref, name = (story.part("one", "user"), "one-user") if order == "user" else (story.service, "billing")
+    account = {"project": {"name": "billing", "create": True}, "roles": ["member"], "adopt": "adopting" in order}
+    await story.order(story.service, account=account)
+    await story.turns(16, 1)
+    user = story.keystone.rows[story.keystone.id_of("User", name)]
+    user.fields["enabled"], password = False, user.secret
+    await rotated_by_hand(story, ref)
+    await story.turns(8, 1)
+    assert (user.fields["enabled"], user.secret != password) == (False, True)
+    reason, message = await reported(story, ref)
+    assert (reason, "is disabled in Keystone" in message) == ("ServiceAccountsFailed", True)
+
+    user.fields["enabled"] = True
+    await story.turns(24)
+    assert ready(await story.world.live(ref))
+    assert user.fields["enabled"]
+    await story.holds_in_the_end()
+
+
+@story_test
+async def test_a_renamed_user_is_not_written_until_it_has_its_name_again(story):
+    ref, user = story.part("one", "user"), story.keystone.rows[story.keystone.id_of("User", "one-user")]
+    user.fields["name"], password = "quarantined", user.secret
+    await story.edit(ref, passwordGeneration=2)
+    await story.turns(6)
+    assert (user.fields["name"], user.secret) == ("quarantined", password)
+    assert "was renamed to 'quarantined'" in (await reported(story, ref))[1]
+
+    user.fields["name"] = "one-user"
+    await story.turns(20)
+    assert ready(await story.world.live(ref))
+    assert user.secret != password
+
+
+@pytest.mark.parametrize("kind", ["Project", "Service"])
+@story_test
+async def test_an_edit_of_the_plane_enables_no_project_and_no_service(story, kind):
+    await story.order(story.service, catalog={"serviceType": "rating"})
+    await story.turns(8)
+    row = story.keystone.rows[story.keystone.id_of(kind, "one-project" if kind == "Project" else "billing")]
+    row.fields["enabled"] = False
+    await story.cloud_is_renamed()
+    await story.turns(8)
+    assert row.fields["enabled"] is False
+    ref = story.part("one", "project") if kind == "Project" else story.service
+    assert "is disabled in Keystone" in (await reported(story, ref))[1]

@@ -279,7 +279,7 @@ def test_a_project_that_says_something_else_is_brought_up_to_date_once_it_is_kno
             assert part in message
         says(ask(stale, by_id(*GONE, age=timedelta(minutes=3))), "ProjectFailed", DROP_PROBE)
     fetched = condition("Available", "True", "Success", since=NOW - timedelta(seconds=5))
-    says(ask(managed(fetched, id_="p-1", name="older")), "WaitingForProject", APPLY)
+    says(ask(managed(fetched, id_="p-1", name="older")), "WaitingForProject", APPLY_PROBE)
 
 
 def test_an_id_that_no_import_takes_is_asked_for_by_name() -> None:

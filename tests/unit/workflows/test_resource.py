@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.support.registration import P, account, catalog
-from tests.support.things import ABSENT, AVAILABLE, NOW, SUCCESS, condition, korc, order, plane, stopped
+from tests.support.things import ABSENT, AVAILABLE, NOW, SUCCESS, korc, order, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, Live, does
 from workflows.api.keystoneservice import AccountStatus
 from workflows.api.korc import KorcObject
@@ -75,8 +75,9 @@ def test_the_tags_of_a_stored_project_count_as_declared(tag: str | None) -> None
     there = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1")
     assert decided(there, known="p-1").verdict.reason == "ProjectProvisioned"
     assert decided(there, known="p-1").do == ()
-    fetched = condition("Available", "True", "Success", since=NOW)
-    (update,) = decided(tagged(fetched, tag=tag, id_="p-1", name="older"), known="p-1").do
+    older = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1", name="older")
+    (probe,) = decided(older, known="p-1").do
+    (update,) = decided(older, korc(AVAILABLE, body=probe.body, id_="p-1"), known="p-1").do
     assert update.body["spec"]["resource"].get("tags") == ([tag] if tag else None)
 
 

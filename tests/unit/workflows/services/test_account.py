@@ -15,7 +15,7 @@ from workflows.api.korc import KorcObject
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.account import decide_account, refusal
 from workflows.reconcile.child import key
-from workflows.reconcile.korc import UNLATCHED_AT
+from workflows.reconcile.korc import UNLATCHED_AT, just_fetched
 from workflows.reconcile.passwords import GENERATION, MAYBE_RECORDED, generation_of
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import Act, Decision
@@ -43,7 +43,15 @@ def decided(
     *,
     status: AccountStatus = STATUS,
 ) -> Decision:
-    return decide_account(live.reg, user, status, live.seen, swept)
+    """If K-ORC has just reported on the user, the import by id that precedes a write is answered at once."""
+    decision = decide_account(live.reg, user, status, live.seen, swept)
+    probe = next((each.body for each in decision.do if "id" in each.body.get("spec", {}).get("import", {})), None)
+    if probe is None or not just_fetched(live.reg.children.own("User", "user", live.seen), live.seen.now):
+        return decision
+    live.put(probe, AVAILABLE, id_=probe["spec"]["import"]["id"], resource={"enabled": True})
+    decision = decide_account(live.reg, user, status, live.seen, swept)
+    live.drop(probe)
+    return decision
 
 
 def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]]) -> str:
