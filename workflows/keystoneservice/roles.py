@@ -10,6 +10,7 @@ from workflows.reconcile.binding import ASSIGNMENT, UNSERVED, decide_binding
 from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child, key, write
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.ownership import Marks
+from workflows.reconcile.revocation import revocations
 from workflows.reconcile.verdict import Act
 
 
@@ -22,11 +23,21 @@ def decide_roles(reg: Registration, account: Account, seen: Seen) -> list[ChildS
     joins = {"userID": manifests.user(reg, account, 1, None), "projectID": manifests.project(reg, account)}
     for role in manifests.roles(account):
         imported, assigned = manifests.role_import(reg, role), manifests.assignment(reg, role)
-        assignment = _respelled(role, assigned, marks, seen) or decide_child(
-            assigned, marks, seen, {**joins, "roleID": imported}
+        assignment = (
+            _respelled(role, assigned, marks, seen)
+            or _after_revocations(assigned, marks, seen)
+            or decide_child(assigned, marks, seen, {**joins, "roleID": imported})
         )
         states += decide_binding(imported, assigned, assignment, marks, seen)
     return states
+
+
+def _after_revocations(assigned: Body, marks: Marks, seen: Seen) -> ChildState | None:
+    """Delays a new assignment, because the search of a revocation could find it and would revoke it."""
+    pending = [each.name for each in revocations(marks, seen) if each.kind == ASSIGNMENT]
+    if not pending or seen.of(assigned) is not None:
+        return None
+    return ChildState(phase=Phase.WAITING, message=f"It is bound once {ASSIGNMENT} {pending[0]} is revoked.")
 
 
 def _respelled(role: str, assigned: Body, marks: Marks, seen: Seen) -> ChildState | None:

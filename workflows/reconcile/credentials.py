@@ -14,6 +14,7 @@ from workflows.reconcile.generations import CREDENTIAL, KIND, LOGIN, VALUE, Gene
 from workflows.reconcile.manifests import Manifests
 from workflows.reconcile.ownership import includes, refusal
 from workflows.reconcile.removal import Removing, decide_removal
+from workflows.reconcile.revocation import revocations
 from workflows.reconcile.states import blocked
 from workflows.reconcile.times import nearest
 from workflows.reconcile.verdict import WAIT_SECONDS, Act, Decision, Verdict, Write
@@ -21,7 +22,7 @@ from workflows.reconcile.verdict import WAIT_SECONDS, Act, Decision, Verdict, Wr
 KINDS = (KIND, "Project", "Secret")
 """The kinds of a series' children. A Project import checks the login before a credential is deleted."""
 
-_NUMBERED = re.compile(f"({CREDENTIAL}|{VALUE})([0-9]+)(-probe)?")
+_NUMBERED = re.compile(f"({CREDENTIAL}|{VALUE})([0-9]+)((-[a-z]+)?-probe)?")
 
 
 @dataclass(frozen=True)
@@ -97,6 +98,8 @@ def _made(now: Generations, number: int) -> ChildState:
     if child is not None:
         again = ChildState(phase=Phase.WAITING, message=f"Generation {number} is unusable and is made again.")
         return again if now.spoiled(number) else _observed(now, number)
+    if credential["metadata"]["name"] in (each.name for each in revocations(series.children.marks, now.seen)):
+        return ChildState(phase=Phase.WAITING, message=f"Generation {number} is made again once it is revoked.")
     if now.has_secret(number):
         lost = now.live and not now.has_secret(now.live)
         log = f"the secret of credential generation {now.live} is lost; rotating" if lost else ""

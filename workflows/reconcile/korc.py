@@ -99,6 +99,12 @@ def idle(child: KorcObject) -> bool:
     )
 
 
+def retries(child: KorcObject) -> bool:
+    """True if K-ORC's last attempt has failed, and another follows."""
+    progressing = find(child.status.conditions, "Progressing")
+    return progressing is not None and progressing.reason == "TransientError"
+
+
 def refresh_overdue(child: KorcObject, now: datetime) -> bool:
     """True if K-ORC has announced a refresh and has not made it.
 

@@ -7,7 +7,7 @@ instead of relying on External Secrets' report.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import takewhile
 from typing import Any
@@ -68,12 +68,21 @@ def decide_removal(
     since  when the order was deleted. Older probes are ignored, because a foreign resource may have the name by now
     lost   names of the PushSecrets whose remote copies can no longer be deleted
     """
+    ours = _ours(kinds, marks, seen, keep)
+    revocations = _revocations(ours, marks, keep, seen) if plane is not None else []
+    if plane is not None and generations.KIND in (*(kind for kind, _ in ours), *(each.kind for each in revocations)):
+        ours = [(kind, child) for kind, child in ours if not revocation.needs(kind, child.metadata.name)]
     do: list[Write] = []
     left: list[str] = []
     needed: set[str] = set()
-    ours = _ours(kinds, marks, seen, keep)
-    if plane is not None and any(kind == generations.KIND for kind, _ in ours):
-        ours = [(kind, child) for kind, child in ours if not revocation.needs(kind, child.metadata.name)]
+    for each in revocations:
+        needed |= each.uses
+        if plane is None or seen.of(each.child()) is not None:
+            continue
+        gone = revocation.decide_gone(each, plane, seen)
+        # The other helpers follow the probe that records the revocation.
+        do += [write(Act.DELETE, each.child(revocation.PROBE))] if gone.ready else gone.do
+        left.append(f"{the(each.child())} to be revoked: {gone.message or 'Keystone has confirmed it'}")
     for kind, child in ours:
         body = _body(kind, child)
         if child.deleting:
@@ -87,22 +96,58 @@ def decide_removal(
         if child.metadata.name in needed:
             continue  # a probe or an import that a remaining child needs
         found = _may_go(kind, child, body, marks, plane, seen, since)
-        refs = child.spec.get("resource") or {}
-        # Keystone removes the assignments and credentials of a deleted user by itself.
-        user_stays = keep(user := refs.get("userRef", "")) or not user.startswith(marks.prefix)
-        if found.ready and plane and kind in revocation.PROBED and user_stays and not resource.is_kept(child):
-            found = revocation.decide_revocation(child, body, probe_name(child), marks, plane, seen)
-            needed.update(() if found.ready else (refs.get("roleRef", ""),))
+        if found.ready and plane is not None:
+            found = _keystone_answers(kind, child, body, marks, plane, seen, keep)
         if found.ready:
             do.append(write(Act.DELETE, body))
             left.append(_to_be_gone(body, child))
         else:
-            needed.add(probe_name(child))
+            needed |= revocation.probes_of(child)
             do += found.do
             left.append(f"{the(body)} to be deleted: {found.message}")
     # Without the plane K-ORC has no credentials and cannot finish. External Secrets may still have its store.
     answers = [each for each in left if plane is not None or each.startswith(PUSHED)]
     return Removing(do=tuple(do), left=tuple(left), stays=bool(answers))
+
+
+def _revocations(
+    ours: Sequence[tuple[str, KorcObject]], marks: Marks, keep: Callable[[str], bool], seen: Seen
+) -> list[revocation.Revocation]:
+    """The revocations that go on. One is given up if its child is to stay after all, or its user goes anyway."""
+    leaving = {child.metadata.name for _, child in ours}
+    going_on = []
+    for each in revocation.revocations(marks, seen):
+        child = seen.of(each.child())
+        wanted_again = child is not None and not child.deleting and each.name not in leaving
+        if each.probe.metadata.name in leaving and not wanted_again and _user_stays(each.filter, marks, keep):
+            going_on.append(each)
+    return going_on
+
+
+def _keystone_answers(
+    kind: str,
+    child: KorcObject,
+    body: dict[str, Any],
+    marks: Marks,
+    plane: ControlPlane,
+    seen: Seen,
+    keep: Callable[[str], bool],
+) -> ChildState:
+    """READY if K-ORC will not take a failed request for a missing resource when it deletes this child."""
+    reached = korc.finalizer(kind) in child.metadata.finalizers
+    if resource.is_kept(child) or child.metadata.name.endswith(revocation.PROBE) or not reached:
+        return ChildState(phase=Phase.READY)
+    if kind in revocation.PROBED and _user_stays(child.spec.get("resource") or {}, marks, keep):
+        return revocation.decide_revocation(child, body, marks, plane, seen)
+    if resource.only_ours(kind, child) and not child.status.id:
+        return revocation.decide_reachable(child, kind, marks, plane, seen)
+    return ChildState(phase=Phase.READY)
+
+
+def _user_stays(references: Mapping[str, str], marks: Marks, keep: Callable[[str], bool]) -> bool:
+    """Keystone removes the assignments and credentials of a deleted user by itself."""
+    user = references.get("userRef", "")
+    return keep(user) or not user.startswith(marks.prefix)
 
 
 def dependents_first(removing: Removing, seen: Seen) -> Removing:

@@ -1,7 +1,12 @@
-"""Decides when a role assignment or an application credential may be deleted, so that Keystone revokes it.
+"""Makes sure that a deleted child's resource is gone from Keystone.
 
-K-ORC reads either before deleting it, and takes a failed request for a missing resource. An object that is deleted
-during an outage disappears, and the access stays. So a fresh import has to reach Keystone first.
+K-ORC takes a failed list, and a failed read of an application credential, for a missing resource. It then releases the
+object, and the access stays. Only a read by id reports its error. So such a deletion has up to three stages:
+
+1. A probe, an import by id with the login that will delete, shows that Keystone answers. Then the child is deleted.
+2. For a role assignment or a credential, the probe stays and records the child's resource. Once the child is gone, a
+   search for that resource must find nothing, and a second import by id must show that Keystone still answers.
+3. If the search finds the resource, a child that can only adopt it is created and deleted, and the search is repeated.
 
 K-ORC deletes a credential with the user's own login. The plane's admin takes its place if that login is refused, is
 being replaced, or has never made the credential. That is not the default, because K-ORC then searches all users.
@@ -9,13 +14,16 @@ being replaced, or has never made the credential. That is not the default, becau
 
 from __future__ import annotations
 
+import json
+from dataclasses import dataclass
 from datetime import datetime, timedelta
+from typing import Any
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
 from workflows.reconcile import korc
 from workflows.reconcile.binding import ASSIGNMENT
-from workflows.reconcile.child import Body, ChildState, Phase, Seen, annotate, credited, decide_declared, write
+from workflows.reconcile.child import Body, ChildState, Phase, Seen, annotate, credited, decide_declared, key, write
 from workflows.reconcile.generations import KIND, LOGIN
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.verdict import Act, Write
@@ -25,39 +33,184 @@ RESPONSE_TRUST = timedelta(seconds=30)
 
 RELEASE_REQUESTED = "c5c3.io/release-requested-at"
 
+REVOKES = "c5c3.io/revokes"
+"""Annotation of a probe: the filter that finds the resource of the child that is being revoked, as JSON."""
+
+PROBE = "-probe"
+_SEARCH, _ANSWER, _ADOPTER = (f"-{role}{PROBE}" for role in ("search", "answer", "adopter"))
+
+_NO_ID = "0" * 32
+"""Imported if no id is known. Keystone reports "not found" only to a valid login."""
+
 PROBED = {
     ASSIGNMENT: ("Role", "roleID", "the role stays granted until Keystone responds"),
     KIND: ("Project", "projectID", "the credential stays valid until Keystone responds"),
 }
-"""For each kind: the kind of its probe, the status field with the id to import, and the message."""
+"""For each kind: the kind of its probes, the status field with the id to import, and the message."""
+
+_SEARCHED_BY = ("roleRef", "userRef", "projectRef", "description")
 
 
-def decide_revocation(
-    child: KorcObject, body: Body, name: str, marks: Marks, plane: ControlPlane, seen: Seen
-) -> ChildState:
-    """READY once the probe with this name has had a recent response."""
+def decide_revocation(child: KorcObject, body: Body, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
+    """The first stage for a role assignment or a credential. READY once the child may be deleted."""
     kind, field, message = PROBED[body["kind"]]
-    if not (id_ := child.status.resource.get(field)):
-        return ChildState(phase=Phase.READY)
-    login = child.spec["cloudCredentialsRef"] if body["kind"] == KIND else plane.cred_ref
-    wanted = {
-        "kind": kind,
-        "metadata": {**body["metadata"], "name": name, "labels": marks.labels},
-        "spec": {
-            "cloudCredentialsRef": {**login, "cloudName": plane.cloud_name},
-            "managementPolicy": "unmanaged",
-            "import": {"id": id_},
-        },
-    }
-    found = decide_declared(wanted, marks, seen)
+    probe = _child(kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
+    earlier = seen.of(probe)
+    id_ = (_imported_id(earlier) if earlier else "") or child.status.resource.get(field) or _NO_ID
+    own_login = body["kind"] == KIND and id_ != _NO_ID
+    if not own_login and (switch := as_admin(child, body, plane)):
+        return ChildState(phase=Phase.WAITING, message=message, do=switch)
+    declared = child.spec.get("resource") or {}
+    filter_ = {each: declared[each] for each in _SEARCHED_BY if each in declared}
+    filter_ |= {"name": declared.get("name") or child.metadata.name} if body["kind"] == KIND else {}
+    probe["metadata"]["annotations"] = {REVOKES: json.dumps(filter_, sort_keys=True)}
+    login = {**child.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
+    state = _recent_answer(_importing(probe, login, {"id": id_}), message, marks, seen)
+    if state.child is not None and not state.ready and login_refused(state.child):
+        return state.model_copy(update={"do": as_admin(child, body, plane)})
+    return state
+
+
+def decide_reachable(child: KorcObject, kind: str, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
+    """The first stage for a child without an id, whose resource K-ORC has to find by a list."""
+    probe = _child(kind, child.metadata.name + _ANSWER, child.metadata.namespace, marks)
+    message = "its resource may exist, and is not deleted until Keystone responds"
+    return _recent_answer(_importing(probe, plane.managed_cred_ref, {"id": _NO_ID}), message, marks, seen)
+
+
+def probes_of(child: KorcObject) -> set[str]:
+    """The names of the children that the first stage needs."""
+    role = (child.spec.get("resource") or {}).get("roleRef", "")
+    return {child.metadata.name + PROBE, child.metadata.name + _ANSWER, role}
+
+
+def _recent_answer(probe: Body, message: str, marks: Marks, seen: Seen) -> ChildState:
+    found = decide_declared(probe, marks, seen)
     if not found.ready or found.child is None:
-        return found.model_copy(update={"message": f"{message}: {found.message}"})
-    if korc.read_probe(found.child) is korc.Probe.PENDING:
-        do = as_admin(child, body, plane) if login_refused(found.child) else ()
-        return ChildState(phase=Phase.WAITING, message=f"{message} (K-ORC: {korc.words(found.child)})", do=do)
+        return found.model_copy(update={"message": f"{message}: {found.message}", "child": None})
+    if not _answered(found.child):
+        message = f"{message} (K-ORC: {korc.words(found.child)})"
+        return ChildState(phase=Phase.WAITING, message=message, child=found.child)
     if seen.now - (korc.latched_since(found.child) or seen.now) > RESPONSE_TRUST:
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, wanted),))
+        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, probe),))
     return found
+
+
+def _answered(probe: KorcObject) -> bool:
+    """An id alone counts, because K-ORC cannot report a resource whose description is longer than its CRD allows."""
+    return korc.idle(probe) or (bool(probe.status.id) and not probe.status.conditions)
+
+
+@dataclass(frozen=True)
+class Revocation:
+    """The later stages, as the probe of the first has recorded them."""
+
+    kind: str
+    probe: KorcObject
+    marks: Marks
+
+    @property
+    def name(self) -> str:
+        """The name of the child that is being revoked."""
+        return self.probe.metadata.name.removesuffix(PROBE)
+
+    @property
+    def filter(self) -> dict[str, str]:
+        return dict(json.loads(self.probe.metadata.annotations[REVOKES]))
+
+    @property
+    def uses(self) -> set[str]:
+        """The names of the children that stay until the revocation is over."""
+        helpers = {self.name + suffix for suffix in (PROBE, _SEARCH, _ANSWER, _ADOPTER)}
+        return helpers | {self.filter.get("roleRef", "")}
+
+    def child(self, suffix: str = "") -> dict[str, Any]:
+        kind = PROBED[self.kind][0] if suffix in (PROBE, _ANSWER) else self.kind
+        return _child(kind, self.name + suffix, self.probe.metadata.namespace, self.marks)
+
+
+def revocations(marks: Marks, seen: Seen) -> list[Revocation]:
+    """The order's revocations that have begun."""
+    return [
+        Revocation(kind, child, marks)
+        for name, child in seen.children.items()
+        for kind, (probed, _, _) in PROBED.items()
+        if name.startswith(f"{probed}/")
+        and REVOKES in child.metadata.annotations
+        and marks.sweeps(probed, child.metadata)
+        and not child.deleting
+    ]
+
+
+def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> ChildState:
+    """The later stages, once the child is gone. READY once Keystone has shown that the resource is gone too."""
+    login, message = plane.managed_cred_ref, PROBED[revocation.kind][2]
+    search = _importing(revocation.child(_SEARCH), login, {"filter": revocation.filter})
+    answer = _importing(revocation.child(_ANSWER), login, {"id": _imported_id(revocation.probe)})
+    adopter = revocation.child(_ADOPTER)
+    searched, answered, adopting = seen.of(search), seen.of(answer), seen.of(adopter)
+
+    def waiting(child: KorcObject | None, *do: Write) -> ChildState:
+        words = f"{message} (K-ORC: {korc.words(child)})" if child else message
+        return ChildState(phase=Phase.WAITING, message=words, do=do)
+
+    for child, body in ((searched, search), (answered, answer), (adopting, {**search, **adopter})):
+        if child is not None and (switch := credited(child, body)):
+            return waiting(child, *switch)
+    if searched is not None and not searched.deleting and korc.available(searched):
+        if adopting is None:
+            return waiting(None, write(Act.CREATE, _adopting(adopter, revocation, login)))
+        return waiting(None, write(Act.DELETE, search))
+    if adopting is not None:
+        # K-ORC deletes a resource only with an object that it has begun with.
+        begun = bool(adopting.status.conditions) and not adopting.deleting
+        return waiting(adopting, *([write(Act.DELETE, adopter)] if begun else []))
+    if searched is None or searched.deleting:
+        # The next search begins once Keystone answers again, and needs an import that follows it.
+        if answered is not None:
+            over = _answered(answered) and not answered.deleting
+            return waiting(answered, *([write(Act.DELETE, answer)] if over else []))
+        return waiting(searched, *([] if searched else [write(Act.CREATE, search)]))
+    if not _found_nothing(searched, revocation, seen):
+        return waiting(searched)
+    if answered is None:
+        return waiting(None, write(Act.CREATE, answer))
+    if _answered_at_once(answered):
+        return ChildState(phase=Phase.READY)
+    failed = _answered(answered) or korc.retries(answered)
+    return waiting(answered, *([write(Act.DELETE, search)] if failed else []))
+
+
+def _found_nothing(search: KorcObject, revocation: Revocation, seen: Seen) -> bool:
+    """A search that K-ORC cannot make counts too: its user, project or role does not exist, so the access cannot."""
+    role = seen.children.get(key("Role", search.metadata.namespace, revocation.filter.get("roleRef", "")))
+    missing = korc.words(search).endswith(" to be created") or (role is not None and korc.pending_external(role))
+    age = seen.now - (search.metadata.creation_timestamp or seen.now)
+    return korc.pending_external(search) or missing or (bool(search.status.conditions) and age > korc.STALLED_AFTER)
+
+
+def _answered_at_once(probe: KorcObject) -> bool:
+    """A late answer may follow an outage in which the search has failed."""
+    made, at = probe.metadata.creation_timestamp, korc.latched_since(probe)
+    return _answered(probe) and not probe.deleting and (made is None or at is None or at - made <= RESPONSE_TRUST)
+
+
+def _adopting(body: Body, revocation: Revocation, login: Body) -> dict[str, Any]:
+    """K-ORC cannot create a credential for this child, because its secret does not exist."""
+    resource = revocation.filter | ({"secretRef": "c5c3-never-created"} if revocation.kind == KIND else {})
+    return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "managed", "resource": resource}}
+
+
+def _child(kind: str, name: str, namespace: str, marks: Marks) -> dict[str, Any]:
+    return {"kind": kind, "metadata": {"name": name, "namespace": namespace, "labels": marks.labels}}
+
+
+def _importing(body: Body, login: Body, what: Body) -> dict[str, Any]:
+    return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "unmanaged", "import": what}}
+
+
+def _imported_id(probe: KorcObject) -> str:
+    return str((probe.spec.get("import") or {}).get("id") or "")
 
 
 def as_admin(child: KorcObject, body: Body, plane: ControlPlane) -> tuple[Write, ...]:
@@ -84,5 +237,5 @@ def login_refused(child: KorcObject) -> bool:
 
 def needs(kind: str, name: str) -> bool:
     """True if the user's login depends on this child, which therefore stays until the credentials are gone."""
-    identity = kind in (ASSIGNMENT, "Role", "User", "Project", "Domain") and not name.endswith("-probe")
+    identity = kind in (ASSIGNMENT, "Role", "User", "Project", "Domain") and not name.endswith(PROBE)
     return identity or name.endswith(LOGIN)

@@ -96,7 +96,7 @@ class FakeApiServer(Cluster):
                 changed = {**body, "status": live["status"]} if "status" in live else body
             case _ if sub == "status":
                 said = _merged(live.get("status"), body["status"])
-                changed = {**live, "status": said}
+                changed = {**live, "status": said or {}}
             case _:
                 changed = _merged(live, {key: value for key, value in body.items() if key != "status"})
         self._check(place, live, body.get("metadata") or {})

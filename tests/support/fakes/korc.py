@@ -419,7 +419,8 @@ def _managed(live: Object) -> bool:
 
 
 def _maker(live: Object) -> str:
-    return f"{live['kind']} {_name(live)}"
+    """The child that deletes a resource a second time acts for the child that made it."""
+    return f"{live['kind']} {_name(live).removesuffix('-adopter-probe')}"
 
 
 def _name(live: Object) -> str:

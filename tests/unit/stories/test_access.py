@@ -181,3 +181,51 @@ async def test_an_edit_of_the_plane_enables_no_project_and_no_service(story, kin
     assert row.fields["enabled"] is False
     ref = story.part("one", "project") if kind == "Project" else story.service
     assert "is disabled in Keystone" in (await reported(story, ref))[1]
+
+
+# -- revocation -------------------------------------------------------------------------------------------------------
+
+
+def test_a_credential_that_is_deleted_with_a_new_password_during_an_outage_is_revoked():
+    play("Keystone stops answering", "the user gets a new generation", "the credential is deleted; a minute passes")
+
+
+def test_a_role_is_revoked_although_keystone_refuses_the_login_that_deletes():
+    play("Keystone refuses the plane's admin password", "the role and the credential are deleted; a minute passes")
+
+
+@pytest.mark.parametrize("requests", range(12))
+@pytest.mark.parametrize("part", ["credential", "role"])
+@story_test
+async def test_access_is_revoked_whichever_request_an_outage_begins_with(story, part, requests):
+    if part == "role":
+        await story.part_is_deleted("credential")
+        await story.turns(12)
+    story.keystone.stops_after = requests
+    await story.part_is_deleted(part)
+    await story.turns(14)
+    await story.heals()
+    await story.turns(24)
+    assert await story.world.find(story.part("one", part)) is None
+    assert story.keystone.names("ApplicationCredential") == []
+
+
+@pytest.mark.parametrize("part", ["user", "project"])
+@story_test
+async def test_a_resource_whose_id_was_never_recorded_is_deleted_after_an_outage(story, part):
+    ref, kind = story.part("two", part), part.capitalize()
+    await story.order(ref)
+    while len(story.keystone.names(kind)) < 2:
+        await story.others_act()
+        if len(story.keystone.names(kind)) < 2:
+            await story.world.reconcile(ref)
+    korc = story.korc.of(kind)
+    await story.admin.patch(korc.kind, story.plane, f"{prefix(ref)}{part}", {"status": None}, sub="status")
+    story.keystone.up = False
+    await story.delete_order(ref)
+    await story.world.torn_down(ref)
+    await story.turns(6)
+    story.keystone.up = True
+    await story.turns(8)
+    assert await story.world.find(ref) is None
+    assert story.keystone.names(kind) == [f"one-{part}"]

@@ -11,7 +11,7 @@ from itertools import count
 import pytest
 
 from tests.support.tenants import CREDENTIAL
-from tests.support.things import NOW, condition, conflict, stopped
+from tests.support.things import ABSENT, NOW, condition, conflict, stopped
 from tests.unit.workflows.services.registrations import Live
 from tests.unit.workflows.test_tenants import HOUR, children, inputs, membership
 from workflows.api.korc import KorcObject
@@ -90,6 +90,9 @@ class Story:
         self.live.children = {name: child for name, child in before.items() if not child.deleting}
         for name, body in list(self._pending.items()):
             id_, age = f"id-{next(self._ids)}", NOW - self.now
+            if name.endswith("-search-probe"):
+                self.live.put(self._pending.pop(name), *ABSENT, age=age)
+                continue
             self.secrets[id_] = self._secret(int(name.rpartition("-v")[2])) if body["kind"] == KIND else "none"
             if not self.secrets[id_]:
                 continue

@@ -139,10 +139,8 @@ def test_a_deletion_takes_only_the_resource_that_the_order_made() -> None:
 
 
 @pytest.mark.parametrize("conditions", [(), stopped(CONFLICT), stopped("EOF")])
-def test_what_k_orc_can_only_find_if_it_is_ours_is_deleted_without_a_question(
-    conditions: tuple[dict[str, Any], ...],
-) -> None:
-    assert removed(tagged(*conditions, age=timedelta(seconds=1))) == [(Act.DELETE, PROJECT)]
+def test_a_tagged_project_that_may_exist_is_deleted_once_keystone_answers(conditions) -> None:
+    assert removed(tagged(*conditions, age=timedelta(seconds=1))) == [(Act.APPLY, f"{PROJECT}-answer-probe")]
 
 
 # -- a service --------------------------------------------------------------------------------------------------
