@@ -26,7 +26,10 @@ async def assign_role(ctx: StepContext) -> Decision:
     member, children = await membership.read(ctx, found), ctx.children
     await membership.record_cluster(ctx)
     async with ctx.projection() as projection:
-        await projection.get(manifests.assignment(children, member), *manifests.joined(children, member).values())
+        # The lists find the probes of a revocation. They do not find a foreign object that has a child's name.
+        await projection.list(ctx.plane.namespace, decide.KINDS)
+        named = (manifests.assignment(children, member), *manifests.joined(children, member).values())
+        await projection.get(*(body for body in named if projection.seen.of(body) is None))
         try:
             return await projection.drive(partial(decide.decide, ctx.inputs.order.spec["role"], children, member))
         except ApplicationError as error:

@@ -10,12 +10,17 @@ from workflows.reconcile import binding, membership
 from workflows.reconcile.child import Body, Phase, Seen, decide_child
 from workflows.reconcile.manifests import Manifests
 from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.ownership import includes
+from workflows.reconcile.removal import decide_removal
+from workflows.reconcile.revocation import PROBE, revocations
 from workflows.reconcile.states import blocked, blocking, writes
 from workflows.reconcile.steps import StepInput
 from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
 
 LONGEST_ROLE = 64
 """K-ORC's limit for the name of a role."""
+
+KINDS = (binding.ASSIGNMENT, "Role")
 
 _REASONS = {Phase.REFUSED: reasons.ERROR, Phase.FAILED: reasons.FAILED, Phase.WAITING: reasons.WAITING}
 
@@ -50,17 +55,40 @@ def decide(role: str, children: Manifests, member: membership.Membership, seen: 
     if binding.ASSIGNMENT in seen.unserved:
         return Decision(verdict=false(reasons.ASSIGNMENT_READY, reasons.ERROR, f"Role {role!r} {binding.UNSERVED}."))
     wanted, joined = manifests.assignment(children, member), manifests.joined(children, member)
+    if _left_by_another(role, children, wanted, seen):
+        removing = decide_removal(KINDS, children.marks, children.plane, seen)
+        message = f"An earlier order of this name has left another assignment. The order waits for {removing.left[0]}."
+        verdict = false(reasons.ASSIGNMENT_READY, reasons.WAITING, message)
+        return Decision(verdict=verdict, do=removing.do, fields=dict.fromkeys(joined), stays=True)
     assignment = decide_child(wanted, children.marks, seen, joined if seen.of(wanted) else None)
     states = binding.decide_binding(manifests.role(children, role), wanted, assignment, children.marks, seen)
+    probes = decide_removal(KINDS, children.marks, children.plane, seen, lambda name: not name.endswith(PROBE)).do
     if blocker := blocking(states):
         decision = blocked(reasons.ASSIGNMENT_READY, children.plane, blocker, _REASONS)
-        return decision.model_copy(update={"do": writes(states)})
+        return decision.model_copy(update={"do": (*probes, *writes(states))})
     bound = assignment.child.status.resource if assignment.child else {}
     message = f"Role {role!r} is assigned to {member}."
     return Decision(
         verdict=Verdict(type=reasons.ASSIGNMENT_READY, status=True, reason=reasons.ASSIGNED, message=message),
+        do=probes,
         fields={field: bound[field] for field in joined if bound.get(field)},
     )
+
+
+def _left_by_another(role: str, children: Manifests, wanted: Body, seen: Seen) -> bool:
+    """True if the children are for another role, user or project, or are being revoked.
+
+    They outlive an order whose finalizer was removed by hand. K-ORC keeps the id of an import whose filter changes.
+    """
+    imported, bound = children.own("Role", "role", seen), children.own(binding.ASSIGNMENT, "assignment", seen)
+    names = (
+        (imported.spec["import"].get("filter", {}).get("name"), imported.status.resource.get("name"))
+        if imported
+        else ()
+    )
+    other_role = any(keystone_name_key(name) != keystone_name_key(role) for name in names if name)
+    other_member = bound is not None and not includes(bound.spec.get("resource"), wanted["spec"]["resource"])
+    return other_role or other_member or bool(revocations(children.marks, seen))
 
 
 def bound_by_another(inputs: StepInput, references: References) -> bool:
