@@ -82,7 +82,7 @@ class Gated(Model):
 def decide_gated(order: OrderRef, gated: Gated, seen: Seen) -> ChildState:
     """The child's state and next writes. The first check that applies decides."""
     child = seen.of(gated.child)
-    if refused := _unusable_name(gated):
+    if refused := _unusable_name(gated, child):
         return refused
     wanted = resource.declared(gated.child, child, seen.uid, adopt=gated.adopt)
     if child is None:
@@ -99,16 +99,18 @@ def decide_gated(order: OrderRef, gated: Gated, seen: Seen) -> ChildState:
     )
 
 
-def _unusable_name(gated: Gated) -> ChildState | None:
-    """An interim name is refused even with `adopt`, because K-ORC would adopt the resource for another order."""
+def _unusable_name(gated: Gated, child: KorcObject | None) -> ChildState | None:
+    """Refuses a name, even with `adopt`, under which the order could get a resource that it did not ask for."""
     name = gated.child["spec"]["resource"]["name"]
-    if not keystone_name_key(name).strip().startswith(resource.INTERIM):
-        return None
-    message = (
-        f"The name of {gated.named} begins with {resource.INTERIM!r}, which is reserved for resources that are being"
-        " created. Delete this order and create one with another name."
-    )
-    return ChildState(phase=Phase.COLLISION, message=message)
+    remedy = "Delete this order and create one with another name."
+    if keystone_name_key(name).strip().startswith(resource.INTERIM):
+        cause = f"begins with {resource.INTERIM!r}, which is reserved for resources that are being created"
+        return ChildState(phase=Phase.COLLISION, message=f"The name of {gated.named} {cause}. {remedy}")
+    has_name = child is not None and bool(child.status.id) and not resource.is_interim(child)
+    if name != name.strip() and not has_name:
+        cause = "has white space at one end, which Keystone would remove or hide"
+        return ChildState(phase=Phase.REFUSED, message=f"The name of {gated.named} {cause}. {remedy}")
+    return None
 
 
 def _shared(gated: Gated, child: KorcObject, seen: Seen) -> ChildState | None:

@@ -9,7 +9,7 @@ from tests.support.fakes.rules import V2_6, VERSIONS
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
-from workflows.api.kinds import KORC_USER
+from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_USER
 
 
 def story_test(test):
@@ -229,3 +229,48 @@ async def test_a_resource_whose_id_was_never_recorded_is_deleted_after_an_outage
     await story.turns(8)
     assert await story.world.find(ref) is None
     assert story.keystone.names(kind) == [f"one-{part}"]
+
+
+# -- what an earlier order has left -----------------------------------------------------------------------------------
+
+
+def roles_of(story, user):
+    rows = story.keystone.rows
+    granted = story.keystone.list("RoleAssignment", {"userID": story.keystone.id_of("User", user)})
+    return [rows[rows[id_].fields["roleID"]].fields["name"] for id_ in granted]
+
+
+@story_test
+async def test_an_assignment_that_is_ordered_again_for_another_role_revokes_the_former(story):
+    await story.role_is_replaced("reader")
+    await story.turns(20)
+    assert ready(await story.world.live(story.part("one", "role")))
+    assert roles_of(story, "one-user") == ["reader"]
+
+
+@story_test
+async def test_an_assignment_that_is_ordered_again_for_another_user_revokes_the_former(story):
+    role = story.part("one", "role")
+    await story.order(story.part("two", "user"))
+    await story.admin.patch(KEYSTONE_ROLE_ASSIGNMENT, role.namespace, role.name, {"metadata": {"finalizers": None}})
+    await story.delete_order(role)
+    await story.order(role, role="member", userRef={"name": "two-user"}, projectRef={"name": "one-project"})
+    story.orders, story.all_refs = (), lambda: [role, story.part("two", "user")]
+    await story.turns(24)
+    assert (roles_of(story, "one-user"), roles_of(story, "two-user")) == ([], ["member"])
+
+
+# -- names ------------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("name", [" glance", "bob ", "\tservice-glance", "\u00a0bob"])
+@story_test
+async def test_a_name_with_white_space_at_an_end_is_refused(story, name):
+    user, project = story.part("two", "user"), story.part("two", "project")
+    await story.order(user, userName=name)
+    await story.order(project, projectName=name)
+    await story.order(story.service, account={"userName": name, "adopt": True, "project": {"name": "one-project"}})
+    await story.turns(8)
+    for ref in (user, project, story.service):
+        assert "white space" in (await reported(story, ref))[1]
+    assert (story.keystone.names("User"), story.keystone.names("Project")) == (["one-user"], ["one-project"])

@@ -104,9 +104,9 @@ def test_a_reserved_name_is_refused_in_any_spelling_and_nothing_is_created(name:
 @pytest.mark.parametrize(
     "name",
     ["administrator", "admin2", "service-glance2", "service-", "service", "glance", "service-keystone", "service-heat",
-     "service_glance", " admin", "xservice-nova"],
+     "service_glance", "xservice-nova"],
 )  # fmt: skip
-def test_neighbours_of_reserved_names_reconciliation(name: str) -> None:
+def test_names_close_to_reserved_ones_are_served(name: str) -> None:
     says(ask(name=name), "ProbingForCollision", APPLY_PROBE)
 
 
