@@ -82,6 +82,7 @@ async def provision_account(shared: StepContext) -> Decision:
         return await _sweep(ctx, refused)
     async with ctx.projection(fill=with_password) as projection:
         decide, block = await _read(ctx, projection)
+        await _pass_request_on(ctx, ctx.children.own("User", "user", projection.seen))
         decision = await ctx.ask(projection, decide)
         await ctx.release_former_claims(block, projection, decision)
     unchanged = (decision.fields.get("account") or {}).get("passwordGeneration") == ctx.status.password_generation
@@ -89,6 +90,14 @@ async def provision_account(shared: StepContext) -> Decision:
         # A waiting rotation blocks the next step, but the fetch may need that step's repairs.
         await publish_account(shared)
     return decision
+
+
+async def _pass_request_on(ctx: RegistrationContext, user: KorcObject | None) -> None:
+    """An emptied annotation also requests the next application credential, because that is what is delivered."""
+    live = ctx.status.application_credential
+    requested = user is not None and user.metadata.annotations.get(GENERATION) == ""
+    if requested and live and live.generation and ctx.spec.account and not ctx.account.delivers_password:
+        await credentials.request_credential(ctx, live.generation)
 
 
 async def _sweep(ctx: RegistrationContext, refused: Decision) -> Decision:

@@ -165,7 +165,7 @@ class Tenants(Story):
         for id_ in self.disabled & self.keystone.rows.keys():
             assert not self.keystone.rows[id_].fields["enabled"], "a user that was disabled is enabled again"
         for ref in self.all_refs():
-            if auth := await self._auth(ref):
+            if auth := await self.auth(ref):
                 self.delivered[ref, str(auth)] = auth
             if (live := await self.world.find(ref)) is not None and ready(live):
                 self.abandoned.discard(ref)
@@ -189,13 +189,13 @@ class Tenants(Story):
     async def holds_in_the_end(self) -> None:
         """Deletions that other orders hold end with these orders, which `nothing_is_left` checks."""
         for ref in self.all_refs():
-            live, auth = await self.world.find(ref), await self._auth(ref)
+            live, auth = await self.world.find(ref), await self.auth(ref)
             served = live and ready(live) and "deletionTimestamp" not in live["metadata"]
             if served and REGISTRY[ref.kind].delivers and not self.changed:
                 assert auth, f"{ref.name!r} is Ready without a credential"
                 assert self._token(auth), f"{ref.name!r} is Ready, and its credential is refused"
 
-    async def _auth(self, ref: OrderRef) -> dict[str, str]:
+    async def auth(self, ref: OrderRef) -> dict[str, str]:
         secret = await self.admin.get(SECRET, ref.namespace, f"{ref.name}-credentials")
         if secret is None:
             return {}

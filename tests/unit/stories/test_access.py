@@ -274,3 +274,22 @@ async def test_a_name_with_white_space_at_an_end_is_refused(story, name):
     for ref in (user, project, story.service):
         assert "white space" in (await reported(story, ref))[1]
     assert (story.keystone.names("User"), story.keystone.names("Project")) == (["one-user"], ["one-project"])
+
+
+# -- rotation ---------------------------------------------------------------------------------------------------------
+
+
+@story_test
+async def test_the_emptied_annotation_replaces_a_delivered_application_credential_once(story):
+    project = {"name": "billing", "create": True}
+    await story.order(
+        story.service, account={"project": project, "roles": ["member"], "credentialType": "ApplicationCredential"}
+    )
+    await story.turns(20)
+    before = await story.auth(story.service)
+    await rotated_by_hand(story, story.service)
+    await story.turns(20)
+    live = await story.world.live(story.service)
+    assert ready(live)
+    assert (await story.auth(story.service))["application_credential_id"] != before["application_credential_id"]
+    assert live["status"]["account"]["applicationCredential"]["credentialGeneration"] == 2
