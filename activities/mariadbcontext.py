@@ -22,6 +22,7 @@ from workflows.api.korc import KorcObject
 from workflows.api.mariadbdatabase import Bao, MariaDBDatabaseSpec, Vault
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import CLIENT, CLIENT_KEYS, Ordered
+from workflows.mariadbdatabase.removal import Claim
 from workflows.reconcile.steps import START_TO_CLOSE, STEP_DEADLINE
 from workflows.reconcile.verdict import WAIT_SECONDS, Decision, Verdict
 
@@ -134,15 +135,22 @@ async def _reissue(ctx: DatabaseContext, guard: WriteGuard) -> None:
     _log.warning("the client certificate for OpenBao is from a former authority, reissuing it", extra=ctx.log)
 
 
-async def key_of(ctx: DatabaseContext, claim: str) -> str | None:
+async def claim_of(ctx: DatabaseContext, name: str) -> Claim | None:
+    """The schema's claim, which may be another order's."""
+    lease = await ctx.management.get(LEASE, ctx.inputs.order.plane_namespace, name)
+    if lease is None:
+        return None
+    labels = lease["metadata"].get("labels") or {}
+    return Claim(holder=lease["spec"].get("holderIdentity") or "", key=labels.get(manifests.SCHEMA_KEY, ""))
+
+
+async def key_of(ctx: DatabaseContext, name: str) -> str | None:
     """The key with which the order claimed its schema on the server. Empty if not needed, None without a claim.
 
     Never returns another order's key, because that would give access to its schema.
     """
-    lease = await ctx.management.get(LEASE, ctx.inputs.order.plane_namespace, claim)
-    if lease is None or lease["spec"].get("holderIdentity") != ctx.inputs.ref.workflow_id:
-        return None
-    return str((lease["metadata"].get("labels") or {}).get(manifests.SCHEMA_KEY, ""))
+    claim = await claim_of(ctx, name)
+    return claim.key if claim is not None and claim.holder == ctx.inputs.ref.workflow_id else None
 
 
 def child(raw: Object | None) -> KorcObject | None:

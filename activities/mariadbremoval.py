@@ -14,9 +14,9 @@ from activities.clusters import BadKubeconfig, Unregistered
 from activities.context import StepContext
 from activities.errors import ClusterError, NotServed, OpenBaoError, UsersStay, holding_nothing
 from activities.guard import WriteGuard
-from activities.mariadbcontext import DatabaseContext, child, complete, issuer_of, key_of, trusted, until, values
+from activities.mariadbcontext import DatabaseContext, child, claim_of, complete, issuer_of, trusted, until, values
 from workflows.api.kinds import DATABASE, MARIADB, SECRET
-from workflows.api.mariadbdatabase import RETAIN, Bao
+from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase import manifests, removal
 from workflows.mariadbdatabase.removal import Schema
 from workflows.mariadbdatabase.schema import clearing, dropping
@@ -27,6 +27,7 @@ from workflows.reconcile.removal import Removing
 _log = logging.getLogger(__name__)
 
 _WITHOUT_PLANE_SECONDS = 5.0
+_DROPS = (Schema.DROP, Schema.DROP_IF_EMPTY)
 
 Answer = TypeVar("Answer")
 
@@ -76,13 +77,18 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
             _log_withdrawal(ctx, bao, withdrawn=withdrawn)
         want = ctx.want
         claimed = Claimed(manifests.claim(want), around[removal.DATABASE], ctx.plane.keystone_namespace, want.mariadb)
-        schema = await _schema(ctx, bao if withdrawn else None, guard, claimed)
+        schema, key = await _fate(ctx, claimed)
         removing = await projection.drive(lambda seen: _decided(ctx, seen, schema=schema))
+    # The drop follows the Database's deletion, because mariadb-operator creates the schema of a live Database again.
+    if schema in _DROPS:
+        result = await _drop(ctx, bao if withdrawn else None, guard, claimed, schema, key)
+        await _drop_claims(ctx, guard, claimed.name, result)
     if removing.left:
         return Removing(left=await _explained(ctx, removing.left))
     if fetched:
         await _withdraw(ctx, bao, guard)
-    await _drop_claims(ctx, guard, claimed.name, schema)
+    if schema not in _DROPS:
+        await _drop_claims(ctx, guard, claimed.name, schema)
     return Removing()
 
 
@@ -94,7 +100,7 @@ async def _remaining(ctx: DatabaseContext) -> Removing:
             _if_served(ctx, projection.list(ctx.plane.keystone_namespace, (removal.DATABASE,))),
             projection.get(manifests.delivered(ctx.want)),
         )
-        removing = await projection.drive(lambda seen: _decided(ctx, seen, schema=None))
+        removing = await projection.drive(lambda seen: _decided(ctx, seen))
     return removing.model_copy(update={"left": await _explained(ctx, removing.left)})
 
 
@@ -112,7 +118,7 @@ def _decided(
     seen: Seen,
     kinds: tuple[str, ...] = removal.KINDS,
     *,
-    schema: Schema | None = Schema.ITS_OWN,
+    schema: Schema = Schema.UNKEYED,
 ) -> Removing:
     marks = manifests.marks(ctx.inputs.ref, ctx.inputs.order.uid)
     return removal.decide_teardown(ctx.spec, marks, ctx.inputs.plane, seen, kinds, schema)
@@ -164,25 +170,30 @@ def _to_be_withdrawn(ctx: DatabaseContext) -> str:
     )
 
 
-async def _schema(
-    ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, claimed: Claimed, seconds: float = 60.0
-) -> Schema:
-    """Determines the owner of the claimed schema, and drops it at once if it is to be deleted with the order.
+async def _fate(ctx: DatabaseContext, claimed: Claimed) -> tuple[Schema, str]:
+    """What becomes of the schema, and the key of its claim."""
+    claim = await claim_of(ctx, claimed.name)
+    return removal.decide_schema(ctx.inputs.ref, ctx.inputs.order, claim), claim.key if claim else ""
 
-    A schema that was never claimed on the server is left to mariadb-operator and the Database's policy.
-    """
-    order, goes = ctx.inputs.order, ctx.spec.effective_policy != RETAIN
-    # Without a role no credential was ever issued. Such a schema is dropped even under Retain, unless it has data.
-    key = await key_of(ctx, claimed.name) if goes or not order.status.get("roleName") else None
-    if not key:
-        return Schema.ITS_OWN
+
+async def _drop(
+    ctx: DatabaseContext,
+    bao: Bao | None,
+    guard: WriteGuard,
+    claimed: Claimed,
+    schema: Schema,
+    key: str,
+    seconds: float = 60.0,
+) -> Schema:
+    """Drops the schema if the server confirms the key. Returns `KEPT` or `RELEASED`."""
+    order, goes = ctx.inputs.order, schema is Schema.DROP
     server = await claimed.cluster.get(MARIADB, claimed.namespace, claimed.mariadb)
     if server is None or server["metadata"].get("deletionTimestamp"):
-        return Schema.ITS_OWN  # gone with all its schemas, or going
+        return Schema.RELEASED  # gone with all its schemas, or going
     more = {**ctx.log, "schema": ctx.schema_name}
     if bao is None:
         _log.warning("a schema is kept because its owner cannot be checked without OpenBao", extra=more)
-        return Schema.UNKNOWN
+        return Schema.KEPT
     role = dropping(ctx.schema_name, key, claimed.namespace, with_data=goes)
     client = values(await ctx.management.get(SECRET, order.plane_namespace, manifests.CLIENT))
     async with ctx.openbao.session(bao, client, until(guard, seconds)) as session:
@@ -194,11 +205,11 @@ async def _schema(
             if not error.closed or order.status.get("roleName"):
                 raise
             _log.info("no schema was ever claimed: %s", error, extra=more)  # the claim was refused in the same way
-            return Schema.UNKNOWN
+            return Schema.KEPT
         if not dropped and goes and order.status.get("databaseName"):
             dropped = await session.run(name, clearing(ctx.schema_name, claimed.namespace))
     _log.info("schema dropped" if dropped else "a schema is left alone because it is not the order's", extra=more)
-    return Schema.ITS_OWN if dropped else Schema.ANOTHERS
+    return Schema.RELEASED
 
 
 def _log_withdrawal(ctx: DatabaseContext, bao: Bao | None, *, withdrawn: bool) -> None:
@@ -215,21 +226,26 @@ async def _fail_open(ctx: DatabaseContext, guard: WriteGuard) -> None:
     """Removal without a plane. The children supply the locations. Each action runs once and blocks no other."""
     bao: Bao | None = None
     claimed: Claimed | None = None
-    schema = Schema.UNKNOWN
+    schema, key = Schema.KEPT, ""
     await guard.check()
     with holding_nothing(ctx.log):
         bao = await _withdrawn_late(ctx, guard)
     with holding_nothing(ctx.log):
         claimed = await _claim_left(ctx)
-    with holding_nothing(ctx.log):
-        try:
-            schema = await _schema(ctx, bao, guard, claimed, _WITHOUT_PLANE_SECONDS) if claimed else schema
-        except OpenBaoError as error:
-            _log.error("the ControlPlane is gone, and a schema is kept: %s", error, extra=ctx.log)
-    # The generator is deleted last, because a retry needs it to find OpenBao.
-    for kind in sorted(removal.KINDS, key=removal.GENERATOR.__eq__):
+        if claimed is not None:
+            schema, key = await _fate(ctx, claimed)
+    for kind in ("ExternalSecret", removal.DELIVERED, removal.DATABASE):
         with holding_nothing(ctx.log):
             await _sweep(ctx, guard, kind, schema)
+    if claimed is not None and schema in _DROPS:
+        wanted, schema = schema, Schema.KEPT
+        with holding_nothing(ctx.log):
+            try:
+                schema = await _drop(ctx, bao, guard, claimed, wanted, key, _WITHOUT_PLANE_SECONDS)
+            except OpenBaoError as error:
+                _log.error("the ControlPlane is gone, and a schema is kept: %s", error, extra=ctx.log)
+    with holding_nothing(ctx.log):
+        await _sweep(ctx, guard, removal.GENERATOR, schema)  # last, because a retry needs it to find OpenBao
     with holding_nothing(ctx.log):
         await _drop_claims(ctx, guard, claimed.name if claimed else "", schema)
     _log.warning("the ControlPlane is gone: the children's deletes are issued, not waited for", extra=ctx.log)
@@ -280,8 +296,7 @@ async def _drop_claims(ctx: DatabaseContext, guard: WriteGuard, claim: str, sche
     cluster, order, namespace = ctx.management, ctx.inputs.ref, ctx.inputs.order.plane_namespace
     labels = manifests.marks(order, "").labels
     if claim:
-        kept = ctx.spec.effective_policy == RETAIN and bool(ctx.inputs.order.status.get("roleName"))
-        stays = kept or schema is Schema.UNKNOWN
+        stays = schema is Schema.KEPT
         if stays:
             holder = await claims.claim(cluster, namespace, claim, order.workflow_id, labels)
         else:

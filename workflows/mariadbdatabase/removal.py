@@ -1,7 +1,9 @@
 """Decides on the removal of a database's children, after its leases are revoked and its role is deleted.
 
-Children are deleted in the order of `KINDS`. The Database gets the current policy first, because mariadb-operator drops
-or keeps the schema by the policy at the time of deletion.
+Children are deleted in the order of `KINDS`. A schema is dropped once, by the party that has checked its owner.
+mariadb-operator drops by name, possibly hours later, so the Database gets the policy `Skip` first. The product then
+drops the schema that has the order's key, and releases the claim with that key, so that it never drops again. Only a
+schema without a key, from the reference operator, is left to mariadb-operator.
 """
 
 from __future__ import annotations
@@ -10,12 +12,14 @@ from enum import Enum
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
-from workflows.api.mariadbdatabase import MariaDBDatabaseSpec
-from workflows.api.meta import find
+from workflows.api.mariadbdatabase import RETAIN, MariaDBDatabaseSpec
+from workflows.api.meta import Model, find
 from workflows.mariadbdatabase import manifests
 from workflows.reconcile.child import Seen
+from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.removal import Removing, decide_removal
+from workflows.reconcile.steps import OrderSeen
 from workflows.reconcile.verdict import Act, Write
 
 GENERATOR = "VaultDynamicSecret"
@@ -26,11 +30,38 @@ KINDS = (*BESIDE_THE_PLANE, DATABASE, DELIVERED)
 
 
 class Schema(Enum):
-    """The owner of a deleted order's schema, according to the server."""
+    """What becomes of a deleted order's schema and of its claim."""
 
-    ITS_OWN = "the order's policy decides"
-    ANOTHERS = "it stays"
-    UNKNOWN = "it stays, and stays claimed"
+    KEPT = "it stays, and stays claimed"
+    RELEASED = "it is gone or foreign, and the order's claim is released"
+    DROP = "it is dropped if it has the order's key"
+    DROP_IF_EMPTY = "it is dropped if it has the order's key and no tables"
+    UNKEYED = "mariadb-operator applies the order's policy"
+
+
+class Claim(Model):
+    """The Lease that claims a schema's name.
+
+    key  the schema's comment on the server; empty in claims of earlier releases
+    """
+
+    holder: str
+    key: str = ""
+
+
+def decide_schema(ref: OrderRef, order: OrderSeen, claim: Claim | None) -> Schema:
+    """An order without a role never had a credential, so even Retain does not keep its empty schema."""
+    retains = MariaDBDatabaseSpec.model_validate(order.spec).effective_policy == RETAIN
+    served = bool(order.status.get("roleName"))
+    if retains and served:
+        return Schema.KEPT
+    if claim is None:
+        return Schema.UNKEYED if served else Schema.RELEASED
+    if claim.holder != ref.workflow_id:
+        return Schema.RELEASED
+    if not claim.key:
+        return Schema.UNKEYED
+    return Schema.DROP_IF_EMPTY if retains else Schema.DROP
 
 
 def decide_teardown(
@@ -39,12 +70,9 @@ def decide_teardown(
     plane: ControlPlane | None,
     seen: Seen,
     kinds: tuple[str, ...] = KINDS,
-    schema: Schema | None = Schema.ITS_OWN,
+    schema: Schema = Schema.UNKEYED,
 ) -> Removing:
-    """The remaining children of these kinds, and the writes that remove them.
-
-    schema  None if the server was not queried; a Database's policy is not changed to Delete then
-    """
+    """The remaining children of these kinds, and the writes that remove them."""
     removing = decide_removal(kinds, marks, plane, seen)
     policies = [
         write
@@ -68,11 +96,10 @@ def unready_server(server: KorcObject | None) -> tuple[str, ...]:
     )
 
 
-def _policy(spec: MariaDBDatabaseSpec, child: KorcObject, schema: Schema | None) -> tuple[Write, ...]:
-    wanted, meta = manifests.cleanup(spec), child.metadata
-    if schema in (Schema.ANOTHERS, Schema.UNKNOWN):
-        wanted = manifests.SKIP
-    if child.spec.get("cleanupPolicy") == wanted or (schema is None and wanted != manifests.SKIP):
+def _policy(spec: MariaDBDatabaseSpec, child: KorcObject, schema: Schema) -> tuple[Write, ...]:
+    """A deleted Database never returns to `Delete`, because its schema may have been dropped already."""
+    wanted, meta = manifests.cleanup(spec) if schema is Schema.UNKEYED else manifests.SKIP, child.metadata
+    if child.spec.get("cleanupPolicy") == wanted or (child.deleting and wanted != manifests.SKIP):
         return ()
     body = {"spec": {"cleanupPolicy": wanted}}
     return (Write(act=Act.PATCH, kind=DATABASE, namespace=meta.namespace, name=meta.name, body=body),)

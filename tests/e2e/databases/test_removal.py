@@ -57,7 +57,7 @@ async def test_delete_drops_the_schema_and_a_policy_edit_in_the_same_second_coun
     await asyncio.gather(*(order.gone() for order in (dropped, late, spared)))
     assert [await order.has_schema() for order in (dropped, late, spared)] == [False, False, True]
     assert [len(await order.claims()) for order in (dropped, late, spared)] == [0, 0, 1]
-    seen = removed_in(real_stack, since, late.name)
+    seen = removed_in(real_stack, since, dropped.name)
     assert seen.index("patch databases") < seen.index("delete databases") < seen.index("delete secrets")
 
 

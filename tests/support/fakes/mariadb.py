@@ -126,16 +126,20 @@ def order_of(name: str) -> str:
 
 @dataclass
 class FakeMariaDBOperator:
-    """The controller of one namespace's Databases."""
+    """The controller of one namespace's Databases.
+
+    healthy  all replicas are ready; otherwise the operator neither creates a schema nor releases a Database
+    """
 
     cluster: Cluster
     namespace: str
     mariadb: FakeMariaDB
+    healthy: bool = True
     _checked: dict[str, float] = field(default_factory=dict)
 
     async def turn(self) -> None:
         for live in (await self.cluster.list(DATABASE, self.namespace))["items"]:
-            if self.mariadb.up:
+            if self.mariadb.up and self.healthy:
                 await self._database(live)
 
     async def _database(self, live: Object) -> None:

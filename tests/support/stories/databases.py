@@ -22,6 +22,7 @@ class Databases(Story):
         super().__init__(korc, real)
         self.ordering = Ordering(self.world)
         self.mariadb, self.engine = self.ordering.mariadb, self.ordering.openbao
+        self._abandoned: set[str] = set()
 
     async def begins(self) -> None:
         await super().begins()
@@ -37,7 +38,47 @@ class Databases(Story):
         await self.ordering.operator.turn()
         await self.ordering.eso.turn()
 
-    @event("somebody creates the schema")
+    async def keystone_stops(self) -> None:
+        """Not an event here, like the next three, because databases do not use Keystone."""
+
+    async def keystone_answers(self) -> None: ...
+
+    async def korc_restarts(self) -> None: ...
+
+    async def cloud_is_renamed(self) -> None: ...
+
+    @event("the order {!r} is placed, and deleted a minute later", *Story.orders, weight=3)
+    async def comes_and_goes(self, name: str) -> None:
+        await self.is_placed(name)
+        await self.turns(6)
+        await self.delete(name)
+
+    @event("the order {!r} is placed, backed up a minute later, and deleted", *Story.orders)
+    async def is_backed_up_and_goes(self, name: str) -> None:
+        await self.is_placed(name)
+        await self.turns(6)
+        await self.backup_is_made()
+        await self.delete(name)
+
+    @event("somebody removes the finalizer of the deleted order {!r}", *Story.orders)
+    async def finalizer_is_removed(self, name: str) -> None:
+        live = await self.find(name)
+        if live is not None and "deletionTimestamp" in live["metadata"]:
+            await self.admin.patch(self.kind, self.tenant, name, {"metadata": {"finalizers": None}})
+            self._abandoned.add(name)
+
+    @event("a replica is down", weight=3)
+    async def replica_stops(self) -> None:
+        """The server answers, but mariadb-operator holds its Databases."""
+        self.ordering.operator.healthy = False
+        await self.ordering.server("False")
+
+    @event("the replica is back")
+    async def replica_is_back(self) -> None:
+        self.ordering.operator.healthy = True
+        await self.ordering.server(str(self.mariadb.up))
+
+    @event("somebody creates the schema", weight=3)
     async def somebody_creates(self) -> None:
         self.mariadb.schemas.setdefault(SCHEMA, Schema(SOMEBODY, tables=1))
 
@@ -58,7 +99,7 @@ class Databases(Story):
     @event("MariaDB answers again")
     async def mariadb_answers(self) -> None:
         self.mariadb.up = True
-        await self.ordering.server("True")
+        await self.ordering.server(str(self.ordering.operator.healthy))
 
     @event("OpenBao stops answering")
     async def openbao_stops(self) -> None:
@@ -73,22 +114,32 @@ class Databases(Story):
         """Losing the data is expected here, because mariadb-operator drops the schema."""
         child, there = f"{manifests.prefix(self.ref(name))}database", self.mariadb.schemas.get(SCHEMA)
         live = await self.admin.get(DATABASE, self.plane, child)
-        if live is not None and there is not None and there.maker == order_of(child) and self.mariadb.up:
+        at_once = self.mariadb.up and self.ordering.operator.healthy
+        if live is not None and there is not None and there.maker == order_of(child) and at_once:
             await self.admin.delete(DATABASE, self.plane, child, live["metadata"]["uid"])
             await self.ordering.operator.turn()
 
     async def heals(self) -> None:
         await super().heals()
         await self.mariadb_answers()
+        await self.replica_is_back()
         self.engine.up = True
+        for name in sorted(self._abandoned):  # only an order of the same name can remove what was left
+            await self.is_placed(name)
 
     async def holds(self) -> None:
         await super().holds()
         assert not self.mariadb.trespasses, self.mariadb.trespasses[0]
+        for name in set(self.orders) - self._abandoned:
+            users = [user for user, (_, maker) in self.mariadb.users.items() if maker == self._maker(name)]
+            assert not users or await self.find(name), f"the user {users[0]!r} outlives the order {name!r}"
+
+    def _maker(self, name: str) -> str:
+        return order_of(manifests.prefix(self.ref(name)))
 
     async def nothing_is_left(self) -> None:
         await super().nothing_is_left()
-        retained = order_of(f"{manifests.prefix(self.ref(self.orders[1]))}")
+        retained = self._maker(self.orders[1])
         left = [
             f"schema {name!r}" for name, one in self.mariadb.schemas.items() if one.maker not in (SOMEBODY, retained)
         ]
