@@ -141,7 +141,11 @@ async def claim_of(ctx: DatabaseContext, name: str) -> Claim | None:
     if lease is None:
         return None
     labels = lease["metadata"].get("labels") or {}
-    return Claim(holder=lease["spec"].get("holderIdentity") or "", key=labels.get(manifests.SCHEMA_KEY, ""))
+    return Claim(
+        holder=lease["spec"].get("holderIdentity") or "",
+        key=labels.get(manifests.SCHEMA_KEY, ""),
+        retained=labels.keys().isdisjoint(manifests.marks(ctx.inputs.ref, "").labels),
+    )
 
 
 async def key_of(ctx: DatabaseContext, name: str) -> str | None:

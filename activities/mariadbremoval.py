@@ -19,7 +19,7 @@ from workflows.api.kinds import DATABASE, MARIADB, SECRET
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase import manifests, removal
 from workflows.mariadbdatabase.removal import Schema
-from workflows.mariadbdatabase.schema import clearing, dropping
+from workflows.mariadbdatabase.schema import clearing, dropping, owning
 from workflows.reconcile.child import Seen
 from workflows.reconcile.delivery import delivered_name
 from workflows.reconcile.removal import Removing
@@ -206,6 +206,8 @@ async def _drop(
                 raise
             _log.info("no schema was ever claimed: %s", error, extra=more)  # the claim was refused in the same way
             return Schema.KEPT
+        if not dropped and not goes and await session.run(name, owning(ctx.schema_name, key, claimed.namespace)):
+            return Schema.KEPT  # it has tables
         if not dropped and goes and order.status.get("databaseName"):
             dropped = await session.run(name, clearing(ctx.schema_name, claimed.namespace))
     _log.info("schema dropped" if dropped else "a schema is left alone because it is not the order's", extra=more)

@@ -42,15 +42,20 @@ class Schema(Enum):
 class Claim(Model):
     """The Lease that claims a schema's name.
 
-    key  the schema's comment on the server; empty in claims of earlier releases
+    key       the schema's comment on the server: the uid of the order that made the claim. Older claims have none
+    retained  a deleted order has left it behind on purpose
     """
 
     holder: str
     key: str = ""
+    retained: bool = False
 
 
 def decide_schema(ref: OrderRef, order: OrderSeen, claim: Claim | None) -> Schema:
-    """An order without a role never had a credential, so even Retain does not keep its empty schema."""
+    """An order without a role never had a credential, so even Retain does not keep its empty schema.
+
+    Such an order has not taken over an earlier order's schema either, and leaves that order's claim as it is.
+    """
     retains = MariaDBDatabaseSpec.model_validate(order.spec).effective_policy == RETAIN
     served = bool(order.status.get("roleName"))
     if retains and served:
@@ -59,6 +64,8 @@ def decide_schema(ref: OrderRef, order: OrderSeen, claim: Claim | None) -> Schem
         return Schema.UNKEYED if served else Schema.RELEASED
     if claim.holder != ref.workflow_id:
         return Schema.RELEASED
+    if not served and claim.key != order.uid and (retains or claim.retained):
+        return Schema.KEPT
     if not claim.key:
         return Schema.UNKEYED
     return Schema.DROP_IF_EMPTY if retains else Schema.DROP

@@ -78,6 +78,11 @@ def dropping(schema: str, key: str, keystone_namespace: str, *, with_data: bool)
     )
 
 
+def owning(schema: str, key: str, keystone_namespace: str) -> Role:
+    """The role that fails with `TAKEN` if the schema is foreign. It changes nothing on the server."""
+    return _statement_role(keystone_namespace, _unless_keyed(schema, key))
+
+
 def clearing(schema: str, keystone_namespace: str) -> Role:
     """The role that drops the schema if mariadb-operator has recreated it and it is still empty.
 

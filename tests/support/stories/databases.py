@@ -5,9 +5,9 @@ from __future__ import annotations
 from tests.support.databases import Ordering
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.mariadb import Schema, order_of
-from tests.support.stories.story import Story, event
+from tests.support.stories.story import Story, event, ready
 from tests.support.world import World
-from workflows.api.kinds import DATABASE, MARIADB_DATABASE
+from workflows.api.kinds import DATABASE, LEASE, MARIADB_DATABASE
 from workflows.mariadbdatabase import manifests
 
 SCHEMA = "invoices"
@@ -22,6 +22,7 @@ class Databases(Story):
         super().__init__(korc, real)
         self.ordering = Ordering(self.world)
         self.mariadb, self.engine = self.ordering.mariadb, self.ordering.openbao
+        self._retained: Schema | None = None
         self._abandoned: set[str] = set()
 
     async def begins(self) -> None:
@@ -85,11 +86,13 @@ class Databases(Story):
     @event("somebody drops the schema")
     async def somebody_drops(self) -> None:
         self.mariadb.schemas.pop(SCHEMA, None)
+        self._retained = None
 
     @event("somebody drops the schema and creates another one")
     async def somebody_replaces(self) -> None:
         if (was := self.mariadb.schemas.get(SCHEMA)) is not None:
             self.mariadb.schemas[SCHEMA] = Schema(SOMEBODY, tables=1, others=(was.maker, *was.others))
+            self._retained = None
 
     @event("MariaDB stops answering")
     async def mariadb_stops(self) -> None:
@@ -130,9 +133,21 @@ class Databases(Story):
     async def holds(self) -> None:
         await super().holds()
         assert not self.mariadb.trespasses, self.mariadb.trespasses[0]
+        await self._retained_schema_stays()
         for name in set(self.orders) - self._abandoned:
             users = [user for user, (_, maker) in self.mariadb.users.items() if maker == self._maker(name)]
             assert not users or await self.find(name), f"the user {users[0]!r} outlives the order {name!r}"
+
+    async def _retained_schema_stays(self) -> None:
+        """Once the retaining order was Ready, its schema exists and is claimed for it, until a person drops it."""
+        name, there = self.orders[1], self.mariadb.schemas.get(SCHEMA)
+        if self._retained is not None:
+            assert there is self._retained, "the retained schema was dropped"
+            holders = [each["spec"]["holderIdentity"] for each in (await self.admin.list(LEASE, self.plane))["items"]]
+            assert self.ref(name).workflow_id in holders, "the retained schema has lost its claim"
+        elif there is not None and there.maker == self._maker(name) and there.comment:
+            live = await self.find(name)
+            self._retained = there if live is not None and ready(live) else None
 
     def _maker(self, name: str) -> str:
         return order_of(manifests.prefix(self.ref(name)))

@@ -19,6 +19,18 @@ KNOWN: dict[str, Sequence[str]] = {
         "the order 'one' is deleted; a minute passes",
         "somebody creates the schema; a minute passes",
     ),
+    "a retained schema whose next order was never served": (
+        "the order 'two' is placed, and deleted a minute later; a minute passes",
+        "a replica is down",
+        "the order 'two' is placed, and deleted a minute later; a minute passes",
+    ),
+    "a retained schema whose order lost its finalizer": (
+        "the order 'two' is placed; a minute passes",
+        "OpenBao stops answering",
+        "the order 'two' is deleted; 10 s pass",
+        "somebody removes the finalizer of the deleted order 'two'",
+        "the order 'two' is placed, and deleted a minute later",
+    ),
 }
 
 
@@ -51,5 +63,39 @@ def test_a_dump_that_is_restored_during_the_deletion_stays() -> None:
         await story.rests()
         assert await story.find("one") is None
         assert story.mariadb.schemas == {SCHEMA: dump}
+
+    clock.run(play())
+
+
+@pytest.mark.parametrize("policy", ["Retain", "Delete"])
+def test_an_order_that_was_never_served_leaves_a_retained_schema_to_the_next(policy: str) -> None:
+    async def play() -> None:
+        story = await served("two")
+        story.mariadb.schemas[SCHEMA].tables = 1
+        await story.delete("two")
+        await story.rests()
+        await story.replica_stops()
+        await story.ordering.order("two", databaseName=SCHEMA, deletionPolicy=policy)
+        await story.turns(2)
+        await story.delete("two")
+        await story.rests()
+        await story.replica_is_back()
+        await story.is_placed("two")
+        await story.rests()
+        assert (await story.ordering.reasons(story.ref("two")))["Ready"] == "AllReady"
+        assert story.mariadb.schemas[SCHEMA].tables == 1
+
+    clock.run(play())
+
+
+def test_a_schema_with_tables_stays_claimed_although_its_order_lost_the_status() -> None:
+    async def play() -> None:
+        story = await served("two")
+        story.mariadb.schemas[SCHEMA].tables = 1
+        await story.delete("two")
+        await story.admin.patch(story.kind, story.tenant, "two", {"status": {"roleName": None}}, sub="status")
+        await story.rests()
+        assert await story.find("two") is None
+        assert len(await story.world.leases()) == 1
 
     clock.run(play())
