@@ -87,9 +87,19 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
         return Removing(left=await _explained(ctx, removing.left))
     if fetched:
         await _withdraw(ctx, bao, guard)
+    await _delete_fetched(ctx, guard)
     if schema not in _DROPS:
         await _drop_claims(ctx, guard, claimed.name, schema)
     return Removing()
+
+
+async def _delete_fetched(ctx: DatabaseContext, guard: WriteGuard) -> None:
+    """Deletes a restored Secret of External Secrets. It has no owner until the next fetch, so nothing collects it."""
+    namespace, name = ctx.plane.namespace, manifests.credentials_name(ctx.inputs.ref)
+    live = child(await ctx.management.get(SECRET, namespace, name))
+    if live is not None and not live.metadata.owner_references and ctx.marks.own(live.metadata):
+        await guard.check()
+        await ctx.management.delete(SECRET, namespace, name, live.metadata.uid)
 
 
 async def _remaining(ctx: DatabaseContext) -> Removing:

@@ -31,6 +31,11 @@ KNOWN: dict[str, Sequence[str]] = {
         "somebody removes the finalizer of the deleted order 'two'",
         "the order 'two' is placed, and deleted a minute later",
     ),
+    "the fetched credential of an order that is restored and deleted at once": (
+        "the order 'two' is placed, backed up a minute later, and deleted; a minute passes",
+        "what is missing is restored from the backup",
+        "the order 'two' is deleted",
+    ),
 }
 
 
