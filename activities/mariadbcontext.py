@@ -148,15 +148,6 @@ async def claim_of(ctx: DatabaseContext, name: str) -> Claim | None:
     )
 
 
-async def key_of(ctx: DatabaseContext, name: str) -> str | None:
-    """The key with which the order claimed its schema on the server. Empty if not needed, None without a claim.
-
-    Never returns another order's key, because that would give access to its schema.
-    """
-    claim = await claim_of(ctx, name)
-    return claim.key if claim is not None and claim.holder == ctx.inputs.ref.workflow_id else None
-
-
 def child(raw: Object | None) -> KorcObject | None:
     return child_of(raw) if raw else None
 

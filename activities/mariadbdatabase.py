@@ -14,14 +14,14 @@ from activities.cluster import Cluster
 from activities.clusters import BadKubeconfig, Unregistered
 from activities.context import StepContext
 from activities.errors import ClusterError, OpenBaoError, with_status
-from activities.mariadbcontext import DatabaseContext, bao_of, complete, key_of, trusted, unavailable, until, values
+from activities.mariadbcontext import DatabaseContext, bao_of, claim_of, complete, trusted, unavailable, until, values
 from activities.mariadbdelivery import deliver_database
 from activities.openbao import Session
 from activities.projection import Projection
 from workflows.api.kinds import DATABASE, SECRET
 from workflows.mariadbdatabase import manifests, provision, reasons
 from workflows.mariadbdatabase.manifests import CLIENT_KEYS, SCHEMA_HASH
-from workflows.mariadbdatabase.schema import Role, checking, claiming, same_role
+from workflows.mariadbdatabase.schema import Role, checking, claiming, recreated, same_role
 from workflows.reconcile.child import Seen, fingerprint
 from workflows.reconcile.verdict import Decision
 
@@ -128,22 +128,30 @@ async def _read(ctx: DatabaseContext, projection: Projection) -> tuple[DatabaseC
 
 
 async def _claim_schema(ctx: DatabaseContext, seen: Seen, bao: Session) -> Decision | None:
-    """Claims the schema on the server before a Database is created, because mariadb-operator would adopt any."""
-    want = ctx.want
-    if ctx.guard is None or seen.of(manifests.database(want)) is not None:
+    """Claims the schema on the server before a Database is created, because mariadb-operator would adopt any.
+
+    An order with a Database and no role in its status may come from a backup that is older than the schema's owner.
+    """
+    want, place = ctx.want, ctx.plane.keystone_namespace
+    created = seen.of(manifests.database(want)) is not None
+    if ctx.guard is None or (created and not want.new):
         return None
-    key = await key_of(ctx, manifests.claim(want))
-    key = want.uid if key is None and want.new else key
-    if not key:
+    claim = await claim_of(ctx, manifests.claim(want))
+    if claim is not None and claim.holder != want.order.workflow_id:
+        return provision.taken(want)
+    unclaimed = want.uid if want.new and not created else ""
+    if not (key := claim.key if claim else unclaimed):
         return None
     await ctx.guard.check()
     try:
-        claimed = await bao.run(want.asking_role_name, claiming(want.schema_name, key, want.plane.keystone_namespace))
+        ours = await bao.run(want.asking_role_name, claiming(want.schema_name, key, place))
+        if created and not ours:
+            ours = await bao.run(want.asking_role_name, recreated(want.schema_name, place))
     except OpenBaoError as error:
         if not error.closed:
             raise
         return provision.closed(str(error))
-    return provision.there_already(want, key) if want.new and not claimed else None
+    return provision.there_already(want, key) if want.new and not ours else None
 
 
 async def _write_role(ctx: DatabaseContext, bao: Session, stored: Role | None) -> Decision | None:

@@ -31,8 +31,8 @@ def decide_ground(want: Ordered, seen: Seen) -> Decision:
     refusal = decide_name(want, seen)
     if refusal is not None:
         return refusal
-    if seen.of(manifests.database(want)) is None and (taken := _claimed(want, seen)) is not None:
-        return taken
+    if seen.of(manifests.database(want)) is None and (claiming := _claimed(want, seen)) is not None:
+        return claiming
     return _client(want, seen)
 
 
@@ -54,8 +54,19 @@ def decide_name(want: Ordered, seen: Seen) -> Decision | None:
     if schema.is_reserved(name):
         return _refuse(reasons.NAME_RESERVED, f"{name!r} is the server's own schema. Order under another databaseName.")
     if taken_by(want, seen) is not None:
-        return _taken(want)
+        return taken(want)
     return None
+
+
+def taken(want: Ordered) -> Decision:
+    """The collision with another Database or claim."""
+    message = (
+        f"Schema {want.schema_name!r} is taken on the shared MariaDB, by something that this order did not create. It"
+        " is never taken over: order under another databaseName. If a deleted order retained the schema, recreate that"
+        " order under its former name, or have the plane's operator release the claim by deleting Lease"
+        f" {want.plane.namespace}/{manifests.claim(want)}."
+    )
+    return _refuse(reasons.COLLISION, message)
 
 
 def there_already(want: Ordered, key: str) -> Decision:
@@ -253,16 +264,6 @@ def _overdue(want: Ordered, seen: Seen) -> Decision | None:
         " see whether External Secrets runs, and read the events of the ExternalSecret."
     )
     return _wait(reasons.REFRESH_OVERDUE, message)
-
-
-def _taken(want: Ordered) -> Decision:
-    message = (
-        f"Schema {want.schema_name!r} is taken on the shared MariaDB, by something that this order did not create. It"
-        " is never taken over: order under another databaseName. If a deleted order retained the schema, recreate that"
-        " order under its former name, or have the plane's operator release the claim by deleting Lease"
-        f" {want.plane.namespace}/{manifests.claim(want)}."
-    )
-    return _refuse(reasons.COLLISION, message)
 
 
 def _ready_detail(child: KorcObject | None) -> str:

@@ -89,11 +89,14 @@ def clearing(schema: str, keystone_namespace: str) -> Role:
     The operator recreates a manually dropped schema after some time, with `COLLATION` and without a comment.
     """
     tables = f"SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA='{schema}'"
-    by_hand = f"SCHEMA_NAME='{schema}' AND (SCHEMA_COMMENT<>'' OR DEFAULT_COLLATION_NAME<>'{COLLATION}')"
-    others = f"SELECT 1 FROM information_schema.SCHEMATA WHERE {by_hand}"
     return _statement_role(
-        keystone_namespace, _unless(f"{tables} UNION ALL {others}"), f"DROP DATABASE IF EXISTS `{schema}`"
+        keystone_namespace, _unless(f"{tables} UNION ALL {_by_hand(schema)}"), f"DROP DATABASE IF EXISTS `{schema}`"
     )
+
+
+def recreated(schema: str, keystone_namespace: str) -> Role:
+    """The role that fails with `TAKEN` unless mariadb-operator has made the schema. It changes nothing."""
+    return _statement_role(keystone_namespace, _unless(_by_hand(schema)))
 
 
 def checking(username: bytes, keystone_namespace: str) -> Role:
@@ -116,6 +119,12 @@ def _statement_role(keystone_namespace: str, *statements: str) -> Role:
 def _unless_keyed(schema: str, key: str) -> str:
     of_others = f"SCHEMA_NAME='{schema}' AND SCHEMA_COMMENT<>'{key}'"
     return _unless(f"SELECT 1 FROM information_schema.SCHEMATA WHERE {of_others}")
+
+
+def _by_hand(schema: str) -> str:
+    """Finds the schema unless it is as mariadb-operator creates it."""
+    differs = f"SCHEMA_NAME='{schema}' AND (SCHEMA_COMMENT<>'' OR DEFAULT_COLLATION_NAME<>'{COLLATION}')"
+    return f"SELECT 1 FROM information_schema.SCHEMATA WHERE {differs}"
 
 
 def _unless(query: str) -> str:

@@ -93,6 +93,9 @@ class FakeMariaDB:
 
     def _fail_if_used(self, by: str, name: str, collation: str) -> None:
         self._fail_if_full(by, name)
+        self._fail_if_by_hand(by, name, collation)
+
+    def _fail_if_by_hand(self, by: str, name: str, collation: str) -> None:
         if name in self.schemas and (self.schemas[name].comment or self.schemas[name].collation != collation):
             raise SqlError(_SEVERAL_ROWS)
 
@@ -108,6 +111,7 @@ class FakeMariaDB:
 _STATEMENTS: Mapping[str, Callable[..., None]] = {
     r"^SET .*SCHEMA_NAME='(\w+)' AND SCHEMA_COMMENT<>'([\w-]+)'": FakeMariaDB._fail_if_not,
     r"^SET .*TABLE_SCHEMA='(\w+)'.*DEFAULT_COLLATION_NAME<>'(\w+)'": FakeMariaDB._fail_if_used,
+    r"^SET .*SCHEMA_NAME='(\w+)'.*DEFAULT_COLLATION_NAME<>'(\w+)'": FakeMariaDB._fail_if_by_hand,
     r"^SET .*mysql.db WHERE User=X'(\w+)'": FakeMariaDB._fail_without_grant,
     r"^SET .*TABLE_SCHEMA='(\w+)'": FakeMariaDB._fail_if_full,
     r"^CREATE DATABASE IF NOT EXISTS `(\w+)`(?: COLLATE (\w+))?(?:.* COMMENT '([\w-]+)')?": FakeMariaDB._create,

@@ -36,6 +36,16 @@ KNOWN: dict[str, Sequence[str]] = {
         "what is missing is restored from the backup",
         "the order 'two' is deleted",
     ),
+    "a restored order whose schema another order has by now": (
+        "the order 'one' is placed, backed up a minute later, and deleted; a minute passes",
+        "the order 'two' is placed; a minute passes",
+        "what is missing is restored from the backup; a minute passes",
+    ),
+    "a restored order whose schema somebody has made since": (
+        "the order 'one' is placed, backed up a minute later, and deleted; a minute passes",
+        "somebody creates the schema",
+        "what is missing is restored from the backup; a minute passes",
+    ),
 }
 
 
@@ -102,5 +112,19 @@ def test_a_schema_with_tables_stays_claimed_although_its_order_lost_the_status()
         await story.rests()
         assert await story.find("two") is None
         assert len(await story.world.leases()) == 1
+
+    clock.run(play())
+
+
+@pytest.mark.parametrize("name", Databases.orders)
+def test_a_restored_order_gets_its_schema_or_the_one_that_the_operator_has_made(name: str) -> None:
+    async def play() -> None:
+        story = await served(name)
+        await story.backup_is_made()
+        await story.delete(name)
+        await story.rests()
+        await story.backup_is_restored()
+        await story.rests()
+        assert (await story.ordering.reasons(story.ref(name)))["Ready"] == "AllReady"
 
     clock.run(play())
