@@ -34,12 +34,16 @@ Answer = TypeVar("Answer")
 
 @dataclass(frozen=True)
 class Claimed:
-    """The name of a schema's claim, and the MariaDB that has the schema."""
+    """The name of a schema's claim, and the MariaDB that has the schema.
+
+    created  the order has had a Database, so mariadb-operator may have created the schema
+    """
 
     name: str
     cluster: Cluster
     namespace: str
     mariadb: str
+    created: bool
 
 
 async def withdraw_database(shared: StepContext) -> Removing:
@@ -76,7 +80,9 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
         if _decided(ctx, projection.seen).do:  # log once; later reconciliations only wait
             _log_withdrawal(ctx, bao, withdrawn=withdrawn)
         want = ctx.want
-        claimed = Claimed(manifests.claim(want), around[removal.DATABASE], ctx.plane.keystone_namespace, want.mariadb)
+        created = bool(ctx.inputs.order.status.get("databaseName") or projection.seen.of(manifests.database(want)))
+        place = ctx.plane.keystone_namespace
+        claimed = Claimed(manifests.claim(want), around[removal.DATABASE], place, want.mariadb, created)
         schema, key = await _fate(ctx, claimed)
         removing = await projection.drive(lambda seen: _decided(ctx, seen, schema=schema))
     # The drop follows the Database's deletion, because mariadb-operator creates the schema of a live Database again.
@@ -218,7 +224,7 @@ async def _drop(
             return Schema.KEPT
         if not dropped and not goes and await session.run(name, owning(ctx.schema_name, key, claimed.namespace)):
             return Schema.KEPT  # it has tables
-        if not dropped and goes and order.status.get("databaseName"):
+        if not dropped and goes and claimed.created:
             dropped = await session.run(name, clearing(ctx.schema_name, claimed.namespace))
     _log.info("schema dropped" if dropped else "a schema is left alone because it is not the order's", extra=more)
     return Schema.RELEASED
@@ -283,7 +289,7 @@ async def _claim_left(ctx: DatabaseContext) -> Claimed | None:
         if found is not None and marks.sweeps(removal.DATABASE, found.metadata):
             place, server = found.metadata.namespace, (found.spec.get("mariaDbRef") or {}).get("name", "")
             name = manifests.claim_of(order.plane_key, "", place, server, ctx.schema_name)
-            return Claimed(name, ctx.management, place, server)
+            return Claimed(name, ctx.management, place, server, created=True)
     return None
 
 

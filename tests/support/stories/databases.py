@@ -81,7 +81,9 @@ class Databases(Story):
 
     @event("somebody creates the schema", weight=3)
     async def somebody_creates(self) -> None:
-        self.mariadb.schemas.setdefault(SCHEMA, Schema(SOMEBODY, tables=1))
+        """An order whose schema was dropped by hand keeps its access, because MariaDB grants by name."""
+        granted = tuple(order_of(role) for role in self.engine.roles)
+        self.mariadb.schemas.setdefault(SCHEMA, Schema(SOMEBODY, tables=1, others=granted))
 
     @event("somebody drops the schema")
     async def somebody_drops(self) -> None:

@@ -46,6 +46,12 @@ KNOWN: dict[str, Sequence[str]] = {
         "somebody creates the schema",
         "what is missing is restored from the backup; a minute passes",
     ),
+    "the empty schema that mariadb-operator has made for a restored Database": (
+        "the order 'one' is placed, backed up a minute later, and deleted; a minute passes",
+        "OpenBao stops answering",
+        "what is missing is restored from the backup; a minute passes",
+        "the order 'one' is deleted",
+    ),
 }
 
 
