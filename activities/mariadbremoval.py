@@ -19,7 +19,7 @@ from workflows.api.kinds import DATABASE, MARIADB, SECRET
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase import manifests, removal
 from workflows.mariadbdatabase.removal import Schema
-from workflows.mariadbdatabase.schema import clearing, dropping, owning
+from workflows.mariadbdatabase.schema import HELD, clearing, dropping, owning
 from workflows.reconcile.child import Seen
 from workflows.reconcile.delivery import delivered_name
 from workflows.reconcile.removal import Removing
@@ -87,7 +87,12 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
         removing = await projection.drive(lambda seen: _decided(ctx, seen, schema=schema))
     # The drop follows the Database's deletion, because mariadb-operator creates the schema of a live Database again.
     if schema in _DROPS:
-        result = await _drop(ctx, bao if withdrawn else None, guard, claimed, schema, key)
+        try:
+            result = await _drop(ctx, bao if withdrawn else None, guard, claimed, schema, key)
+        except OpenBaoError as error:
+            if error.sql != HELD:
+                raise
+            return Removing(left=(removal.held_schema(ctx.schema_name), *removing.left))
         await _drop_claims(ctx, guard, claimed.name, result)
     if removing.left:
         return Removing(left=await _explained(ctx, removing.left))

@@ -92,6 +92,14 @@ def decide_teardown(
     return removing.model_copy(update={"do": (*before, *policies, *after)})
 
 
+def held_schema(name: str) -> str:
+    """A session as something that a deletion waits for."""
+    return (
+        f"schema {name!r} to be dropped: a session holds it with an open transaction or a lock. Stop the program that"
+        " uses the schema, or have a database administrator end the session (SHOW PROCESSLIST, KILL)"
+    )
+
+
 def unready_server(server: KorcObject | None) -> tuple[str, ...]:
     """The MariaDB as something that a deletion waits for, if it is not Ready."""
     ready = find(server.status.conditions, "Ready") if server else None

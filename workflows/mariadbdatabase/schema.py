@@ -27,6 +27,9 @@ MAX_TTL = 72 * _HOUR
 TAKEN = 1242
 """MariaDB's error "Subquery returns more than 1 row". The statements raise it if a schema is not the order's."""
 
+HELD = 1205
+"""MariaDB's error "Lock wait timeout exceeded". A drop raises it if a session has an open transaction in the schema."""
+
 CHARACTER_SET = "utf8mb4"
 COLLATION = "utf8mb4_unicode_520_ci"
 """The collation of the schemas that mariadb-operator creates. No server has it by default."""
@@ -73,9 +76,7 @@ def dropping(schema: str, key: str, keystone_namespace: str, *, with_data: bool)
     """
     tables = f"SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA='{schema}'"
     empty = () if with_data else (_unless(tables),)
-    return _statement_role(
-        keystone_namespace, _unless_keyed(schema, key), *empty, f"DROP DATABASE IF EXISTS `{schema}`"
-    )
+    return _statement_role(keystone_namespace, _unless_keyed(schema, key), *empty, _drop(schema))
 
 
 def owning(schema: str, key: str, keystone_namespace: str) -> Role:
@@ -89,9 +90,7 @@ def clearing(schema: str, keystone_namespace: str) -> Role:
     The operator recreates a manually dropped schema after some time, with `COLLATION` and without a comment.
     """
     tables = f"SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA='{schema}'"
-    return _statement_role(
-        keystone_namespace, _unless(f"{tables} UNION ALL {_by_hand(schema)}"), f"DROP DATABASE IF EXISTS `{schema}`"
-    )
+    return _statement_role(keystone_namespace, _unless(f"{tables} UNION ALL {_by_hand(schema)}"), _drop(schema))
 
 
 def recreated(schema: str, keystone_namespace: str) -> Role:
@@ -119,6 +118,11 @@ def _statement_role(keystone_namespace: str, *statements: str) -> Role:
 def _unless_keyed(schema: str, key: str) -> str:
     of_others = f"SCHEMA_NAME='{schema}' AND SCHEMA_COMMENT<>'{key}'"
     return _unless(f"SELECT 1 FROM information_schema.SCHEMATA WHERE {of_others}")
+
+
+def _drop(schema: str) -> str:
+    """Waits only a second for other sessions, because OpenBao issues no credential on this connection meanwhile."""
+    return f"SET STATEMENT lock_wait_timeout=1 FOR DROP DATABASE IF EXISTS `{schema}`"
 
 
 def _by_hand(schema: str) -> str:

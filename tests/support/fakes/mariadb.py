@@ -13,6 +13,7 @@ from workflows.api.kinds import DATABASE
 
 _FINALIZER = "database.k8s.mariadb.com/finalizer"
 _CHECKED_AGAIN = 10 * 3600
+_LOCK_TIMEOUT = "Error 1205 (HY000): Lock wait timeout exceeded; try restarting transaction"
 _SEVERAL_ROWS = "Error 1242 (21000): Subquery returns more than 1 row"
 
 
@@ -29,6 +30,7 @@ class Schema:
     """A schema, and the order or person it was made for.
 
     others  earlier owners of the name; MariaDB grants by name, so their privileges outlive a schema
+    held    a session has an open transaction on one of its tables
     """
 
     maker: str
@@ -36,6 +38,7 @@ class Schema:
     tables: int = 0
     others: tuple[str, ...] = ()
     collation: str = ""
+    held: bool = False
 
 
 @dataclass
@@ -67,7 +70,9 @@ class FakeMariaDB:
     def _create(self, by: str, name: str, collation: str | None, comment: str | None) -> None:
         self.schemas.setdefault(name, Schema(by, comment or "", collation=collation or ""))
 
-    def _drop(self, by: str, name: str) -> None:
+    def _drop(self, by: str, timeout: str | None, name: str) -> None:
+        if name in self.schemas and self.schemas[name].held:
+            raise SqlError(_LOCK_TIMEOUT) if timeout else Away("context deadline exceeded")
         self._note("drops", name, by)
         self.schemas.pop(name, None)
 
@@ -115,7 +120,7 @@ _STATEMENTS: Mapping[str, Callable[..., None]] = {
     r"^SET .*mysql.db WHERE User=X'(\w+)'": FakeMariaDB._fail_without_grant,
     r"^SET .*TABLE_SCHEMA='(\w+)'": FakeMariaDB._fail_if_full,
     r"^CREATE DATABASE IF NOT EXISTS `(\w+)`(?: COLLATE (\w+))?(?:.* COMMENT '([\w-]+)')?": FakeMariaDB._create,
-    r"^DROP DATABASE IF EXISTS `(\w+)`": FakeMariaDB._drop,
+    r"^(SET STATEMENT lock_wait_timeout=1 FOR )?DROP DATABASE IF EXISTS `(\w+)`": FakeMariaDB._drop,
     r"^CREATE USER '([\w-]+)'": FakeMariaDB._create_user,
     r"^DROP USER IF EXISTS '([\w-]+)'": FakeMariaDB._drop_user,
     r"^GRANT ALL PRIVILEGES ON `([\w\\]+)`\.\* TO '([\w-]+)'": FakeMariaDB._grant,

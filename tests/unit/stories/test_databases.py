@@ -134,3 +134,18 @@ def test_a_restored_order_gets_its_schema_or_the_one_that_the_operator_has_made(
         assert (await story.ordering.reasons(story.ref(name)))["Ready"] == "AllReady"
 
     clock.run(play())
+
+
+def test_a_deletion_names_the_session_that_holds_the_schema_and_ends_after_it() -> None:
+    async def play() -> None:
+        story = await served("one")
+        story.mariadb.schemas[SCHEMA].held = True
+        await story.delete("one")
+        await story.turns(3)
+        (left,) = (await story.world.torn_down(story.ref("one"))).left
+        assert left.startswith("schema 'invoices' to be dropped: a session holds it")
+        story.mariadb.schemas[SCHEMA].held = False
+        await story.world.torn_down(story.ref("one"))
+        await story.nothing_is_left()
+
+    clock.run(play())
