@@ -27,8 +27,9 @@ class Marks(Model):
 
     def own(self, meta: Meta) -> bool:
         """Whether the order created the object: all labels with exactly these values, or its controller reference."""
-        delivered = any(each.endswith(f"/{meta.name}") for each in self.also) and self.delivered(meta)
-        return _carries(meta, self.labels) or self.controls(meta) or delivered or self._orphaned(meta)
+        if self.beside and f"Secret/{meta.name}" in self.also:
+            return self.delivered(meta)
+        return _carries(meta, self.labels) or self.controls(meta) or self._orphaned(meta)
 
     def delivered(self, meta: Meta) -> bool:
         """True if the object with the delivered Secret's name belongs to the order.

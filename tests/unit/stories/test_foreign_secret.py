@@ -1,0 +1,45 @@
+"""A Secret that the delivery refuses to write is not deleted with the order either."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from tests.support import clock, world
+from tests.support.fakes.rules import V2_6
+from tests.support.stories.databases import Databases
+from workflows.api.kinds import SECRET
+from workflows.api.meta import Meta
+from workflows.reconcile.order import OrderRef
+from workflows.registry import REGISTRY
+
+NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "name": "team-a", "uid": "n"}
+CONTROLLER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "theirs", "uid": "c", "controller": True}
+
+
+@pytest.mark.parametrize("kind", ["KeystoneUser", "KeystoneApplicationCredential", "MariaDBDatabase"])
+@pytest.mark.parametrize(("labelled", "owner"), [(False, NAMESPACE), (True, CONTROLLER)])
+def test_delivery_and_deletion_agree(kind: str, labelled: bool, owner: dict[str, Any]) -> None:
+    marks = REGISTRY[kind].marks(OrderRef.parse(f"{kind}:team-a/f1"), "uid")
+    meta = Meta(name="f1-credentials", labels=marks.labels if labelled else {}, owner_references=(owner,))
+    assert (marks.delivered(meta), marks.sweeps("Secret", meta)) == (False, False)
+
+
+def test_a_secret_that_its_namespace_owns_outlives_the_order() -> None:
+    async def play() -> None:
+        story = Databases(V2_6)
+        await story.begins()
+        namespace = await story.admin.create(world.NAMESPACE, {"metadata": {"name": story.tenant}})
+        owner = {**NAMESPACE, "uid": namespace["metadata"]["uid"]}
+        meta = {"name": "one-credentials", "namespace": story.tenant, "ownerReferences": [owner]}
+        theirs = await story.admin.create(SECRET, {"metadata": meta, "data": {"a": "Yg=="}})
+        await story.is_placed("one")
+        await story.turns(6)
+        assert (await story.ordering.reasons(story.ref("one")))["DeliveryReady"] == "DeliveryRefused"
+        await story.delete("one")
+        await story.rests()
+        assert await story.find("one") is None
+        assert await story.ordering.secret(story.ref("one")) == theirs
+
+    clock.run(play())
