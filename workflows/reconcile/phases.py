@@ -10,13 +10,13 @@ from dataclasses import replace
 from temporalio import workflow
 from temporalio.common import RetryPolicy
 
-from workflows.reconcile.run import Over, Run, Trouble
+from workflows.reconcile.run import DELETING, Over, Run, Trouble
 
 with workflow.unsafe.imports_passed_through():
     from workflows.reconcile import steps
     from workflows.reconcile.kind import Step
     from workflows.reconcile.sequence import run_steps
-    from workflows.reconcile.verdict import Outcome
+    from workflows.reconcile.verdict import Outcome, Verdict, false
 
 # The status of a Ready order must not wait for six attempts. The run retries a usable order within its grace period.
 _RETRY_USABLE = replace(steps.RETRY, maximum_attempts=2)
@@ -111,6 +111,16 @@ class Teardown(Run):
             await self.report(Outcome(verdicts=()), note=f"Deletion waits: {self.order.paused}")
         else:
             await self._remove_and_release(examined)
+
+    def outdated(self) -> tuple[Verdict, ...]:
+        """No step runs during a deletion, so a False condition names a lifted hold or a cause from before."""
+        unmet = {
+            each.get("type") for each in self.order.status.get("conditions") or () if each.get("status") == "False"
+        }
+        types = [each for each in self.kind.condition_types if each in unmet]
+        if not types or self.order.paused or not self._patched("deletion-replaces-causes"):
+            return ()
+        return tuple(false(each, DELETING, "The order is being deleted.") for each in types)
 
     async def _remove_and_release(self, examined: steps.Admitted) -> None:
         inputs = steps.StepInput(ref=self.ref, order=self.order, plane=examined.plane)

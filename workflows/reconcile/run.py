@@ -31,6 +31,8 @@ LONG_HISTORY = 500
 CONVERGED_HISTORY = 100
 MANY_SIGNALS = 200
 
+DELETING = "Deleting"
+
 Answer = TypeVar("Answer")
 
 
@@ -266,7 +268,7 @@ class Run:
             self.order.status,
             self.order.generation,
             self.kind.condition_types,
-            outcome.verdicts,
+            outcome.verdicts or self.outdated(),
             outcome.fields,
             note,
             workflow.now(),
@@ -281,6 +283,10 @@ class Run:
         if not await self.step(steps.REPORT, report, f"report {_headline(outcome.verdicts, note)}"):
             raise Moved
         self.orphaned = None
+
+    def outdated(self) -> tuple[Verdict, ...]:
+        """The replacements for conditions whose cause is no longer checked. A report without verdicts writes them."""
+        return ()
 
     def trouble_verdict(self, type_: str, reason: str, trouble: Trouble) -> Outcome:
         """The `…Error` verdict of a failed step. A reconciliation follows after a growing pause.
@@ -385,7 +391,7 @@ class Run:
         self._note = f"{trouble} (since {since}; tried again after a pause)"
         if not self.order.uid:
             return
-        known = self._verdicts
+        known = () if self.outdated() else self._verdicts
         try:
             # Earlier verdicts are omitted, because the order may have changed or been replaced since.
             await self.report(Outcome(verdicts=(), fields=dict(trouble.known)), self._note)
@@ -535,7 +541,7 @@ class Run:
         workflow.set_current_details("\n".join([f"## {headline}", "", *self._details()]))
 
     def _unready_reason(self) -> str:
-        otherwise = conditions.NOT_ALL_READY if self.phase == "serving" else "Deleting"
+        otherwise = conditions.NOT_ALL_READY if self.phase == "serving" else DELETING
         return next((verdict.reason for verdict in self._verdicts if not verdict.status), otherwise)
 
     def _details(self) -> list[str]:

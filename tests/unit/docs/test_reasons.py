@@ -19,6 +19,7 @@ from tests import ROOT
 from tests.support.pages import rows
 from worker.cli.remedies import remedy
 from workflows.reconcile import backup, clouds, conditions, gates, korc, membership, steps
+from workflows.reconcile.run import DELETING
 from workflows.registry import REGISTRY
 
 KINDS = {kind.name.lower(): kind.name for kind in REGISTRY}
@@ -84,6 +85,7 @@ def _declared(name: str) -> Iterator[tuple[str, str]]:
     """The conditions and reasons of `Ready`, the shared gates and the holds."""
     kind = REGISTRY[name]
     yield from product([conditions.READY], set(constants(conditions).values()) - {conditions.READY})
+    yield from product(kind.condition_types, [DELETING])
     for gate in (gates.cluster_name, kind.consent, *kind.gates):
         yield from product(kind.condition_types, _gates().get(gate.__name__, ()))
     holds = (each.hold for each in REGISTRY.references if each.target.kind == name and each.hold)

@@ -1,0 +1,45 @@
+"""A deletion reports the cause that holds now, and no earlier one."""
+
+from __future__ import annotations
+
+import pytest
+
+from activities.errors import ClusterError
+from tests.support.flows.server import Serve
+from tests.support.flows.world import World
+from worker.cli.orders import order_of
+from workflows.api.kinds import KEYSTONE_PROJECT
+from workflows.keystoneproject import reasons
+from workflows.reconcile import membership, search
+from workflows.reconcile.run_state import RunState
+from workflows.reconcile.steps import Removal
+from workflows.reconcile.verdict import false
+
+HELD = false(reasons.PROJECT_READY, membership.REFERENCED_BY_ASSIGNMENTS, "Deletion waits: 'grant'", 180)
+CAUSES: dict[str, Removal | Exception] = {
+    "child": World.left("a child to be gone"),
+    "right": ClusterError("deleting Project", 403, "Forbidden", "no right"),
+}
+
+
+@pytest.mark.parametrize("cause", CAUSES)
+async def test_a_lifted_hold_is_no_longer_reported(serve: Serve, cause: str) -> None:
+    world = World(f"lifted-{cause}")
+    world.remove = Removal(held=(HELD,))
+    async with serve(world) as flow:
+        world.delete()
+        await flow.send_signal(run_state=RunState())
+        await flow.settled()
+        assert world.condition("ProjectReady")["reason"] == HELD.reason
+        world.remove = CAUSES[cause]
+        described = await flow.resync_now()
+        assert world.live is not None
+        column = next(each["reason"] for each in world.live["status"]["conditions"] if each["status"] == "False")
+        explained = order_of(KEYSTONE_PROJECT, "", world.live)
+        assert (column, explained.reason, described.verdicts) == ("Deleting", "Deleting", ())
+        assert cause in explained.message
+        assert "grant" not in explained.message + await flow.details()
+        assert (await flow.handle.describe()).typed_search_attributes.get(search.REASON) == "Deleting"
+        world.remove = Removal(held=(HELD,))
+        await flow.resync_now()
+        assert world.condition("ProjectReady")["reason"] == HELD.reason
