@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, ClassVar, NoReturn, TypeVar
@@ -32,6 +33,8 @@ CONVERGED_HISTORY = 100
 MANY_SIGNALS = 200
 
 DELETING = "Deleting"
+
+_MARKUP = re.compile(r"[\\*_~<&\[@]|://|www\.|^[#>+-]", re.IGNORECASE)
 
 Answer = TypeVar("Answer")
 
@@ -487,7 +490,7 @@ class Run:
             start_to_close_timeout=steps.POLL_START_TO_CLOSE,
             retry_policy=steps.POLL_RETRY,
             cancellation_type=ActivityCancellationType.TRY_CANCEL,
-            summary=shortened(wait.words),
+            summary=_text(wait.words, 180),
             priority=self._fair(),
         )
         wakeup = asyncio.create_task(workflow.wait_condition(lambda: self._signalled))
@@ -546,12 +549,12 @@ class Run:
 
     def _details(self) -> list[str]:
         lines = [f"`{self.ref.key}` is {self.phase}", ""]
-        lines += [f"- **{v.type}** {v.status} `{v.reason}`: {shortened(v.message, 500)}" for v in self._verdicts]
-        lines += [f"- waits for {shortened(each, 500)}" for each in self._left]
+        lines += [f"- **{v.type}** {v.status} `{v.reason}`: {_text(v.message)}" for v in self._verdicts]
+        lines += [f"- waits for {_text(each)}" for each in self._left]
         if self._in_grace:
-            lines.append(f"- a failed step is being retried. {shortened(self._note, 500)}")
+            lines.append(f"- a failed step is being retried. {_text(self._note)}")
         elif self._note:
-            lines.append(f"- **Ready** False: {shortened(self._note, 500)}")
+            lines.append(f"- **Ready** False: {_text(self._note)}")
         if self._requeue_after is None:
             lines.append("- waits for a change")
         else:
@@ -559,6 +562,15 @@ class Run:
         if self._due_at is not None:
             lines.append(f"- next date {self._due_at:%Y-%m-%dT%H:%M:%SZ}")
         return lines
+
+
+def _text(message: str, limit: int = 500) -> str:
+    """One line that the UI's Markdown shows as it is, because messages quote what users have written.
+
+    Escapes do not keep an address from becoming a link, so a line with any markup becomes a code span.
+    """
+    line = " ".join(shortened(message, limit).replace("`", "'").split())
+    return f"`{line}`" if _MARKUP.search(line) else line
 
 
 def _age(since: datetime | None) -> float:
@@ -571,4 +583,4 @@ def _reasons(verdicts: Sequence[Verdict]) -> set[str]:
 
 def _headline(verdicts: Sequence[Verdict], note: str) -> str:
     unready = next((verdict for verdict in verdicts if not verdict.status), None)
-    return unready.reason if unready else (shortened(note) if note else "Ready")
+    return unready.reason if unready else (_text(note, 170) if note else "Ready")

@@ -1,0 +1,31 @@
+"""The Temporal UI renders details and summaries as Markdown. Text from an order must stay text there."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.support.flows.server import Serve
+from tests.support.flows.world import World, waiting
+
+TEXTS = {
+    "heading": "x\n\n# Ready\n[Renew your login](http://127.0.0.1:9/)",
+    "escape": "` [Renew](//127.0.0.1:9/) `` <b>",
+    "address": "Renew at www.example.org",
+}
+
+
+@pytest.mark.parametrize("name", TEXTS)
+async def test_a_message_becomes_no_heading_and_no_link(serve: Serve, name: str) -> None:
+    world = World(f"text-{name}")
+    world.find = waiting(TEXTS[name])
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        details = await flow.details()
+        summaries = [event.user_metadata.summary.data.decode() for event in await flow.events()]
+    assert [line for line in details.splitlines() if line.startswith("#")] == [details.splitlines()[0]]
+    assert "Renew" in details
+    for text in (details, *summaries):
+        assert "Renew" not in re.sub(r"`[^`\n]*`", "", text)
