@@ -24,6 +24,7 @@ from workflows.api.controlplane import PAUSED, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.mariadbdatabase import REFRESH
 from workflows.reconcile import conditions, gates, pace
+from workflows.reconcile.child import fingerprint
 from workflows.reconcile.consents import narrowed
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.kind import OrderKind
@@ -31,6 +32,9 @@ from workflows.reconcile.order import OrderRef, plane_of
 from workflows.reconcile.steps import Admitted, OrderSeen, Report, State, StepInput, Wait
 
 _log = logging.getLogger(__name__)
+
+_LONGEST_REFRESH = 256
+"""A longer value of the annotation is replaced by its digest, because it is part of every step's input."""
 
 
 class Orders:
@@ -298,6 +302,7 @@ def _summary(status: Object) -> str:
 def _seen(raw: Object, finalizer: str) -> OrderSeen:
     meta, spec = raw["metadata"], raw.get("spec") or {}
     paused = (meta.get("annotations") or {}).get(PAUSED) == "true"
+    refresh = (meta.get("annotations") or {}).get(REFRESH, "")
     return OrderSeen(
         uid=meta["uid"],
         generation=meta.get("generation") or 0,
@@ -307,7 +312,7 @@ def _seen(raw: Object, finalizer: str) -> OrderSeen:
         paused=f"The annotation {PAUSED} on this order stops every write for it." if paused else "",
         deleted=meta.get("deletionTimestamp"),
         inherited=Inherited.of(meta),
-        refresh=(meta.get("annotations") or {}).get(REFRESH, ""),
+        refresh=refresh if len(refresh) <= _LONGEST_REFRESH else fingerprint(refresh.encode()),
         spec=spec,
         status=raw.get("status") or {},
     )

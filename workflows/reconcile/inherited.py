@@ -23,6 +23,8 @@ _RESERVED_DOMAINS = (
 )  # fmt: skip
 _DESCRIPTIVE = re.compile(r"app\.kubernetes\.io/(name|component|part-of|version)")
 _FIELDS = ("labels", "annotations")
+_MOST_BYTES = 16 * 1024
+"""The limit for the labels, and for the annotations. Both are stored in the history with every step's input."""
 
 
 class Inherited(Model):
@@ -33,10 +35,7 @@ class Inherited(Model):
 
     @classmethod
     def of(cls, metadata: Mapping[str, Any]) -> Self:
-        return cls(**{
-            field: {key: value for key, value in (metadata.get(field) or {}).items() if _inheritable(key)}
-            for field in _FIELDS
-        })  # fmt: skip
+        return cls(**{field: _limited(metadata.get(field) or {}) for field in _FIELDS})
 
     @property
     def digest(self) -> str:
@@ -63,6 +62,17 @@ def outdated(live: Meta, wanted: Body) -> bool:
         for key in getattr(live, field)
         if f"f:{key}" in entry.get("fieldsV1", {}).get("f:metadata", {}).get(f"f:{field}", {})
     )
+
+
+def _limited(entries: Mapping[str, str]) -> dict[str, str]:
+    """The inheritable entries. The largest are left out until the others are within the limit."""
+    sizes = {key: len(f"{key}{value}".encode()) for key, value in entries.items() if _inheritable(key)}
+    total = sum(sizes.values())
+    for key in sorted(sizes, key=lambda key: (sizes[key], key), reverse=True):
+        if total <= _MOST_BYTES:
+            break
+        total -= sizes.pop(key)
+    return {key: entries[key] for key in sizes}
 
 
 def _inheritable(key: str) -> bool:

@@ -1,0 +1,29 @@
+"""An order's metadata is part of every step's input, so its size is limited."""
+
+from __future__ import annotations
+
+from activities.orders import _seen
+from workflows.api.mariadbdatabase import REFRESH
+from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.steps import OrderSeen
+
+
+def seen(**metadata: dict[str, str]) -> OrderSeen:
+    return _seen({"metadata": {"uid": "u", "resourceVersion": "1", **metadata}}, "finalizer")
+
+
+def test_the_largest_annotations_are_not_inherited() -> None:
+    small = {"team": "a", "note": "x" * 9000}
+    annotations = {"dump": "x" * 260_000, "longer": "x" * 9001, **small}
+    assert Inherited.of({"annotations": annotations}).annotations == small
+
+
+def test_no_metadata_makes_a_step_input_large() -> None:
+    many = {f"key-{number}": "x" * 63 for number in range(3000)}
+    assert len(seen(labels=many, annotations={**many, REFRESH: "x" * 100_000}).model_dump_json()) < 40_000
+
+
+def test_a_long_request_for_a_refresh_counts_to_its_end() -> None:
+    one, other = (seen(annotations={REFRESH: "x" * 1000 + end}).refresh for end in "ab")
+    assert one != other
+    assert seen(annotations={REFRESH: "1700000000"}).refresh == "1700000000"
