@@ -67,6 +67,7 @@ spec:
                       description: The ControlPlane's metadata.name.
                       type: string
                       minLength: 1
+                      maxLength: 253
                     namespace:
                       description: The ControlPlane's namespace. Without it, the order's own namespace.
                       type: string
@@ -115,15 +116,17 @@ spec:
                 credentialGeneration:
                   description: >-
                     The lowest generation that the delivered credential may have. The schedule raises the live
-                    generation by itself; setting this above status.credentialGeneration rotates at once. It
-                    may only increase.
+                    generation by itself; setting this above status.credentialGeneration rotates at once. Lowering
+                    or removing it leaves the live generation as it is. At most 1000000000.
                   type: integer
                   format: int64
                   minimum: 1
                   default: 1
                   x-kubernetes-validations:
-                    - rule: self >= oldSelf
-                      message: credentialGeneration may only increase
+                    # Not `maximum`, whose message reads 1e+09. A stored value stays valid until it changes.
+                    - rule: self <= 1000000000 || (oldSelf.hasValue() && self == oldSelf.value())
+                      optionalOldSelf: true
+                      message: credentialGeneration is at most 1000000000
                 rotation:
                   description: When the credential is replaced. Durations are written as in Go, 720h or 1h30m.
                   type: object
@@ -133,12 +136,19 @@ spec:
                       description: Time between two credentials, from 1m to 87600h. 0s turns the schedule off, and new credentials do not expire.
                       type: string
                       maxLength: 64
-                      pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                       default: 720h
                       x-kubernetes-validations:
-                        - rule: duration(self) == duration('0s') || duration(self) >= duration('1m')
+                        # A rule instead of `pattern`, for its message. The other rules skip a value that this one refuses.
+                        - rule: >-
+                            self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$')
+                          message: "rotation.interval is not a valid duration; use hours: 720h"
+                        - rule: >-
+                            !self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                            duration(self) == duration('0s') || duration(self) >= duration('1m')
                           message: rotation.interval is 0s or at least 1m
-                        - rule: duration(self) <= duration('87600h')
+                        - rule: >-
+                            !self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                            duration(self) <= duration('87600h')
                           message: rotation.interval is at most 87600h
                     gracePeriod:
                       description: >-
@@ -146,17 +156,25 @@ spec:
                         schedule is off.
                       type: string
                       maxLength: 64
-                      pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                       default: 24h
                       x-kubernetes-validations:
-                        - rule: duration(self) >= duration('0s')
+                        # A rule instead of `pattern`, for its message. The other rules skip a value that this one refuses.
+                        - rule: >-
+                            self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$')
+                          message: "rotation.gracePeriod is not a valid duration; use hours: 24h"
+                        - rule: >-
+                            !self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                            duration(self) >= duration('0s')
                           message: rotation.gracePeriod is not negative
                   x-kubernetes-validations:
                     # Both fields have defaults by the time this runs on an order; the guards are for the check of `default: {}` itself.
                     - rule: >-
-                        !has(self.interval) || !has(self.gracePeriod) || duration(self.interval) <= duration('0s') ||
+                        !has(self.interval) || !has(self.gracePeriod) ||
+                        !self.interval.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                        !self.gracePeriod.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                        duration(self.interval) < duration('1m') ||
                         duration(self.gracePeriod) < duration(self.interval)
-                      message: rotation.gracePeriod must be shorter than rotation.interval
+                      message: rotation.gracePeriod must be shorter than rotation.interval; it is 24h by default, so for 24h or less set gracePeriod too
             status:
               description: The observed state. Written by the operator alone.
               type: object

@@ -62,6 +62,7 @@ spec:
                       description: The ControlPlane's metadata.name.
                       type: string
                       minLength: 1
+                      maxLength: 253
                     namespace:
                       description: >-
                         The ControlPlane's namespace. Without it, the object's own, which may be written out later.
@@ -216,11 +217,18 @@ spec:
                             schedule off.
                           type: string
                           maxLength: 64
-                          pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                           x-kubernetes-validations:
-                            - rule: duration(self) == duration('0s') || duration(self) >= duration('1m')
+                            # A rule instead of `pattern`, for its message. The other rules skip a value that this one refuses.
+                            - rule: >-
+                                self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$')
+                              message: "rotation.interval is not a valid duration; use hours: 720h"
+                            - rule: >-
+                                !self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                                duration(self) == duration('0s') || duration(self) >= duration('1m')
                               message: rotation.interval is 0s or at least 1m
-                            - rule: duration(self) <= duration('87600h')
+                            - rule: >-
+                                !self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                                duration(self) <= duration('87600h')
                               message: rotation.interval is at most 87600h
                         gracePeriod:
                           description: >-
@@ -228,17 +236,26 @@ spec:
                             unless that is 0s. Ignored with credentialType Password.
                           type: string
                           maxLength: 64
-                          pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                           x-kubernetes-validations:
-                            - rule: duration(self) >= duration('0s')
+                            # A rule instead of `pattern`, for its message. The other rules skip a value that this one refuses.
+                            - rule: >-
+                                self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$')
+                              message: "rotation.gracePeriod is not a valid duration; use hours: 24h"
+                            - rule: >-
+                                !self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                                duration(self) >= duration('0s')
                               message: rotation.gracePeriod is not negative
                   x-kubernetes-validations:
                     - rule: >-
                         !has(self.credentialType) || self.credentialType != 'ApplicationCredential' || !has(self.rotation) ||
-                        duration(has(self.rotation.interval) ? self.rotation.interval : '720h') <= duration('0s') ||
+                        (has(self.rotation.interval) &&
+                        !self.rotation.interval.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$')) ||
+                        (has(self.rotation.gracePeriod) &&
+                        !self.rotation.gracePeriod.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$')) ||
+                        duration(has(self.rotation.interval) ? self.rotation.interval : '720h') < duration('1m') ||
                         duration(has(self.rotation.gracePeriod) ? self.rotation.gracePeriod : '24h') <
                         duration(has(self.rotation.interval) ? self.rotation.interval : '720h')
-                      message: rotation.gracePeriod must be shorter than rotation.interval; their defaults are 24h and 720h
+                      message: rotation.gracePeriod must be shorter than rotation.interval; it is 24h by default, so for 24h or less set gracePeriod too
                       fieldPath: .rotation
                     # The declared values are compared: writing out the admin domain is a change as well, since that may change in place.
                     - rule: >-

@@ -63,6 +63,7 @@ spec:
                       description: The ControlPlane's metadata.name.
                       type: string
                       minLength: 1
+                      maxLength: 253
                     namespace:
                       description: The ControlPlane's namespace. Without it, the order's own namespace.
                       type: string
@@ -90,15 +91,17 @@ spec:
                 passwordGeneration:
                   description: >-
                     The lowest generation that the delivered password may have. The schedule raises the live
-                    generation by itself; setting this above status.passwordGeneration rotates at once. It
-                    may only increase.
+                    generation by itself; setting this above status.passwordGeneration rotates at once. Lowering
+                    or removing it leaves the live generation as it is. At most 1000000000.
                   type: integer
                   format: int64
                   minimum: 1
                   default: 1
                   x-kubernetes-validations:
-                    - rule: self >= oldSelf
-                      message: passwordGeneration may only increase
+                    # Not `maximum`, whose message reads 1e+09. A stored value stays valid until it changes.
+                    - rule: self <= 1000000000 || (oldSelf.hasValue() && self == oldSelf.value())
+                      optionalOldSelf: true
+                      message: passwordGeneration is at most 1000000000
                 rotation:
                   description: When the password is replaced. Durations are written as in Go, 720h or 1h30m.
                   type: object
@@ -110,12 +113,19 @@ spec:
                         working at once, so unattended clients should use a KeystoneApplicationCredential.
                       type: string
                       maxLength: 64
-                      pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                       default: 720h
                       x-kubernetes-validations:
-                        - rule: duration(self) == duration('0s') || duration(self) >= duration('1m')
+                        # A rule instead of `pattern`, for its message. The other rules skip a value that this one refuses.
+                        - rule: >-
+                            self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$')
+                          message: "rotation.interval is not a valid duration; use hours: 720h"
+                        - rule: >-
+                            !self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                            duration(self) == duration('0s') || duration(self) >= duration('1m')
                           message: rotation.interval is 0s or at least 1m
-                        - rule: duration(self) <= duration('87600h')
+                        - rule: >-
+                            !self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                            duration(self) <= duration('87600h')
                           message: rotation.interval is at most 87600h
             status:
               description: The observed state. Written by the operator alone.

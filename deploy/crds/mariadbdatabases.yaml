@@ -64,6 +64,7 @@ spec:
                       description: The ControlPlane's metadata.name.
                       type: string
                       minLength: 1
+                      maxLength: 253
                     namespace:
                       description: The ControlPlane's namespace. Without it, the order's own namespace.
                       type: string

@@ -14,7 +14,7 @@ from workflows.reconcile.ownership import Marks
 REQUESTED = "c5c3.io/requested-generation"
 """Annotation of a child by which `rotate` raises the declared generation.
 
-It is not in the spec, because a generation may only increase: a GitOps tool could no longer apply the manifest.
+It is not in the spec, because a GitOps tool would report the change and take it back.
 """
 
 

@@ -12,7 +12,7 @@ from tests.support.admission.corpus import Case, all_cases, look
 # Admission and defaulting run in full, nothing is stored.
 DRY = {"dryRun": "All", "fieldValidation": "Ignore"}
 
-ECHOES = ("some validation rules were not checked", "type conversion error")
+ECHOES = ("some validation rules were not checked",)
 
 
 def _check(case: Case, answer: Answer) -> None:
@@ -27,6 +27,8 @@ def _check(case: Case, answer: Answer) -> None:
     # Rules that the invalid value kept from running are reported too. They are not separate violations.
     others = {f for f, m in causes if f != case.field and not any(echo in m for echo in ECHOES)}
     assert not others, f"more than one aspect: {causes}"
+    if case.refused.startswith(("rotation.", "use hours")):
+        assert len(causes) == 1, f"a duration is refused in one sentence: {causes}"
 
 
 ROWS = {

@@ -13,6 +13,8 @@ create:
   - {case: no reference, unset: [spec.controlPlaneRef], refused: Required value, field: spec.controlPlaneRef}
   - {case: a reference without a name, unset: [spec.controlPlaneRef.name], refused: Required value, field: spec.controlPlaneRef.name}
   - {case: a reference with an empty name, set: {spec.controlPlaneRef.name: ""}, refused: at least 1 chars long, field: spec.controlPlaneRef.name}
+  - {case: a reference name of 253 bytes, set: {spec.controlPlaneRef.name: !times [253, a]}, admitted: true}
+  - {case: a reference name of 254 bytes, set: {spec.controlPlaneRef.name: !times [254, a]}, refused: Too long, field: spec.controlPlaneRef.name}
   - {case: a reference namespace that is no label, set: {spec.controlPlaneRef.namespace: Bad_NS}, refused: should match, field: spec.controlPlaneRef.namespace}
   - {case: an empty reference namespace, set: {spec.controlPlaneRef.namespace: ""}, refused: at least 1 chars long, field: spec.controlPlaneRef.namespace}
   - {case: a reference namespace of 64 bytes, set: {spec.controlPlaneRef.namespace: !times [64, a]}, refused: Too long, field: spec.controlPlaneRef.namespace}
@@ -32,6 +34,8 @@ create:
   # Generation
   - {case: a generation of zero, set: {spec.credentialGeneration: 0}, refused: greater than or equal to 1, field: spec.credentialGeneration}
   - {case: a generation of two, set: {spec.credentialGeneration: 2}, admitted: true}
+  - {case: the highest generation, set: {spec.credentialGeneration: 1000000000}, admitted: true}
+  - {case: a generation above it, set: {spec.credentialGeneration: 1000000001}, refused: credentialGeneration is at most 1000000000, field: spec.credentialGeneration}
   # Rotation
   - {case: an interval of 30 seconds, set: {spec.rotation: {interval: 30s, gracePeriod: 0s}}, refused: rotation.interval is 0s or at least 1m, field: spec.rotation.interval}
   - {case: an interval as Go writes it, set: {spec.rotation.interval: 720h0m0s}, admitted: true, reads: {spec.rotation.interval: 720h0m0s}}
@@ -41,15 +45,16 @@ create:
   - {case: an interval below zero, set: {spec.rotation: {interval: -1h, gracePeriod: 0s}}, refused: rotation.interval is 0s or at least 1m, field: spec.rotation.interval}
   - {case: an interval of ten years, set: {spec.rotation.interval: 87600h}, admitted: true}
   - {case: an interval of more than ten years, set: {spec.rotation.interval: 87600h1s}, refused: rotation.interval is at most 87600h, field: spec.rotation.interval}
-  - {case: an interval that is no duration, set: {spec.rotation.interval: monthly}, refused: should match, field: spec.rotation.interval}
+  - {case: an interval that is no duration, set: {spec.rotation.interval: monthly}, refused: "rotation.interval is not a valid duration; use hours: 720h", field: spec.rotation.interval}
+  - {case: an interval in days, set: {spec.rotation.interval: 30d}, refused: "use hours: 720h", field: spec.rotation.interval}
   - {case: an interval in several units, set: {spec.rotation.interval: 1h30m0.5s, spec.rotation.gracePeriod: 1h}, admitted: true}
-  - {case: an interval that overflows, set: {spec.rotation.interval: 9999999999h}, refused: rotation.interval is, field: spec.rotation.interval}
+  - {case: an interval that overflows, set: {spec.rotation.interval: 9999999999h}, refused: rotation.interval is not a valid duration, field: spec.rotation.interval}
   - {case: an interval of 65 bytes, set: {spec.rotation.interval: !times [65, "1"]}, refused: Too long, field: spec.rotation.interval}
   - {case: a grace period below zero, set: {spec.rotation.gracePeriod: -1s}, refused: rotation.gracePeriod is not negative, field: spec.rotation.gracePeriod}
   - {case: a grace period of zero, set: {spec.rotation.gracePeriod: 0s}, admitted: true}
-  - {case: a grace period that is no duration, set: {spec.rotation.gracePeriod: a day}, refused: should match, field: spec.rotation.gracePeriod}
+  - {case: a grace period that is no duration, set: {spec.rotation.gracePeriod: a day}, refused: "rotation.gracePeriod is not a valid duration; use hours: 24h", field: spec.rotation.gracePeriod}
   - {case: a grace period of 65 bytes, set: {spec.rotation.gracePeriod: !times [65, "1"]}, refused: Too long, field: spec.rotation.gracePeriod}
-  - {case: a grace period as long as the interval, set: {spec.rotation: {interval: 24h}}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.rotation}
+  - {case: a grace period as long as the interval, set: {spec.rotation: {interval: 24h}}, refused: set gracePeriod too, field: spec.rotation}
   - {case: a grace period longer than the interval, set: {spec.rotation: {interval: 1h, gracePeriod: 61m}}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.rotation}
 
 update:
@@ -61,8 +66,9 @@ update:
   - {case: another user, set: {spec.userRef.name: other}, refused: userRef is immutable; delete and re-create the KeystoneApplicationCredential to bind another user, field: spec.userRef}
   - {case: another project, set: {spec.projectRef.name: other}, refused: projectRef is immutable; delete and re-create the KeystoneApplicationCredential to bind another project, field: spec.projectRef}
   - {case: a higher generation, set: {spec.credentialGeneration: 2}, admitted: true}
-  - {case: a lower generation, stored: {spec.credentialGeneration: 2}, set: {spec.credentialGeneration: 1}, refused: credentialGeneration may only increase, field: spec.credentialGeneration}
-  - {case: the generation left to the default again, stored: {spec.credentialGeneration: 2}, unset: [spec.credentialGeneration], refused: credentialGeneration may only increase, field: spec.credentialGeneration}
+  - {case: a lower generation, stored: {spec.credentialGeneration: 2}, set: {spec.credentialGeneration: 1}, admitted: true}
+  - {case: the largest integer, set: {spec.credentialGeneration: 9223372036854775807}, refused: is at most 1000000000, field: spec.credentialGeneration}
+  - {case: the generation left to the default again, stored: {spec.credentialGeneration: 2}, unset: [spec.credentialGeneration], admitted: true, reads: {spec.credentialGeneration: 1}}
   - {case: another schedule, set: {spec.rotation: {interval: 48h, gracePeriod: 1h}}, admitted: true}
 
 status:

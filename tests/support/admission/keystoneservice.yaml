@@ -28,6 +28,8 @@ create:
   - {case: no reference, unset: [spec.controlPlaneRef], refused: Required value, field: spec.controlPlaneRef}
   - {case: a reference without a name, unset: [spec.controlPlaneRef.name], refused: Required value, field: spec.controlPlaneRef.name}
   - {case: 11 a reference with an empty name, set: {spec.controlPlaneRef.name: ""}, refused: at least 1 chars long, field: spec.controlPlaneRef.name}
+  - {case: a reference name of 253 bytes, set: {spec.controlPlaneRef.name: !times [253, a]}, admitted: true}
+  - {case: a reference name of 254 bytes, set: {spec.controlPlaneRef.name: !times [254, a]}, refused: Too long, field: spec.controlPlaneRef.name}
   - {case: 12 a reference namespace that is no label, set: {spec.controlPlaneRef.namespace: Tenant_A}, refused: should match, field: spec.controlPlaneRef.namespace}
   - {case: an empty reference namespace, set: {spec.controlPlaneRef.namespace: ""}, refused: at least 1 chars long, field: spec.controlPlaneRef.namespace}
   - {case: a reference namespace of 64 bytes, set: {spec.controlPlaneRef.namespace: !times [64, a]}, refused: Too long, field: spec.controlPlaneRef.namespace}
@@ -108,23 +110,26 @@ create:
   - {case: an interval below zero, set: {spec.account.rotation: {interval: -1h}}, refused: rotation.interval is 0s or at least 1m, field: spec.account.rotation.interval}
   - {case: an interval of ten years, set: {spec.account.rotation.interval: 87600h}, admitted: true}
   - {case: an interval of more than ten years, set: {spec.account.rotation.interval: 87600h1s}, refused: rotation.interval is at most 87600h, field: spec.account.rotation.interval}
-  - {case: an interval that is no duration, set: {spec.account.rotation.interval: monthly}, refused: should match, field: spec.account.rotation.interval}
+  - {case: an interval that is no duration, set: {spec.account.rotation.interval: monthly}, refused: "rotation.interval is not a valid duration; use hours: 720h", field: spec.account.rotation.interval}
+  - {case: an interval in days, set: {spec.account.rotation.interval: 30d}, refused: "use hours: 720h", field: spec.account.rotation.interval}
   - {case: an interval in several units, set: {spec.account.rotation.interval: 1h30m0.5s}, admitted: true}
-  - {case: an interval that overflows, set: {spec.account.rotation.interval: 9999999999h}, refused: rotation.interval is, field: spec.account.rotation.interval}
+  - {case: an interval that overflows, set: {spec.account.rotation.interval: 9999999999h}, refused: rotation.interval is not a valid duration, field: spec.account.rotation.interval}
   - {case: an interval of 65 bytes, set: {spec.account.rotation.interval: !times [65, "1"]}, refused: Too long, field: spec.account.rotation.interval}
   - {case: a grace period below zero, set: {spec.account.rotation.gracePeriod: -1s}, refused: rotation.gracePeriod is not negative, field: spec.account.rotation.gracePeriod}
   - {case: a grace period of zero, set: {spec.account.rotation.gracePeriod: 0s}, admitted: true}
-  - {case: a grace period that is no duration, set: {spec.account.rotation.gracePeriod: a day}, refused: should match, field: spec.account.rotation.gracePeriod}
+  - {case: a grace period that is no duration, set: {spec.account.rotation.gracePeriod: a day}, refused: "rotation.gracePeriod is not a valid duration; use hours: 24h", field: spec.account.rotation.gracePeriod}
   - {case: a grace period of 65 bytes, set: {spec.account.rotation.gracePeriod: !times [65, "1"]}, refused: Too long, field: spec.account.rotation.gracePeriod}
   # credentialType
   - {case: an unknown credential type, set: {spec.account.credentialType: Token}, refused: Unsupported value, field: spec.account.credentialType}
   - {case: a password ignores the grace period, set: {spec.account.credentialType: Password, spec.account.rotation: {interval: 1h, gracePeriod: 2h}}, admitted: true}
   - {case: an application credential, set: {spec.account.credentialType: ApplicationCredential}, admitted: true, reads: {spec.account.rotation: null}}
+  - {case: days for an application credential, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {interval: 30d}}, refused: "use hours: 720h", field: spec.account.rotation.interval}
+  - {case: days of grace, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {gracePeriod: 1d}}, refused: "use hours: 24h", field: spec.account.rotation.gracePeriod}
   - {case: both default durations, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled}}, admitted: true}
   - {case: a short schedule, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, interval: 3m, gracePeriod: 2m}}, admitted: true}
   - {case: a grace period without a schedule, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, interval: 0s, gracePeriod: 1000h}}, admitted: true}
   - {case: a grace period as long as the interval, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, interval: 1h, gracePeriod: 60m}}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.account.rotation}
-  - {case: an interval as long as the default grace period, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, interval: 24h}}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.account.rotation}
+  - {case: an interval as long as the default grace period, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, interval: 24h}}, refused: set gracePeriod too, field: spec.account.rotation}
   - {case: an interval above the default grace period, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, interval: 24h1s}}, admitted: true}
   - {case: a grace period as long as the default interval, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, gracePeriod: 720h}}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.account.rotation}
   - {case: a grace period below the default interval, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, gracePeriod: 719h59m}}, admitted: true}

@@ -27,6 +27,8 @@ create:
   - {case: no reference, unset: [spec.controlPlaneRef], refused: Required value, field: spec.controlPlaneRef}
   - {case: a reference without a name, unset: [spec.controlPlaneRef.name], refused: Required value, field: spec.controlPlaneRef.name}
   - {case: a reference with an empty name, set: {spec.controlPlaneRef.name: ""}, refused: at least 1 chars long, field: spec.controlPlaneRef.name}
+  - {case: a reference name of 253 bytes, set: {spec.controlPlaneRef.name: !times [253, a]}, admitted: true}
+  - {case: a reference name of 254 bytes, set: {spec.controlPlaneRef.name: !times [254, a]}, refused: Too long, field: spec.controlPlaneRef.name}
   - {case: a reference namespace that is no label, set: {spec.controlPlaneRef.namespace: Bad_NS}, refused: should match, field: spec.controlPlaneRef.namespace}
   - {case: an empty reference namespace, set: {spec.controlPlaneRef.namespace: ""}, refused: at least 1 chars long, field: spec.controlPlaneRef.namespace}
   - {case: a reference namespace of 64 bytes, set: {spec.controlPlaneRef.namespace: !times [64, a]}, refused: Too long, field: spec.controlPlaneRef.namespace}
@@ -36,6 +38,8 @@ create:
   # Generation
   - {case: a generation of zero, set: {spec.passwordGeneration: 0}, refused: greater than or equal to 1, field: spec.passwordGeneration}
   - {case: a generation of two, set: {spec.passwordGeneration: 2}, admitted: true}
+  - {case: the highest generation, set: {spec.passwordGeneration: 1000000000}, admitted: true}
+  - {case: a generation above it, set: {spec.passwordGeneration: 1000000001}, refused: passwordGeneration is at most 1000000000, field: spec.passwordGeneration}
   # Rotation
   - {case: rotation off, set: {spec.rotation.interval: 0s}, admitted: true}
   - {case: an interval of 30 seconds, set: {spec.rotation: {interval: 30s}}, refused: rotation.interval is 0s or at least 1m, field: spec.rotation.interval}
@@ -45,9 +49,10 @@ create:
   - {case: an interval below zero, set: {spec.rotation: {interval: -1h}}, refused: rotation.interval is 0s or at least 1m, field: spec.rotation.interval}
   - {case: an interval of ten years, set: {spec.rotation.interval: 87600h}, admitted: true}
   - {case: an interval of more than ten years, set: {spec.rotation.interval: 87600h1s}, refused: rotation.interval is at most 87600h, field: spec.rotation.interval}
-  - {case: an interval that is no duration, set: {spec.rotation.interval: monthly}, refused: should match, field: spec.rotation.interval}
+  - {case: an interval that is no duration, set: {spec.rotation.interval: monthly}, refused: "rotation.interval is not a valid duration; use hours: 720h", field: spec.rotation.interval}
+  - {case: an interval in days, set: {spec.rotation.interval: 30d}, refused: "use hours: 720h", field: spec.rotation.interval}
   - {case: an interval in several units, set: {spec.rotation.interval: 1h30m0.5s}, admitted: true}
-  - {case: an interval that overflows, set: {spec.rotation.interval: 9999999999h}, refused: rotation.interval is, field: spec.rotation.interval}
+  - {case: an interval that overflows, set: {spec.rotation.interval: 9999999999h}, refused: rotation.interval is not a valid duration, field: spec.rotation.interval}
   - {case: an interval of 65 bytes, set: {spec.rotation.interval: !times [65, "1"]}, refused: Too long, field: spec.rotation.interval}
 
 update:
@@ -67,8 +72,9 @@ update:
   - {case: a user name removed, stored: {spec.userName: first}, unset: [spec.userName], refused: userName is immutable, field: spec.userName}
   - {case: a comma added to the user name, set: {spec.userName: "a,b"}, refused: should match, field: spec.userName}
   - {case: a higher generation, set: {spec.passwordGeneration: 2}, admitted: true}
-  - {case: a lower generation, stored: {spec.passwordGeneration: 2}, set: {spec.passwordGeneration: 1}, refused: passwordGeneration may only increase, field: spec.passwordGeneration}
-  - {case: the generation left to the default again, stored: {spec.passwordGeneration: 2}, unset: [spec.passwordGeneration], refused: passwordGeneration may only increase, field: spec.passwordGeneration}
+  - {case: a lower generation, stored: {spec.passwordGeneration: 2}, set: {spec.passwordGeneration: 1}, admitted: true}
+  - {case: the largest integer, set: {spec.passwordGeneration: 9223372036854775807}, refused: is at most 1000000000, field: spec.passwordGeneration}
+  - {case: the generation left to the default again, stored: {spec.passwordGeneration: 2}, unset: [spec.passwordGeneration], admitted: true, reads: {spec.passwordGeneration: 1}}
   - {case: another schedule, set: {spec.rotation.interval: 48h}, admitted: true}
 
 status:

@@ -1,0 +1,42 @@
+"""A declared generation is a minimum. Lowering it, as `helm rollback` does, never lowers the live one."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from tests.support.tenants import USER
+from tests.unit.workflows.services.registrations import DONE, Live
+from tests.unit.workflows.test_generations import Story
+from tests.unit.workflows.test_tenants import MINIMAL, children
+from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from workflows.keystoneuser import schedule
+from workflows.reconcile import passwords
+
+
+@pytest.mark.parametrize("when", ["during the rotation", "after it", "with the status lost"])
+def test_a_credential_keeps_its_generation_and_counts_on(when: str) -> None:
+    story = Story()
+    story.raise_by(4)
+    story.reconcile() if when == "during the rotation" else story.settle()
+    if when == "with the status lost":
+        story.lose_status()
+    story.series = replace(story.series, declared=1)
+    story.settle()
+    assert story.status.generation == 5
+    story.wait(10.5)
+    story.settle()
+    assert story.status.generation == 6
+
+
+@pytest.mark.parametrize("lost", ["nothing", "status", "user"])
+def test_a_password_keeps_its_generation(lost: str) -> None:
+    live, made = Live(), children(USER)
+    secret = made.name(f"{passwords.STEM}5")
+    live.put(passwords.secret(made, 5), data={"password": "p"})
+    if lost != "user":
+        user = made.managed("User", "user", {"passwordRef": secret})
+        live.put(user, *DONE, id_="u", resource={"appliedPasswordRef": secret})
+    status = KeystoneUserStatus(password_generation=None if lost == "status" else 5)
+    assert schedule.lowest(made, KeystoneUserSpec.model_validate(MINIMAL), status, live.seen) == 5
