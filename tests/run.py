@@ -51,10 +51,11 @@ class Phase:
         return INSTANCES + self.name
 
 
+CORE_STEPS = ("gates", "claims", "paused", "users", "assignments", "credentials")
 PURE = Phase("pure", ("unit/workflows", "unit/kinds", "unit/docs"), processes=1, clusters=False)
 QUICK = (
     Phase("no-cluster", ("unit", "temporal"), processes=2, clusters=False),
-    Phase("admission", ("api/admission",), processes=1),
+    Phase("admission-and-steps", ("api/admission", *(f"api/steps/test_{name}.py" for name in CORE_STEPS)), processes=1),
     Phase("life-cycles", ("e2e/lifecycle",), processes=1),
 )
 REST = (
@@ -178,8 +179,7 @@ async def run_tier(tier: str) -> Results:
         with shown() as progress:
             await stack.provide_programs(progress)
     for number, phase in enumerate(phases, 1):
-        folders = ", ".join(f"tests/{folder}" for folder in phase.folders)
-        print(f"\n== phase {number} of {len(phases)}, {phase.name}: {folders}", flush=True)
+        print(f"\n== phase {number} of {len(phases)}: {phase.name}", flush=True)
         results.add(await run_phase(phase))
     return results
 

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import time
-from collections.abc import Awaitable, Callable
-from typing import TypeVar
-
-Seen = TypeVar("Seen")
+from collections.abc import Callable
+from typing import Any
 
 
 async def pause(began: float, least: float = 0.05) -> None:
@@ -19,14 +18,18 @@ async def pause(began: float, least: float = 0.05) -> None:
 
 
 async def until(
-    look: Callable[[], Awaitable[Seen]], holds: Callable[[Seen], object] = bool, seconds: float = 60
-) -> Seen:
-    """Polls until the predicate holds, and returns the last value. The limit only ends a test that hangs."""
+    look: Callable[[], Any], holds: Callable[[Any], object] = bool, seconds: float = 60, every: float = 0.05
+) -> Any:
+    """Polls a function or coroutine until its result holds, and returns that. The limit only ends a test that hangs."""
     began = time.monotonic()
-    while not holds(seen := await look()):
+    while True:
+        seen = look()
+        if inspect.isawaitable(seen):
+            seen = await seen
+        if holds(seen):
+            return seen
         assert time.monotonic() < began + seconds, f"not as awaited after {seconds:g} s: {str(seen)[:1500]}"
-        await pause(began)
-    return seen
+        await pause(began, every)
 
 
 async def next_second() -> None:

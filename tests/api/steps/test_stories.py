@@ -6,12 +6,16 @@ import pytest
 
 from tests.support import clock
 from tests.support.fakes.rules import MAIN
+from tests.support.stories.databases import Databases
 from tests.support.stories.known import KINDS, KNOWN, stories, undisturbed
+from tests.support.stories.projects import Projects
 from tests.support.stories.story import Story
 from tests.support.world import World
 
+ON_A_REAL_SERVER = (Projects, Databases)
 
-@pytest.mark.parametrize("kind", KINDS)
+
+@pytest.mark.parametrize("kind", ON_A_REAL_SERVER)
 def test_an_undisturbed_order_is_served_on_a_real_api_server(kind: type[Story], world: World) -> None:
     clock.run(undisturbed(kind(MAIN, world)))
 
@@ -25,6 +29,6 @@ def test_known_stories_on_a_real_api_server(name: str, world: World) -> None:
 
 @pytest.mark.prove
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", ON_A_REAL_SERVER)
 def test_a_tenth_as_many_stories_on_a_real_api_server(kind: type[Story], world: World) -> None:
     stories(kind, 5 * KINDS[kind], derandomize=True, real=world)

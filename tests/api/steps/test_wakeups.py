@@ -15,7 +15,7 @@ from activities.clusters import REGISTRATION_LABEL
 from deploy.local import kube
 from tests.support import reference_orders as given
 from tests.support.tenants import CREDENTIAL, PROJECT, READY, ROLE, USER, Order, Tenant, encoded
-from tests.support.watcher.objects import until
+from tests.support.waiting import until
 from tests.support.watcher.place import RATES, Mine, operator, quiet, watching
 from tests.support.watcher.running import running
 from tests.support.world import TARGET

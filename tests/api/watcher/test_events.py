@@ -12,7 +12,8 @@ from activities.cluster import Cluster
 from activities.clusters import connect_management
 from deploy.local import kube
 from deploy.local.part import Stack
-from tests.support.watcher.objects import Object, until
+from tests.support.waiting import until
+from tests.support.watcher.objects import Object
 from tests.support.watcher.place import PLANE_NAMESPACE, Mine, Place, operator, place_on, quiet, watching, woken
 from watcher.checks import CannotStart, check_cluster
 from watcher.leader import Leader

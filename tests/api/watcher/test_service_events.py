@@ -9,7 +9,8 @@ import pytest
 
 from deploy.local.part import Stack
 from tests.support.registration import FULL, everything
-from tests.support.watcher.objects import service, until
+from tests.support.waiting import until
+from tests.support.watcher.objects import service
 from tests.support.watcher.place import (
     NAMESPACE,
     PLANE_NAMESPACE,

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from deploy.local.part import Stack
+from tests.support.waiting import until
 from tests.support.watcher.forwarder import forwarding
-from tests.support.watcher.objects import until
 from tests.support.watcher.place import Mine, api_port, operator, place_on, watching
 from watcher.health import Health
 from watcher.stream import Pace
@@ -36,7 +36,7 @@ async def test_an_order_written_while_the_watches_were_dead_is_served(api_stack:
             assert signaller.signals == [], "nothing can have come through"
             assert between.connections - connections < 4 * len(engine.streams), "and nobody hammers"
             between.heal()
-            await until(lambda: signaller.signals, 120)
+            await until(lambda: signaller.signals, seconds=120)
             await until(lambda: not health.why_not_ready())
             assert signaller.started(place.ref())
 
@@ -50,5 +50,5 @@ async def test_dead_watches_are_replaced(api_stack: Stack, tmp_path: Path) -> No
             between.swallow()
             between.heal()
             await place.order()
-            await until(lambda: signaller.signals, 120)
+            await until(lambda: signaller.signals, seconds=120)
             assert signaller.started(place.ref())

@@ -16,8 +16,8 @@ from temporalio.testing import WorkflowEnvironment
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
 from deploy.local.part import Stack
+from tests.support.waiting import until
 from tests.support.watcher.forwarder import forwarding
-from tests.support.watcher.objects import until
 from tests.support.watcher.place import Mine, Place, operator, place_on, quiet, watching
 from watcher.index import Plane
 from watcher.signals import TemporalSignaller
@@ -107,7 +107,7 @@ async def test_orders_written_while_temporal_is_away_are_started_when_it_is_back
             await until(lambda: engine.queue.oldest > 3)
             assert [await state(client, place.ref(name)) for name in names] == ["none"] * 20
             between.heal()
-            await until(lambda: not engine.queue.pending, 90)
+            await until(lambda: not engine.queue.pending, seconds=90)
         assert [await state(client, place.ref(name)) for name in names] == ["RUNNING"] * 20
 
 

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import time
-from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
 
@@ -19,7 +16,7 @@ from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
 from tests.support.flows.world import FakeWorld, Hook
-from tests.support.waiting import pause
+from tests.support.waiting import until
 from workflows.reconcile import steps
 from workflows.reconcile.order import CHANGED, RESYNC
 from workflows.reconcile.run_state import Described, RunState
@@ -195,17 +192,3 @@ def let_step_time_out(world: FakeWorld, monkeypatch: pytest.MonkeyPatch) -> Hook
     monkeypatch.setattr(steps, "RETRY", steps.ONCE)
     world.hold = {**world.hold, "admit": shorten}
     return restore
-
-
-async def until(condition: Callable[[], Any], patience: float = PATIENCE) -> None:
-    """Waits until the predicate, sync or async, holds."""
-    began = time.monotonic()
-    while True:
-        holds = condition()
-        if asyncio.iscoroutine(holds):
-            holds = await holds
-        if holds:
-            return
-        if time.monotonic() > began + patience:
-            raise TimeoutError("what was waited for did not come")
-        await pause(began)

@@ -9,10 +9,12 @@ from tests.support import clock
 from tests.support.fakes.rules import MAIN, V2_6, V3_PRE, VERSIONS
 from tests.support.stories.databases import Databases
 from tests.support.stories.projects import Projects
+from tests.support.stories.services import Services
 from tests.support.stories.story import Story, ready
+from tests.support.stories.tenants import Tenants
 from tests.support.world import World
 
-KINDS: dict[type[Story], int] = {Projects: 60, Databases: 60}
+KINDS: dict[type[Story], int] = {Projects: 60, Databases: 60, Services: 30, Tenants: 15}
 """The number of stories per kind in each run."""
 KNOWN: dict[str, tuple[type[Story], str, str]] = {
     "a schema that somebody made": (
@@ -89,7 +91,6 @@ async def undisturbed(story: Story) -> None:
     await story.begins()
     await story.is_placed("one")
     await story.turns(10)
-    live = await story.find("one")
+    orders = [await story.world.live(ref) for ref in story.refs("one")]
     await story.admin.close()
-    assert live is not None
-    assert ready(live), live["status"]
+    assert all(map(ready, orders)), [live["status"] for live in orders]

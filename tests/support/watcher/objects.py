@@ -168,11 +168,3 @@ class Recorder:
 
     def started(self, ref: OrderRef) -> bool:
         return any(start for _, signalled, start in self.signals if signalled == ref)
-
-
-async def until(what: Any, seconds: float = 30.0) -> None:
-    """Waits until `what()` holds."""
-    end = time.monotonic() + seconds
-    while not what():
-        assert time.monotonic() < end, "did not happen in time"
-        await asyncio.sleep(0.01)

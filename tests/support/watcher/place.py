@@ -17,7 +17,8 @@ from activities.errors import ClusterError, Conflict
 from deploy.local import kube
 from deploy.local.part import Stack
 from tests.support.programs import alone
-from tests.support.watcher.objects import Recorder, ref, until
+from tests.support.waiting import until
+from tests.support.watcher.objects import Recorder, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.index import Plane

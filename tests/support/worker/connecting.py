@@ -11,7 +11,7 @@ from temporalio.testing import WorkflowEnvironment
 
 from deploy.local import authority
 from deploy.local.authority import LOCAL_NAMES, Pair
-from tests.support.flows.flow import until
+from tests.support.waiting import until
 from tests.support.worker.front import Front
 from worker.settings import ConnectionSettings
 from worker.temporal import connect

@@ -25,12 +25,13 @@ from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.databases import delivered as database_delivered
 from tests.support.flows.databases import there as database_there
 from tests.support.flows.databases import waits as database_waits
-from tests.support.flows.flow import Flow, until
+from tests.support.flows.flow import Flow
 from tests.support.flows.server import clock_server, serving
 from tests.support.flows.services import ServiceWorld, provisioned, waits
 from tests.support.flows.tenants import AssignmentWorld, CredentialWorld, TenantWorld, UserWorld
 from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.upgrades.releases import UnguardedTeardown
+from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.workflow import KeystoneProject

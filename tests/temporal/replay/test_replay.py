@@ -19,10 +19,11 @@ from temporalio.client import WorkflowHistory
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.worker import Replayer
 
-from tests.support.flows.flow import Flow, until
+from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.sandbox import sandbox
+from tests.support.waiting import until
 from tests.temporal.replay import record
 from tests.temporal.replay.changed import ChangedKeystoneProject
 from worker.tracing import Tracing

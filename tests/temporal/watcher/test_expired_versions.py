@@ -8,8 +8,8 @@ from temporalio.client import Client, WorkflowExecutionStatus
 from temporalio.testing import WorkflowEnvironment
 
 from tests.support.fakes.scripted_apiserver import Watching, ended, gone, refusal, saying, serving
-from tests.support.flows import flow
-from tests.support.watcher.objects import order, ref, until
+from tests.support.waiting import until
+from tests.support.watcher.objects import order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.signals import TemporalSignaller
@@ -30,7 +30,7 @@ async def test_d7_what_happened_in_the_gap_of_a_410_is_heard(temporal_env: Workf
 
         async def in_the_gap(watching: Watching) -> None:
             """X is created and Y deleted, but the stream reports only an expired version."""
-            await flow.until(lambda: exists(client, y))  # its run starts only after all kinds are listed
+            await until(lambda: exists(client, y))  # its run starts only after all kinds are listed
             server.version, server.objects = "200", [order("x", "d7")]
             await saying(("ERROR", gone()), then=ended)(watching)
 

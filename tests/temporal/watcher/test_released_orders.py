@@ -8,7 +8,8 @@ from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
 from tests.support.fakes.scripted_apiserver import serving
-from tests.support.watcher.objects import Recorder, order, ref, until
+from tests.support.waiting import until
+from tests.support.watcher.objects import Recorder, order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.index import Plane

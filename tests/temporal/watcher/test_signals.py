@@ -14,9 +14,9 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
-from tests.support.flows.flow import until
 from tests.support.flows.server import serving
 from tests.support.flows.world import FakeWorld
+from tests.support.waiting import until
 from watcher.signals import NotTaken, TemporalSignaller
 from workflows.reconcile import search
 from workflows.reconcile.order import OrderRef
@@ -172,4 +172,4 @@ async def test_tasks_that_no_worker_takes_are_counted(temporal_env: WorkflowEnvi
     async def counted() -> bool:
         return await signaller.queued_tasks() >= 4
 
-    await until(counted, 30)
+    await until(counted, seconds=30)

@@ -16,8 +16,8 @@ from temporalio.testing import WorkflowEnvironment
 from deploy.local import authority
 from deploy.local.authority import LOCAL_NAMES, Pair
 from tests.support.encodings import SAVED
-from tests.support.flows.flow import until
 from tests.support.temporal import temporal_program
+from tests.support.waiting import until
 from tests.support.worker.connecting import KEY, ca, client, first_hint, front, other
 from tests.support.worker.front import Front, picky
 from tests.support.worker.slow_worker import touch

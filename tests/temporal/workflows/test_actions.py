@@ -14,9 +14,9 @@ from temporalio.testing import WorkflowEnvironment
 
 from activities.errors import ClusterError, OpenBaoError
 from tests.support.flows.databases import DatabaseWorld
-from tests.support.flows.flow import until
 from tests.support.flows.server import clock_server, serving
 from tests.support.flows.world import FakeWorld, waiting
+from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.reconcile.verdict import Act, Write
 

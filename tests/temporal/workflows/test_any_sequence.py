@@ -11,9 +11,10 @@ import pytest
 from temporalio.service import RPCError
 
 from activities.errors import ClusterError, Conflict
-from tests.support.flows.flow import Flow, until
+from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
+from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.reconcile.steps import Removal
 

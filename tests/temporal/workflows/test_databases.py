@@ -8,8 +8,8 @@ import pytest
 
 from activities.errors import ClusterError, OpenBaoError
 from tests.support.flows.databases import DatabaseWorld, delivered, there, waits
-from tests.support.flows.flow import until
 from tests.support.flows.server import Serve
+from tests.support.waiting import until
 from workflows.mariadbdatabase import reasons
 from workflows.reconcile import steps
 from workflows.reconcile.steps import Removal

@@ -8,9 +8,10 @@ import pytest
 
 from activities.errors import ClusterError, OpenBaoError
 from tests.support.flows.databases import DatabaseWorld, there, waits
-from tests.support.flows.flow import Flow, until
+from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld
+from tests.support.waiting import until
 from workflows.mariadbdatabase import reasons
 from workflows.reconcile import search
 

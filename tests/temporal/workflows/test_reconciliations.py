@@ -8,9 +8,9 @@ import pytest
 from temporalio.api.enums.v1 import EventType
 
 from activities.errors import ClusterError
-from tests.support.flows.flow import until
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, Stop, waiting
+from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND

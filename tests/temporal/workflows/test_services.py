@@ -12,10 +12,11 @@ from temporalio.client import WorkflowUpdateFailedError
 from temporalio.exceptions import ApplicationError
 
 from activities.errors import ClusterError, Conflict, Moved
-from tests.support.flows.flow import Flow, let_step_time_out, until
+from tests.support.flows.flow import Flow, let_step_time_out
 from tests.support.flows.server import Serve
 from tests.support.flows.services import ServiceWorld, provisioned, waits
 from tests.support.flows.world import FakeWorld, Stop
+from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.keystoneservice import reasons
 from workflows.keystoneservice.workflow import Rotated

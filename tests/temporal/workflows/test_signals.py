@@ -9,10 +9,11 @@ from temporalio.api.enums.v1 import EventType, WorkflowTaskFailedCause
 from temporalio.api.history.v1 import HistoryEvent
 
 from activities.errors import ClusterError, Conflict
-from tests.support.flows.flow import Flow, until
+from tests.support.flows.flow import Flow
 from tests.support.flows.gate import Gate, carries_on, ends
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, Stop, waiting
+from tests.support.waiting import until
 from workflows.reconcile.run import LONG_HISTORY, MANY_SIGNALS
 from workflows.reconcile.run_state import RunState
 

@@ -15,10 +15,11 @@ from activities import guard as pens
 from activities.cluster import Cluster
 from activities.errors import ClusterError, StepExpired
 from activities.guard import WriteGuard
-from tests.support.flows.flow import Flow, let_step_time_out, until
+from tests.support.flows.flow import Flow, let_step_time_out
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, Hook, Stop
 from tests.support.upgrades.releases import UnguardedTeardown
+from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons

@@ -7,9 +7,10 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from temporalio.client import WorkflowUpdateFailedError
 
-from tests.support.flows.flow import Flow, until
+from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld, TenantWorld, UserWorld
+from tests.support.waiting import until
 from workflows.reconcile.run_state import Rotated
 
 both = pytest.mark.parametrize("made", [UserWorld, CredentialWorld])
@@ -67,7 +68,7 @@ async def test_an_order_on_a_target_cluster_is_checked_within_ten_minutes(serve:
         await flow.settled()
         world.plane(assigned=False)
         await flow.pass_time(minutes=10, seconds=5)
-        await until(lambda: world.reasons == ("NamespaceNotAssigned",) * 2, 30)
+        await until(lambda: world.reasons == ("NamespaceNotAssigned",) * 2, seconds=30)
 
 
 @both

@@ -23,9 +23,10 @@ from temporalio.client import Client, WorkflowExecutionStatus
 from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
-from tests.support.flows.flow import Flow, until
+from tests.support.flows.flow import Flow
 from tests.support.flows.world import FakeWorld, waiting
 from tests.support.upgrades.releases import Guarded, GuardedTeardown, Unguarded, UnguardedTeardown
+from tests.support.waiting import until
 from worker import assembly, versions
 from worker.encryption import NONE
 from worker.settings import WorkerSettings

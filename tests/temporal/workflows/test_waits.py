@@ -10,9 +10,10 @@ from temporalio.exceptions import ApplicationError
 
 from activities.errors import ClusterError, Conflict
 from tests.support import things
-from tests.support.flows.flow import Flow, until
+from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
+from tests.support.waiting import until
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.keystoneproject.decide import decide
 from workflows.reconcile import steps

@@ -15,7 +15,7 @@ import pytest
 from deploy.local import ports, processes, stack
 from deploy.local.part import Part, PartError, Process, Stack, say
 from tests.support import clock
-from tests.support.flows.flow import until
+from tests.support.waiting import until
 
 SERVER = (
     "import sys, http.server as h;"

@@ -10,12 +10,11 @@ import pytest
 from tests.support import clock
 from tests.support.fakes.rules import VERSIONS
 from tests.support.stories.known import KINDS, KNOWN, stories, undisturbed
-from tests.support.stories.services import Services
 from tests.support.stories.story import Story
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-@pytest.mark.parametrize("kind", [*KINDS, Services])
+@pytest.mark.parametrize("kind", KINDS)
 def test_an_order_that_nobody_disturbs_is_served(kind: type[Story], version: str) -> None:
     """Otherwise the stories would prove nothing."""
     clock.run(undisturbed(kind(version)))

@@ -10,7 +10,8 @@ import pytest
 from activities.cluster import Cluster
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import ScriptedApiServer, serving
-from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, secret, until
+from tests.support.waiting import until
+from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, secret
 from tests.support.watcher.running import running
 from watcher.checkpoint import FINGERPRINTS, NAME
 from watcher.engine import Engine

@@ -16,20 +16,8 @@ from aiohttp import web
 
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import ScriptedApiServer, refusal, saying, serving, silent
-from tests.support.watcher.objects import (
-    Object,
-    Recorder,
-    child,
-    order,
-    part,
-    plane,
-    ready,
-    ref,
-    says,
-    secret,
-    service,
-    until,
-)
+from tests.support.waiting import until
+from tests.support.watcher.objects import Object, Recorder, child, order, part, plane, ready, ref, says, secret, service
 from tests.support.watcher.running import running
 from watcher import engine
 from watcher.engine import Engine
@@ -533,4 +521,4 @@ async def test_a_hundred_namespaces_are_all_watched(rig: Rig) -> None:
         secrets.objects = [registration("edge-1", target.url, namespaces="keystone", assignedNamespaces=assigned)]
         watches = {each.kind.plural: 101 for each in sources_of(REGISTRY) if each.on_targets} | {"databases": 1}
         async with running(patient):
-            await until(lambda: {each: len(target.of(each).versions) for each in watches} == watches, 60)
+            await until(lambda: {each: len(target.of(each).versions) for each in watches} == watches, seconds=60)

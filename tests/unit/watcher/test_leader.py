@@ -10,7 +10,7 @@ from typing import Any, cast
 from activities.cluster import Cluster
 from activities.errors import ClusterError, Conflict
 from tests.support import clock
-from tests.support.watcher.objects import until
+from tests.support.waiting import until
 from watcher.leader import Leader
 
 
@@ -107,7 +107,7 @@ async def test_the_other_takes_over_after_a_death_no_sooner_than_the_lease_says(
     await one.die()
     await asyncio.sleep(0.3)
     assert not two.leading
-    await until(lambda: two.leading, 2)
+    await until(lambda: two.leading, seconds=2)
     assert leases.lease
     assert leases.lease["spec"]["leaseTransitions"] == 2
     await two.die()
@@ -121,7 +121,7 @@ async def test_the_other_takes_over_at_once_after_a_release() -> None:
     two = Replica(leases, "two")
     await one.die()
     await one.leader.release()
-    await until(lambda: two.leading, 0.3)
+    await until(lambda: two.leading, seconds=0.3)
     await two.die()
 
 
@@ -133,9 +133,9 @@ async def test_one_that_cannot_renew_stops_leading_before_the_other_may_begin() 
     two = Replica(leases, "two")
     await asyncio.sleep(0.2)
     leases.down = {"one"}
-    await until(lambda: not one.leading, 2)
+    await until(lambda: not one.leading, seconds=2)
     assert not two.leading
-    await until(lambda: two.leading, 2)
+    await until(lambda: two.leading, seconds=2)
     leases.down = set()
     await asyncio.sleep(0.5)
     assert two.leading

@@ -23,7 +23,8 @@ from tests.support.fakes.scripted_apiserver import (
     serving,
     silent,
 )
-from tests.support.watcher.objects import Object, order, until
+from tests.support.waiting import until
+from tests.support.watcher.objects import Object, order
 from watcher.stream import Pace, Stream
 from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
 

@@ -10,7 +10,8 @@ from contextlib import asynccontextmanager
 import pytest
 
 from tests.support import clock
-from tests.support.watcher.objects import Recorder, ref, until
+from tests.support.waiting import until
+from tests.support.watcher.objects import Recorder, ref
 from watcher.index import Index
 from watcher.signals import NotTaken
 from watcher.workqueue import Rates, WorkQueue
@@ -216,7 +217,7 @@ async def test_all_signals_together_keep_to_the_rate_and_the_concurrency(tower: 
     tower.signaller.slow = 0.02
     began = time.monotonic()
     tower.queue.enqueue([ref(f"o{n}") for n in range(100)])
-    await until(lambda: len(tower.signaller.signals) == 100)
+    await until(lambda: len(tower.signaller.signals) == 100, every=0.005)
     took = time.monotonic() - began
     assert took == pytest.approx(1.5, abs=0.05), "40 at once, 60 at 40 a second"
     assert tower.signaller.most_at_once <= 4
