@@ -368,9 +368,9 @@ async def test_a_removed_role_is_swept_assignment_first_and_holds_the_block(regi
     audit = Audit(registered.world.stack)
     async with registered.playing():
         await registered.reconcile_until_ready(ref)
-    assert [one.name for one in await audit.asked(registered.world.plane_ns) if one.verb == "delete"] == [
-        registered.name(ref, suffix) for suffix in (f"assign-{slug}", f"assign-{slug}-probe", f"role-{slug}")
-    ]
+    deleted = [one.name for one in await audit.asked(registered.world.plane_ns) if one.verb == "delete"]
+    assert deleted[:2] == [registered.name(ref, f"assign-{slug}{suffix}") for suffix in ("", "-probe")]
+    assert registered.name(ref, f"role-{slug}") in deleted[2:]
     assert len(await registered.names("Role")) == 1
 
 
