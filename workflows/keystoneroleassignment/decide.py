@@ -87,7 +87,7 @@ def _left_by_another(role: str, children: Manifests, wanted: Body, seen: Seen) -
         else ()
     )
     other_role = any(keystone_name_key(name) != keystone_name_key(role) for name in names if name)
-    other_member = bound is not None and not includes(bound.spec.get("resource"), wanted["spec"]["resource"])
+    other_member = bound is not None and not includes(bound.spec.get("resource") or {}, wanted["spec"]["resource"])
     return other_role or other_member or bool(revocations(children.marks, seen))
 
 
