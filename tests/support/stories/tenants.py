@@ -6,14 +6,17 @@ delivered is tried after every turn.
 
 from __future__ import annotations
 
+import inspect
 from base64 import b64decode
 from contextlib import suppress
 
 import yaml
 
 from activities.cluster import Object
+from tests.support import clock
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.keystone import ADMIN_PASSWORD, Refused, Token
+from tests.support.fakes.rules import V2_6
 from tests.support.stories.story import Story, event, ready
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, SERVICE, USER, prefix
 from tests.support.world import World
@@ -213,3 +216,19 @@ def _idle(child: Object) -> bool:
     conditions = (child.get("status") or {}).get("conditions") or []
     progressing = next((each for each in conditions if each["type"] == "Progressing"), {})
     return progressing.get("status") == "False" and progressing["observedGeneration"] == child["metadata"]["generation"]
+
+
+def story_test(test):
+    """Runs the test on the virtual clock, once the first tenant is Ready."""
+
+    async def run(story, **parameters):
+        await story.begins()
+        await test(story, **parameters)
+        await story.admin.close()
+
+    def wrapper(**parameters):
+        clock.run(run(Tenants(V2_6), **parameters))
+
+    signature = inspect.signature(test)
+    wrapper.__signature__ = signature.replace(parameters=list(signature.parameters.values())[1:])
+    return wrapper

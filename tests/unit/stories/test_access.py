@@ -1,31 +1,13 @@
 """Access that was taken away is gone, and no tenant gets another's: the product's steps against the fakes."""
 
-import inspect
-
 import pytest
 
 from tests.support import clock
 from tests.support.fakes.rules import V2_6, VERSIONS
 from tests.support.stories.story import ready
-from tests.support.stories.tenants import Tenants
+from tests.support.stories.tenants import Tenants, story_test
 from tests.support.tenants import prefix
 from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_USER
-
-
-def story_test(test):
-    """Runs the test on the virtual clock, once the first tenant is Ready."""
-
-    async def run(story, **parameters):
-        await story.begins()
-        await test(story, **parameters)
-        await story.admin.close()
-
-    def wrapper(**parameters):
-        clock.run(run(Tenants(V2_6), **parameters))
-
-    signature = inspect.signature(test)
-    wrapper.__signature__ = signature.replace(parameters=list(signature.parameters.values())[1:])
-    return wrapper
 
 
 async def reported(story, ref):
