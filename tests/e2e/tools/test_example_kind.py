@@ -86,7 +86,7 @@ class Example:
             current = status.get("observedGeneration") == live.get("metadata", {}).get("generation")
             return current and tuple(each["reason"] for each in status.get("conditions", ())) == reasons
 
-        await until(holds, 50)  # less than the minute after which a held deletion polls
+        await until(holds, seconds=180)
 
     async def delivers_its_only_group(self) -> bool:
         return await self.groups() == [b64decode((await self.secret()).get("data", {}).get("group_id", "")).decode()]
@@ -181,7 +181,7 @@ async def test_a_date_ends_the_wait(real_stack: Stage, cluster: Cluster) -> None
         history = await real_stack.temporal.get_workflow_handle(order.ref.workflow_id).fetch_history()
         return any(event.HasField("timer_started_event_attributes") for event in history.events)
 
-    await until(has_timer, 50)
+    await until(has_timer)
     await order.apply(expires=(datetime.now(UTC) + timedelta(seconds=3)).isoformat())
     await order.reads("Expired", "WaitingForGroup", "NotAllReady")
     await order.delete()

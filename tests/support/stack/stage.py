@@ -27,7 +27,7 @@ from deploy.local.api import Api, ApiError
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
 from deploy.local.parts import planes, temporal
-from tests.support import waiting as polling
+from tests.support import waiting
 
 Object = dict[str, Any]
 Seen = TypeVar("Seen")
@@ -54,15 +54,8 @@ def unique(stem: str) -> str:
 async def until(
     look: Callable[[], Awaitable[Seen]], holds: Callable[[Seen], bool], seconds: float = PATIENCE, pause: float = 0.2
 ) -> Seen:
-    """Polls until the predicate holds. On timeout, raises AssertionError with the last value."""
-    began = time.monotonic()
-    deadline = began + seconds * SLACK
-    while True:
-        seen = await look()
-        if holds(seen):
-            return seen
-        assert time.monotonic() < deadline, f"not as awaited after {seconds * SLACK:.0f} s: {str(seen)[:1500]}"
-        await polling.pause(began, pause)
+    """`waiting.until` at the pace of the whole stack."""
+    return await waiting.until(look, holds, seconds * SLACK, pause)
 
 
 def only_in_outages(action: str) -> None:

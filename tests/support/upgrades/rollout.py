@@ -86,6 +86,12 @@ class Rollout(Product):
 
     # -- observations ---------------------------------------------------------------------------------------------
 
+    async def quiet(self, ref: OrderRef) -> None:
+        """Lets the order's last events pass before a test replaces its worker. It proves nothing."""
+        length = -1
+        while length != (length := await self.events(ref)):
+            await asyncio.sleep(3)
+
     async def becomes_ready(self, *refs: OrderRef, seconds: float = 90) -> list[Object]:
         return list(await asyncio.gather(*(self.reads(ref, reasons.PROVISIONED, seconds) for ref in refs)))
 

@@ -6,7 +6,7 @@ import pytest
 
 from activities.errors import ClusterError
 from tests.support.flows.server import Serve
-from tests.support.flows.world import World
+from tests.support.flows.world import FakeWorld
 from worker.cli.orders import order_of
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons
@@ -17,14 +17,14 @@ from workflows.reconcile.verdict import false
 
 HELD = false(reasons.PROJECT_READY, membership.REFERENCED_BY_ASSIGNMENTS, "Deletion waits: 'grant'", 180)
 CAUSES: dict[str, Removal | Exception] = {
-    "child": World.left("a child to be gone"),
+    "child": FakeWorld.left("a child to be gone"),
     "right": ClusterError("deleting Project", 403, "Forbidden", "no right"),
 }
 
 
 @pytest.mark.parametrize("cause", CAUSES)
 async def test_a_lifted_hold_is_no_longer_reported(serve: Serve, cause: str) -> None:
-    world = World(f"lifted-{cause}")
+    world = FakeWorld(f"lifted-{cause}")
     world.remove = Removal(held=(HELD,))
     async with serve(world) as flow:
         world.delete()

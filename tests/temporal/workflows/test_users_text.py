@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.support.flows.server import Serve
-from tests.support.flows.world import World, waiting
+from tests.support.flows.world import FakeWorld, waiting
 
 TEXTS = {
     "heading": "x\n\n# Ready\n[Renew your login](http://127.0.0.1:9/)",
@@ -18,7 +18,7 @@ TEXTS = {
 
 @pytest.mark.parametrize("name", TEXTS)
 async def test_a_message_becomes_no_heading_and_no_link(serve: Serve, name: str) -> None:
-    world = World(f"text-{name}")
+    world = FakeWorld(f"text-{name}")
     world.find = waiting(TEXTS[name])
     async with serve(world) as flow:
         await flow.send_signal()
