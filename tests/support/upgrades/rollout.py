@@ -89,7 +89,8 @@ class Rollout(Product):
     async def quiet(self, ref: OrderRef) -> None:
         """Lets the order's last events pass before a test replaces its worker. It proves nothing."""
         length = -1
-        while length != (length := await self.events(ref)):
+        while (now := await self.events(ref)) != length:
+            length = now
             await asyncio.sleep(3)
 
     async def becomes_ready(self, *refs: OrderRef, seconds: float = 90) -> list[Object]:
