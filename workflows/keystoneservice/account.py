@@ -124,7 +124,10 @@ def decide_account(
     do += wanted.preflight.do if wanted.preflight else ()
     if states.applied.ready or seen.of(manifests.user(reg, account, 1, None)) is None:
         do = (*do, *passwords.superseded(reg.children, wanted.generation, seen))
-    return decision.model_copy(update={"do": do, "fields": {"account": _status(reg, account, wanted, live, seen)}})
+    # A scheduled generation is reported only with the write to the User, because it is no longer due afterwards.
+    unscheduled = password(reg.children.own("User", "user", seen), seen, reg)
+    reported = wanted if wanted.delayed or applies(states.user) else unscheduled
+    return decision.model_copy(update={"do": do, "fields": {"account": _status(reg, account, reported, live, seen)}})
 
 
 class _States(NamedTuple):

@@ -275,3 +275,17 @@ async def test_the_emptied_annotation_replaces_a_delivered_application_credentia
     assert ready(live)
     assert (await story.auth(story.service))["application_credential_id"] != before["application_credential_id"]
     assert live["status"]["account"]["applicationCredential"]["credentialGeneration"] == 2
+
+
+@story_test
+async def test_a_scheduled_rotation_that_has_to_wait_for_keystone_stays_due(story):
+    project, rotation = {"name": "billing", "create": True}, {"mode": "Scheduled", "interval": "1h"}
+    await story.order(story.service, account={"project": project, "roles": ["member"], "rotation": rotation})
+    await story.turns(16)
+    story.keystone.up = False
+    await story.turns(1, 3600)
+    await story.turns(8)
+    story.keystone.up = True
+    await story.turns(12)
+    assert (await story.world.live(story.service))["status"]["account"]["passwordGeneration"] == 2
+    await story.holds_in_the_end()
