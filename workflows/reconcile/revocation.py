@@ -57,16 +57,15 @@ def decide_revocation(child: KorcObject, body: Body, marks: Marks, plane: Contro
     probe = _child(kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
     earlier = seen.of(probe)
     id_ = (_imported_id(earlier) if earlier else "") or child.status.resource.get(field) or _NO_ID
-    own_login = body["kind"] == KIND and id_ != _NO_ID
-    if not own_login and (switch := as_admin(child, body, plane)):
-        return ChildState(phase=Phase.WAITING, message=message, do=switch)
     declared = child.spec.get("resource") or {}
     filter_ = {each: declared[each] for each in _SEARCHED_BY if each in declared}
     filter_ |= {"name": declared.get("name") or child.metadata.name} if body["kind"] == KIND else {}
     probe["metadata"]["annotations"] = {REVOKES: json.dumps(filter_, sort_keys=True)}
-    login = {**child.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
+    login = plane.managed_cred_ref
+    if body["kind"] == KIND and id_ != _NO_ID:  # a user may read only their own project
+        login = {**child.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
     state = _recent_answer(_importing(probe, login, {"id": id_}), message, marks, seen)
-    if state.child is not None and not state.ready and login_refused(state.child):
+    if state.child is not None and not state.ready and id_ != _NO_ID and login_refused(state.child):
         return state.model_copy(update={"do": as_admin(child, body, plane)})
     return state
 

@@ -114,7 +114,7 @@ async def test_in_a_terminating_namespace_nothing_is_created_and_nothing_loops(p
     live = await product.reads(ref, reasons.ERROR)
     message = live["status"]["conditions"][0]["message"]
     assert "terminated" in message
-    assert (await product.resync(ref))["next_look_seconds"] >= pace.FIRST_PAUSE
+    assert (await product.resync(ref))["nextLookSeconds"] >= pace.FIRST_PAUSE
     asked = await audit.asked(world.plane_ns)
     creates = [one for one in asked if one.verb in ("create", "patch")]
     assert {one.code for one in creates} == {403}

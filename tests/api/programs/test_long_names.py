@@ -28,7 +28,7 @@ async def test_where_no_rule_refuses_it_a_long_name_reads_its_reason_and_goes_at
             live = await product.reads(ref, reasons.ERROR)
             assert "63" in live["status"]["conditions"][0]["message"]
             assert not live["metadata"].get("finalizers")
-            assert (await product.resync(ref))["next_look_seconds"] is None, "it is not polled"
+            assert (await product.resync(ref))["nextLookSeconds"] is None, "it is not polled"
             await world.delete(ref)
             await product.gone(ref)
             await product.closed(ref)

@@ -121,8 +121,8 @@ async def test_the_loser_waits_without_passes_and_gets_it_once_the_winner_is_gon
     assert (await world.steps.check(inputs)).due is False
     assert [each["metadata"]["resourceVersion"] for each in await world.children()] == before
     await world.delete(winner)
-    while await world.find(winner) is not None:
-        await world.torn_down(winner)
+    await world.torn_down(winner)  # before K-ORC could create its project
+    await world.removed(winner)
     assert await world.leases() == []
     assert (await world.steps.check(await world.inputs(loser))).due
     await world.korc.projects.let_go(world.project_of(winner))

@@ -40,6 +40,9 @@ BINDING = Kind(
 )
 
 
+KNOWN = "a" * 32
+
+
 @pytest.fixture(autouse=True)
 def _short_lingering(monkeypatch: pytest.MonkeyPatch) -> None:
     """These tests act between steps. Lingering is tested with the fake K-ORC running."""
@@ -53,6 +56,13 @@ async def provision(world: World, ref: OrderRef) -> Outcome:
 async def verdict(world: World, ref: OrderRef) -> Verdict:
     (found,) = (await provision(world, ref)).verdicts
     return found
+
+
+async def still_there(world: World, ref: OrderRef) -> None:
+    """Answers the import by id that precedes a write."""
+    await verdict(world, ref)
+    id_ = (await world.korc.projects.there(world.probe_of(ref)))["spec"]["import"]["id"]
+    await world.korc.projects.available(world.probe_of(ref), id_, resource={"name": ref.name})
 
 
 async def managed(world: World, ref: OrderRef) -> str:
@@ -408,7 +418,9 @@ async def test_an_edited_project_is_brought_back_and_a_deleted_one_is_made_anew(
     await world.korc.projects.available(name)
     edit = {"spec": {"cloudCredentialsRef": {"secretName": "elsewhere"}}}
     await world.admin.patch(KORC_PROJECT, world.plane_ns, name, edit)
+    await still_there(world, ref)
     assert (await verdict(world, ref)).reason == reasons.WAITING
+    await world.korc.projects.let_go(world.probe_of(ref))
     live = await world.korc.projects.there(name)
     assert live["spec"]["cloudCredentialsRef"]["secretName"] == "cp-admin-password-cloud"
     await world.korc.projects.available(name)
@@ -511,17 +523,17 @@ async def test_a_latch_is_never_cleared_onto_a_strangers_project(world: World) -
     assert _progressing(await world.korc.projects.there(name)) == "InvalidConfiguration"
 
 
-async def test_a_latch_of_a_child_with_an_id_needs_no_probe(world: World) -> None:
+async def test_a_latch_of_a_child_with_an_id_is_cleared_once_its_resource_is_found(world: World) -> None:
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
-    await world.korc.projects.available(name, "known")
-    await world.korc.projects.terminal(name, words.REFUSED.replace("creating", "updating"), id_="known")
+    await world.korc.projects.available(name, KNOWN)
+    await world.korc.projects.terminal(name, words.REFUSED.replace("creating", "updating"), id_=KNOWN)
+    await still_there(world, ref)
     await verdict(world, ref)
     live = await world.korc.projects.there(name)
     assert _progressing(live) is None
-    assert live["status"]["id"] == "known"
-    assert await world.names() == [name]
+    assert live["status"]["id"] == KNOWN
 
 
 async def test_a_misconfiguration_stays_latched(world: World) -> None:
@@ -548,8 +560,9 @@ async def test_a_clear_that_is_refused_reads_so_and_one_that_meets_trouble_waits
     await world.plane()
     ref = await world.order()
     name = await managed(world, ref)
-    await world.korc.projects.available(name, "known")
-    await world.korc.projects.terminal(name, words.REFUSED.replace("creating", "updating"), id_="known")
+    await world.korc.projects.available(name, KNOWN)
+    await world.korc.projects.terminal(name, words.REFUSED.replace("creating", "updating"), id_=KNOWN)
+    await still_there(world, ref)
     inputs = await world.inputs(ref)
     for status in (403, 404, 409, 429, 500, 503, 504):
         meddled = Meddled(world.clusters.management)

@@ -311,15 +311,16 @@ async def test_what_korc_takes_up_between_look_and_delete_is_not_deleted_by_name
     assert await policy(world, ref) == (None, True)
 
 
-async def test_a_tagged_project_without_an_id_is_deleted_at_once_and_a_strangers_stays(world: World) -> None:
+async def test_a_tagged_project_without_an_id_is_deleted_once_keystone_answers_and_a_strangers_stays(
+    world: World,
+) -> None:
     ref = await without_id(world, tagged=True)
     await world.korc.projects.terminal(world.project_of(ref), words.REFUSED)
     world.keystone.add("Project", ref.name)
     await world.delete(ref)
     await remove(world, ref)
-    assert await policy(world, ref) == (None, True)
-    async with world.korc.playing():
-        await until(lambda: _no_children(world))
+    assert await policy(world, ref) == (None, False)
+    await world.removed(ref)
     assert (world.keystone.names("Project"), world.keystone.trespasses) == ([ref.name], [])
 
 

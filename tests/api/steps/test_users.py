@@ -91,8 +91,9 @@ async def test_one_of_the_rivals_for_a_name_gets_it(tenant: Tenant, first: int |
 async def test_a_due_schedule_rotates_once(tenant: Tenant, due: Order, status: str) -> None:
     began = ago(seconds=1)
     await due.reads("UserProvisioned", 10, "has reached OpenBao again")
-    await tenant.respond(USER)
-    assert await due.reconcile(report=status == "kept") == (WAITING, WAITING)
+    for _ in ("OpenBao has answered", "Keystone has answered"):
+        await tenant.respond(USER)
+        assert await due.reconcile(report=status == "kept") == (WAITING, WAITING)
     assert await due.children("password") == {"password-v2", "password-v3"}
     assert (await due.delivered.values())["password"] == "second"
     midway = await due.status()
