@@ -76,7 +76,7 @@ async def test_without_the_client_certificate_the_role_is_left_to_its_ttls(real_
         lines = [json.loads(line) for line in real_stack.log("worker").splitlines() if line.startswith("{")]
         assert len([one for one in lines if one["message"] == text]) == 1
         assert await ground.role(order.role) is not None
-        assert await order.children() == []
+        await until(order.children, lambda found: not found)
         assert await order.secret() is None
         # The leftovers would expire. The test removes them now.
         root = ground.bao
@@ -185,5 +185,5 @@ async def test_a_user_that_was_dropped_by_hand_does_not_hold_the_deletion(real_s
             await asyncio.to_thread(mariadb.execute, real_stack.stack, (f"DROP USER '{user}'@'%'", ()))
         await order.delete()
         await order.gone()
-        assert await order.children() == []
+        await until(order.children, lambda found: not found)
         assert (await ground.role(order.role), await ground.leases(order.role)) == (None, [])

@@ -139,7 +139,7 @@ async def test_an_order_on_a_target_cluster_is_delivered_there(real_stack: Stage
     await order.delete()
     await order.gone()
     assert await order.secret() is None
-    assert await order.children() == []
+    await until(order.children, lambda found: not found)  # the garbage collector deletes the fetched Secret
     assert await twin.is_ready()
 
 
@@ -168,7 +168,7 @@ async def test_a_schema_that_somebody_else_has_is_refused_without_a_name(real_st
     for schema, reason in (("keystone", "DatabaseCollision"), ("Performance_Schema", "DatabaseNameReserved")):
         order = await ground.database(unique("own"), schema=schema).place()
         await order.reads("DatabaseReady", reason)
-        assert await order.children() == []
+        await until(order.children, lambda found: not found)
 
 
 @pytest.mark.row("M23", "M24", "B01")
@@ -204,7 +204,7 @@ async def test_leases_and_role_go_before_the_children_and_retain_keeps_the_schem
         "delete secrets",
     ]
     assert await order.users() == set()
-    assert await order.children() == []
+    await until(order.children, lambda found: not found)
     assert len(await order.claims()) == 1, "it stays, and is no child"
     assert await ground.role(order.role) is None
     assert await ground.leases(order.role) == []

@@ -215,7 +215,9 @@ class Story:
             await self.others_act()
             for ref in self.all_refs():
                 live = await self.world.find(ref)
-                if live is None or (ready(live) and not self._woken(ref)):
+                if live is None or (
+                    ready(live) and "deletionTimestamp" not in live["metadata"] and not self._woken(ref)
+                ):
                     continue
                 deleting = "deletionTimestamp" in live["metadata"]
                 if deleting and REGISTRY[ref.kind].finalizer not in live["metadata"]["finalizers"]:
