@@ -18,7 +18,7 @@ from tests.support.fakes import cert_manager
 from tests.support.fakes.conditions import condition, set_ready
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.mariadb import FakeMariaDB, FakeMariaDBOperator
-from tests.support.fakes.openbao_engine import FakeOpenBao
+from tests.support.fakes.openbao import FakeOpenBao
 from tests.support.runner import Runner
 from tests.support.waiting import pause
 from tests.support.world import World, run

@@ -7,7 +7,7 @@ import json
 
 from activities.cluster import Cluster, Object
 from activities.clusters import connect_target
-from tests.support.fakes.openbao import ScriptedOpenBao
+from tests.support.fakes.scripted_openbao import ScriptedOpenBao
 
 TOKEN = "s3cret"
 

@@ -11,7 +11,7 @@ import pytest
 from deploy.local.parts import openbao, operator
 from deploy.openbao.bootstrap import Bootstrap
 from tests.support.audit import Audit, writes
-from tests.support.fakes.openbao import expired
+from tests.support.fakes.scripted_openbao import expired
 from tests.support.stack.databases import (
     CLIENT,
     LOGIN,

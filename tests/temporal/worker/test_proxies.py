@@ -16,7 +16,7 @@ from yarl import URL
 
 from activities import proxies
 from activities.errors import ClusterError
-from tests.support.fakes.openbao import serving
+from tests.support.fakes.scripted_openbao import serving
 from tests.support.kubeconfigs import config, logs_in, target
 from worker.settings import ConnectionSettings
 from worker.temporal import TemporalUnusable, connect

@@ -23,8 +23,8 @@ from activities import slots
 from activities.errors import ClusterError, OpenBaoError
 from activities.openbao import OpenBao
 from activities.window import Window
-from tests.support.fakes.openbao import LOGIN, serving
 from tests.support.fakes.scripted_apiserver import client, mute
+from tests.support.fakes.scripted_openbao import LOGIN, serving
 from worker import assembly
 from worker.core_metrics import CoreMetrics
 from worker.settings import WorkerSettings

@@ -17,7 +17,7 @@ from typing import Any
 
 from activities.clusters import connect_management, connect_target
 from activities.openbao import OpenBao
-from tests.support.fakes.openbao import NAME
+from tests.support.fakes.scripted_openbao import NAME
 from worker.cli import kubeconfig
 from workflows.api.mariadbdatabase import Bao
 

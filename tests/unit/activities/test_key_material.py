@@ -21,7 +21,7 @@ import yaml
 
 from deploy.local.authority import issue
 from tests import ROOT
-from tests.support.fakes.openbao import LOGIN, ROLE, TOKEN, ScriptedOpenBao, serving
+from tests.support.fakes.scripted_openbao import LOGIN, ROLE, TOKEN, ScriptedOpenBao, serving
 
 JWT = "eyJhbGciOi.that-nobody-may-find.signature"
 MOMENTS = ("key", "login", "session", "target's key", "management's key", "person's key")

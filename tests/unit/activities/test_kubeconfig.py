@@ -27,7 +27,7 @@ from activities.errors import ClusterError
 from deploy.local.authority import authority
 from tests.support.encodings import SAVED
 from tests.support.fakes import scripted_apiserver as scripted
-from tests.support.fakes.openbao import ScriptedOpenBao, serving
+from tests.support.fakes.scripted_openbao import ScriptedOpenBao, serving
 from tests.support.kubeconfigs import TOKEN, config, encoded, logs_in, target
 from watcher.settings import WatcherSettings
 from watcher.uninstall import orders_left

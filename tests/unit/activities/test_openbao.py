@@ -26,7 +26,16 @@ from activities.openbao import OpenBao
 from activities.openbao_connection import tls
 from deploy.local.authority import authority
 from tests.support.encodings import SAVED
-from tests.support.fakes.openbao import LOGIN, NAME, REVOKE_SELF, ROLE, TOKEN, ScriptedOpenBao, expired, serving
+from tests.support.fakes.scripted_openbao import (
+    LOGIN,
+    NAME,
+    REVOKE_SELF,
+    ROLE,
+    TOKEN,
+    ScriptedOpenBao,
+    expired,
+    serving,
+)
 from tests.support.telemetry import Told
 from workflows.api.mariadbdatabase import Bao
 from workflows.mariadbdatabase.schema import claiming, role
