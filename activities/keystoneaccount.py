@@ -93,7 +93,7 @@ async def provision_account(shared: StepContext) -> Decision:
 
 
 async def _pass_request_on(ctx: RegistrationContext, user: KorcObject | None) -> None:
-    """An emptied annotation also requests the next application credential, because that is what is delivered."""
+    """An emptied annotation also requests the next application credential, which the order delivers."""
     live = ctx.status.application_credential
     requested = user is not None and user.metadata.annotations.get(GENERATION) == ""
     if requested and live and live.generation and ctx.spec.account and not ctx.account.delivers_password:

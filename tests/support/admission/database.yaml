@@ -1,5 +1,5 @@
 # mariadb-operator's Database, as the hand-written one of the local stack has it. Frozen fields are refused by the operator's
-# webhook, which tests/standins covers.
+# webhook, which tests/prove/test_standins.py covers.
 plural: databases
 base:
   apiVersion: k8s.mariadb.com/v1alpha1

@@ -6,7 +6,7 @@ from base64 import b64encode
 from itertools import pairwise
 from pathlib import Path
 
-from tests.support.fakes import openbao
+from tests.support.fakes import scripted_openbao
 from tests.support.fakes.scripted_apiserver import serving
 from tests.support.watcher.objects import Object, order, part, ready, says, secret
 from tests.unit.watcher.test_handler import House
@@ -76,7 +76,7 @@ async def test_one_probe_of_the_mariadb_serves_all_orders() -> None:
 async def test_openbao_is_sealed_then_refuses_then_recovers(tmp_path: Path) -> None:
     house = waiting(MARIADB_DATABASE, "OpenBaoError")
     async with serving() as (server, cluster):
-        with openbao.serving(tmp_path) as bao:
+        with scripted_openbao.serving(tmp_path) as bao:
             vault = {"provider": {"vault": {"server": bao.bao.server}}}
             server.of("secretstores").objects = [{**part(STORE), "spec": vault}]
             pair = {key: b64encode(value).decode() for key, value in bao.pair.items()}
