@@ -257,9 +257,12 @@ async def _fail_open(ctx: DatabaseContext, guard: WriteGuard) -> None:
         claimed = await _claim_left(ctx)
         if claimed is not None:
             schema, key = await _fate(ctx, claimed)
-    for kind in ("ExternalSecret", removal.DELIVERED, removal.DATABASE):
+    for kind in ("ExternalSecret", removal.DELIVERED):
         with holding_nothing(ctx.log):
-            await _sweep(ctx, guard, kind, schema)
+            await _sweep(ctx, kind, schema)
+    with holding_nothing(ctx.log):
+        # The new policy wakes mariadb-operator, which would create the schema again right after the drop.
+        await _sweep(ctx, removal.DATABASE, schema, waits=bao is not None and schema in _DROPS)
     if claimed is not None and schema in _DROPS:
         wanted, schema = schema, Schema.KEPT
         with holding_nothing(ctx.log):
@@ -268,7 +271,7 @@ async def _fail_open(ctx: DatabaseContext, guard: WriteGuard) -> None:
             except OpenBaoError as error:
                 _log.error("the ControlPlane is gone, and a schema is kept: %s", error, extra=ctx.log)
     with holding_nothing(ctx.log):
-        await _sweep(ctx, guard, removal.GENERATOR, schema)  # last, because a retry needs it to find OpenBao
+        await _sweep(ctx, removal.GENERATOR, schema)  # last, because a retry needs it to find OpenBao
     with holding_nothing(ctx.log):
         await _drop_claims(ctx, guard, claimed.name if claimed else "", schema)
     _log.warning("the ControlPlane is gone: the children's deletes are issued, not waited for", extra=ctx.log)
@@ -298,15 +301,23 @@ async def _claim_left(ctx: DatabaseContext) -> Claimed | None:
     return None
 
 
-async def _sweep(ctx: DatabaseContext, guard: WriteGuard, kind: str, schema: Schema) -> None:
-    """Issues the deletes of the order's children of this kind."""
+async def _sweep(ctx: DatabaseContext, kind: str, schema: Schema, *, waits: bool = False) -> None:
+    """Issues the deletes of the order's children of this kind.
+
+    waits  give their controller a few seconds to release them
+    """
+
+    def decide(seen: Seen) -> Removing:
+        removing = _decided(ctx, seen, (kind,), schema=schema)
+        return removing.model_copy(update={"stays": waits and bool(removing.left)})
+
     async with ctx.projection({removal.DELIVERED: ctx.home}) as projection:
         if kind == removal.DELIVERED:
             name, where = delivered_name(ctx.inputs.ref), ctx.inputs.ref.namespace
             await projection.get({"kind": kind, "metadata": {"name": name, "namespace": where}})
         else:
             await projection.list(ctx.inputs.order.plane_namespace, (kind,))
-        await projection.drive(lambda seen: _decided(ctx, seen, (kind,), schema=schema))
+        await projection.drive(decide)
 
 
 async def _drop_claims(ctx: DatabaseContext, guard: WriteGuard, claim: str, schema: Schema) -> None:
