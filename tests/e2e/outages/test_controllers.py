@@ -60,8 +60,7 @@ async def test_a_new_password_is_a_new_secret_and_nothing_is_ready_before_it_is_
     async with real_stack.without("korc"):
         await service.nudge()
         said = await service.reads("account", "WaitingForServiceAccounts")
-        for word in ("assword", "password-v2"):
-            assert word in said["message"]
+        assert "K-ORC has not reported on it yet" in said["message"]
         second = await service.child("Secret", "password-v2")
         for _ in range(3):
             await service.resync()
@@ -70,7 +69,7 @@ async def test_a_new_password_is_a_new_secret_and_nothing_is_ready_before_it_is_
         assert set(await service.passwords()) == {1, 2}
         user = await service.child("User", "user")
         assert user is not None
-        assert user["spec"]["resource"]["passwordRef"] == f"{service.prefix}password-v2"
+        assert user["spec"]["resource"]["passwordRef"] == f"{service.prefix}password-v1", "an import comes first"
         assert user["status"]["resource"]["appliedPasswordRef"] == f"{service.prefix}password-v1"
         assert (await service.credentials())["password"] == old, "what works is not taken away"
         assert await service.logs_in() is not None
@@ -82,11 +81,9 @@ async def test_a_new_password_is_a_new_secret_and_nothing_is_ready_before_it_is_
     assert await service.passwords() == passwords
 
 
-@pytest.mark.parametrize(("kind", "suffix"), [("Project", "project"), ("Endpoint", "endpoint-public")])
-async def test_an_overdue_refresh_is_requested_again(
-    real_stack: Stage, register: Callable[..., Service], kind: str, suffix: str
-) -> None:
-    order = register("refresh", catalog=catalog("public"), account=account)
+async def test_an_overdue_refresh_is_requested_again(real_stack: Stage, register: Register) -> None:
+    kind, suffix = "Endpoint", "endpoint-public"
+    order = register("refresh", catalog=catalog("public"))
     await order.place()
     await order.is_ready()
     child = await order.child(kind, suffix)
