@@ -108,7 +108,7 @@ async def run_pytest(phase: Phase, *arguments: str) -> Results:
     report = CACHE / phase.name / "report.xml"
     report.unlink(missing_ok=True)
     # Limits the threads of the Temporal servers. A phase on clusters may build programs, which needs all cores.
-    variables = {**({} if phase.clusters else GO_RUNTIME), **os.environ, "C5C3_TEST_INSTANCE": phase.instance}
+    variables = {**({} if phase.clusters else GO_RUNTIME), **os.environ, "C5C3_STACK_TEST_INSTANCE": phase.instance}
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "pytest", *selection(phase), "-m", "not prove", *arguments,
         "-o", f"cache_dir={report.parent}", f"--junitxml={report}",

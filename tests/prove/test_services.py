@@ -3,7 +3,7 @@
 C5C3_PROVE_SERVICES  how many registrations at once (100); a rehearsal takes 10
 C5C3_PROVE_OUTAGE    how long each outage lasts (120 s)
 
-On the instance of the end-to-end tests (C5C3_TEST_INSTANCE), for it has the stores and the stand-in.
+On the instance of the end-to-end tests (C5C3_STACK_TEST_INSTANCE), for it has the stores and the stand-in.
 """
 
 from __future__ import annotations

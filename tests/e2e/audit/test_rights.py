@@ -28,7 +28,8 @@ from workflows.registry import REGISTRY
 pytestmark = [
     pytest.mark.timeout(1800),
     pytest.mark.skipif(
-        not os.environ.get("C5C3_TEST_INSTANCE", "").startswith(INSTANCES), reason="it audits a run of `make test-all`"
+        not os.environ.get("C5C3_STACK_TEST_INSTANCE", "").startswith(INSTANCES),
+        reason="it audits a run of `make test-all`",
     ),
 ]
 

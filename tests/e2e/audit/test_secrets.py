@@ -15,7 +15,8 @@ from tests.support.stack.leaks import FINDINGS
 from tests.support.stack.stage import PROVOKED
 
 pytestmark = pytest.mark.skipif(
-    not os.environ.get("C5C3_TEST_INSTANCE", "").startswith(INSTANCES), reason="it audits a run of `make test-all`"
+    not os.environ.get("C5C3_STACK_TEST_INSTANCE", "").startswith(INSTANCES),
+    reason="it audits a run of `make test-all`",
 )
 
 

@@ -1,7 +1,7 @@
 """Fixtures for the shared real stack with worker and watcher, and for orders that are cleaned up.
 
-C5C3_TEST_INSTANCE  the instance's name (test). It stays up between runs of pytest. Each parallel test process has its
-                    own instance, with the process's name as a suffix.
+C5C3_STACK_TEST_INSTANCE names the instance (test), which stays up between runs of pytest. Each parallel test process
+has its own instance, with the process's name as a suffix.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ PARTS = (
     "standin-database",
 )
 PRODUCT = ("worker", "watcher")
-_NAME = os.environ.get("C5C3_TEST_INSTANCE", "test")
+_NAME = os.environ.get("C5C3_STACK_TEST_INSTANCE", "test")
 
 
 def instance() -> str:
