@@ -127,7 +127,8 @@ case "$1" in
 env) echo go1.26.9 ;;
 build)
     while [ "$1" != -o ]; do shift; done
-    printf half > "$2"; echo "$$" >> "$HOME/built"; sleep "$(cat "$HOME/seconds")"; printf whole >> "$2" ;;
+    printf half > "$2"; echo "$$" >> "$HOME/built"; sleep "$(cat "$HOME/seconds")" >/dev/null 2>&1
+    printf whole >> "$2" ;;
 esac
 """
 
