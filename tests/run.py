@@ -123,8 +123,10 @@ async def run_pytest(phase: Phase, *arguments: str) -> Results:
 
 async def run_phase(phase: Phase) -> Results:
     await asyncio.gather(*(stack.down(name, forget=True) for name in instances(phase.instance)))
-    parallel = ("-n", str(phase.processes), "--dist", "loadfile") if phase.processes > 1 else ()
-    first = await run_pytest(phase, *parallel)
+    if phase.processes > 1:
+        first = await run_pytest(phase, "-n", str(phase.processes), "--dist", "loadfile")
+    else:
+        first = await run_pytest(phase, "-v", "--no-header")  # a line for each file
     if not (first.failed and phase.repeats):
         return first
     print(f"\n== {phase.name}: the {len(first.failed)} failed tests run once more", flush=True)
@@ -178,6 +180,9 @@ async def run_tier(tier: str) -> Results:
         await clear_earlier_runs()
         with shown() as progress:
             await stack.provide_programs(progress)
+        print(
+            f"\nEach phase starts and stops its own servers. Logs of whole stacks stay in {stack.home() / 'instances'}."
+        )
     for number, phase in enumerate(phases, 1):
         print(f"\n== phase {number} of {len(phases)}: {phase.name}", flush=True)
         results.add(await run_phase(phase))
@@ -211,6 +216,8 @@ def main() -> int:
     except KeyboardInterrupt:
         print("\ninterrupted; fetched and built programs stay for the next run", file=sys.stderr)
         return 130
+    if tier == "quick":
+        print("\n`make test-rest` has the longer tests.")
     print(summary(results, time.monotonic() - began))
     return 1 if results.failed else 0
 
