@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import threading
 from dataclasses import dataclass
 
 import pytest
@@ -15,12 +16,25 @@ from worker import telemetry
 from worker.settings import ConnectionSettings
 
 
+class OwnSpans(InMemorySpanExporter):
+    """Ignores the OpenBao threads of earlier tests. A request that a test has abandoned ends during a later one."""
+
+    _earlier: frozenset[threading.Thread] = frozenset()
+
+    def begin_test(self) -> None:
+        self._earlier = frozenset(each for each in threading.enumerate() if each.name.startswith("openbao"))
+        self.clear()
+
+    def export(self, spans):
+        return super().export(() if threading.current_thread() in self._earlier else spans)
+
+
 @dataclass(frozen=True)
 class Told:
     """The telemetry of this process and the spans it ended."""
 
     telemetry: telemetry.Telemetry
-    exporter: InMemorySpanExporter
+    exporter: OwnSpans
 
     def text(self) -> str:
         return (generate_latest(self.telemetry.registry) + self.telemetry.core.text()).decode()
@@ -30,7 +44,7 @@ class Told:
 def _telemetry() -> Told:
     """Providers are set once in a process; pytest's own log handlers are put back."""
     handlers, level = logging.root.handlers[:], logging.root.level
-    exporter = InMemorySpanExporter()
+    exporter = OwnSpans()
     started = telemetry.start(ConnectionSettings(), "tests")
     logging.root.handlers[:] = handlers
     logging.root.setLevel(level)
@@ -42,5 +56,5 @@ def _telemetry() -> Told:
 @pytest.fixture
 def told(_telemetry: Told) -> Told:
     """Telemetry with no finished spans. Metrics accumulate across tests, so compare before and after."""
-    _telemetry.exporter.clear()
+    _telemetry.exporter.begin_test()
     return _telemetry
