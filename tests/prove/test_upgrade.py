@@ -1,4 +1,4 @@
-"""From the last release to this checkout and back, with Ready, waiting and deleting orders of every kind.
+"""From each earlier release to this checkout and back, with Ready, waiting and deleting orders of three kinds.
 
 The release is taken from the git history: its worker, watcher, definitions, rights and OpenBao policies.
 """
@@ -29,7 +29,7 @@ from tests.support.stack.stage import CP, LEASES, Order, Placed, Plane, Stage, c
 
 pytestmark = pytest.mark.timeout(1800)
 
-RELEASE = "f554969"
+RELEASES = ("f554969", "cd71183")
 CHECKOUT = product.REPOSITORY
 
 
@@ -79,8 +79,8 @@ async def install(stage: Stage, tree: Path, *, definitions: bool = True) -> None
 
 
 @pytest_asyncio.fixture
-async def release(real_stack: Stage, tmp_path: Path) -> AsyncIterator[Path]:
-    archive = await asyncio.to_thread(subprocess.check_output, ["git", "archive", RELEASE], cwd=CHECKOUT)
+async def release(real_stack: Stage, tmp_path: Path, commit: str) -> AsyncIterator[Path]:
+    archive = await asyncio.to_thread(subprocess.check_output, ["git", "archive", commit], cwd=CHECKOUT)
     await asyncio.to_thread(subprocess.run, ["tar", "x"], cwd=tmp_path, input=archive, check=True)
     yield tmp_path
     await install(real_stack, CHECKOUT)
@@ -116,7 +116,7 @@ async def secrets(orders: Orders) -> tuple[dict[str, str], dict[str, str]]:
 
 
 def rewritten(orders: Orders) -> list[str]:
-    """The objects that an upgrade writes, once each: for owner references that block no deletion, and for `cacert`."""
+    """The objects that an upgrade from the first release writes: for their owner references, and for `cacert`."""
     _, service, database = orders
     return [
         f"secrets/{service.prefix}source",
@@ -126,8 +126,9 @@ def rewritten(orders: Orders) -> list[str]:
     ]
 
 
+@pytest.mark.parametrize("commit", RELEASES)
 async def test_orders_are_carried_on_by_an_upgrade_and_by_a_return(
-    real_stack: Stage, estates: tuple[Estate, Estate], release: Path
+    real_stack: Stage, estates: tuple[Estate, Estate], release: Path, commit: str
 ) -> None:
     stage, (steady, troubled) = real_stack, estates
     await install(stage, release)
@@ -151,7 +152,7 @@ async def test_orders_are_carried_on_by_an_upgrade_and_by_a_return(
     names += [lease["metadata"]["name"] for lease in leases if any(name in str(lease) for name in names)]
     writes = [each for log, mark in logs for each in log.since(mark, OPERATOR) if each.verb in WRITES]
     written = [f"{each.resource}/{each.name}" for each in writes if any(name in each.name + each.uri for name in names)]
-    assert sorted(written) == sorted(rewritten(near) + rewritten(far))
+    assert sorted(written) == (sorted(rewritten(near) + rewritten(far)) if commit == RELEASES[0] else [])
     assert [await order.live() for order in ready] == stored
     authority = {"cacert": keystone.authority_pair(stage.stack).certificate.read_text()}
     assert [await secrets(near), await secrets(far)] == [
