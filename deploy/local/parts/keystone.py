@@ -102,6 +102,11 @@ def authority_pair(stack: Stack) -> Pair:
     return authority(_folder(stack) / "tls", "keystone-ca")
 
 
+def rules_file(stack: Stack) -> Path:
+    """More of keystone.conf, such as `[security_compliance]`. It is empty at first, and read at each start."""
+    return _folder(stack) / "rules.conf"
+
+
 class Keystone(Part):
     name = "keystone"
     needs: tuple[str, ...] = ("mariadb",)
@@ -124,6 +129,7 @@ class Keystone(Part):
             folder=folder,
         )
         write_secret(folder / "keystone.conf", configuration.encode())
+        rules_file(stack).touch()
         for kind in ("fernet", "credential"):
             for number in ("0", "1"):  # the staged key and the primary one
                 if not (folder / kind / number).exists():
@@ -154,7 +160,7 @@ class Keystone(Part):
             *("--log-level=warning", "--no-access-log"),
             "wsgi:application",
         )
-        files = ("keystone.conf", "wsgi.py", "tls/keystone.crt")
+        files = ("keystone.conf", "rules.conf", "wsgi.py", "tls/keystone.crt")
         read = hashlib.sha256(b"".join((folder / file).read_bytes() for file in files))
         return Process(argv, _variables(folder), folder, read.hexdigest())
 
@@ -200,7 +206,7 @@ def _folder(stack: Stack) -> Path:
 def _variables(folder: Path) -> dict[str, str]:
     return {
         "OS_KEYSTONE_CONFIG_DIR": str(folder),
-        "OS_KEYSTONE_CONFIG_FILES": "keystone.conf",
+        "OS_KEYSTONE_CONFIG_FILES": "keystone.conf;rules.conf",
         "PYTHONWARNINGS": "ignore",
     }
 

@@ -9,12 +9,16 @@ from __future__ import annotations
 import asyncio
 import base64
 import datetime
+import json
+import secrets
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 import yaml
 
 from deploy.local import kube
+from deploy.local.files import write_secret
 from deploy.local.part import Part, Stack
 from deploy.local.parts import keystone, mariadb
 
@@ -78,8 +82,36 @@ def clouds_yaml(stack: Stack, *, password: str | None = None, auth_url: str | No
         "user_domain_name": "Default",
         "project_domain_name": "Default",
     }
+    return _document(auth)
+
+
+def admin_credential(stack: Stack) -> dict[str, str]:
+    """Id and secret of the admin's application credential, as a clouds.yaml names them."""
+    return dict(json.loads(_credential_file(stack).read_text()))
+
+
+def _document(auth: Object, **settings: str) -> str:
     cloud = {"auth": auth, "region_name": keystone.REGION, "endpoint_type": "public", "identity_api_version": 3}
-    return yaml.safe_dump({"clouds": {"admin": cloud}}, sort_keys=False)
+    return yaml.safe_dump({"clouds": {"admin": cloud | settings}}, sort_keys=False)
+
+
+def _credential_file(stack: Stack) -> Path:
+    return stack.folder / "keystone" / "admin-credential.json"
+
+
+async def _provide_credential(stack: Stack) -> None:
+    """Creates the admin's application credential once."""
+    from deploy.local.keystone_api import KeystoneAPI  # it imports this package
+
+    if _credential_file(stack).exists():
+        return
+    async with KeystoneAPI(stack) as api:
+        (admin,) = await api.users(name="admin", domain="default")
+        body = {"application_credential": {"name": f"k-orc-{secrets.token_hex(4)}"}}
+        response = await api.request("POST", f"/users/{admin['id']}/application_credentials", body)
+    made = response["application_credential"]
+    login = {"application_credential_id": made["id"], "application_credential_secret": made["secret"]}
+    write_secret(_credential_file(stack), json.dumps(login).encode())
 
 
 def secret(namespace: str, name: str, **data: str) -> Object:
@@ -89,14 +121,21 @@ def secret(namespace: str, name: str, **data: str) -> Object:
 
 
 def supplied(stack: Stack, plane: Plane) -> list[Object]:
-    """The objects that a plane's operator supplies: credentials, and the imports that children refer to."""
+    """The objects that a plane's operator supplies: credentials, and the imports that children refer to.
+
+    As in a real plane, imports log in with an application credential and managed resources with the password.
+    """
     clouds, authority = clouds_yaml(stack), keystone.authority_pair(stack).certificate.read_text()
+    reading = clouds
+    if _credential_file(stack).exists():  # `make scale` runs without Keystone
+        auth = {"auth_url": keystone.auth_url(stack), **admin_credential(stack)}
+        reading = _document(auth, auth_type="v3applicationcredential")
     where = {"namespace": plane.namespace}
     credentials = {"secretName": "k-orc-clouds-yaml", "cloudName": "admin"}
     unmanaged = {"cloudCredentialsRef": credentials, "managementPolicy": "unmanaged"}
     domain = f"{plane.name}-domain-default"
     return [
-        secret(plane.namespace, "k-orc-clouds-yaml", clouds_yaml=clouds, cacert=authority),
+        secret(plane.namespace, "k-orc-clouds-yaml", clouds_yaml=reading, cacert=authority),
         secret(plane.namespace, f"{plane.name}-admin-password-cloud", clouds_yaml=clouds, cacert=authority),
         secret(plane.namespace, "keystone-admin", password=keystone.admin_password(stack)),
         secret(plane.namespace, "keystone-ca", ca_crt=authority),
@@ -146,6 +185,7 @@ class Planes(Part):
                 "spec": {"rootPasswordSecretKeyRef": {"name": f"{MARIADB}-root", "key": "password"}},
             },
         ]
+        await _provide_credential(stack)
         both = planes(stack)
         await kube.apply(stack, "management", [*database, *(o for plane in both for o in supplied(stack, plane))])
         await asyncio.gather(

@@ -20,7 +20,7 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from deploy.local import processes, stack
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
-from deploy.local.parts import keystone, mariadb, operator, temporal
+from deploy.local.parts import keystone, mariadb, operator, planes, temporal
 from tests.support.stack import leaks
 from tests.support.stack.collector import collector
 from tests.support.stack.services import Service
@@ -86,6 +86,7 @@ async def _mend(stage: Stage) -> None:
 def _secrets(here: Stack) -> set[str]:
     """The secret values that the stack's bootstrap generated."""
     found = {keystone.admin_password(here), mariadb.root_password(here), operator.token_file(here).read_text()}
+    found.add(planes.admin_credential(here)["application_credential_secret"])
     for file in (here.folder / "kube").glob("*.kubeconfig"):
         for line in file.read_text().splitlines():
             key, _, value = line.strip().partition(":")

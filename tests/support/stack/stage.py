@@ -7,6 +7,7 @@ shared helper cannot hide a bug.
 from __future__ import annotations
 
 import asyncio
+import configparser
 import hashlib
 import json
 import os
@@ -26,7 +27,7 @@ from deploy.local import stack as stacks
 from deploy.local.api import Api, ApiError
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
-from deploy.local.parts import planes, temporal
+from deploy.local.parts import keystone, planes, temporal
 from tests.support import waiting
 
 Object = dict[str, Any]
@@ -327,6 +328,20 @@ class Stage:
         finally:
             self.away.subtract(parts)
             await self.start(*parts)
+
+    @asynccontextmanager
+    async def keystone_rules(self, **sections: Object) -> AsyncIterator[None]:
+        """Within the block Keystone has these options: `security_compliance={"lockout_failure_attempts": 5}`."""
+        rules = configparser.ConfigParser()
+        rules.read_dict(sections)
+        async with self.without("keystone"):
+            with keystone.rules_file(self.stack).open("w") as file:
+                rules.write(file)
+        try:
+            yield
+        finally:
+            async with self.without("keystone"):
+                keystone.rules_file(self.stack).write_text("")
 
     async def plane(self, plane: Plane, spec: Object, orders_in: str) -> None:
         """A plane of the test's own over the same Keystone, its imports resolved, its credential minted."""
