@@ -181,10 +181,13 @@ class Cluster:
         query = {"fieldManager": FIELD_MANAGER}
         return await self._request("PUT", kind, meta.get("namespace"), meta["name"], body=body, query=query)
 
-    async def patch(self, kind: Kind, namespace: str, name: str, body: Object, *, sub: str | None = None) -> Object:
+    async def patch(
+        self, kind: Kind, namespace: str, name: str, body: Object, *, sub: str | None = None, dry_run: bool = False
+    ) -> Object:
         """JSON merge patch, of the object or of its subresource `sub`; a resourceVersion in it is honoured."""
+        query = {"fieldManager": FIELD_MANAGER, **({"dryRun": "All"} if dry_run else {})}
         return await self._request(
-            "PATCH", kind, namespace, name, sub=sub, body=body, query={"fieldManager": FIELD_MANAGER},
+            "PATCH", kind, namespace, name, sub=sub, body=body, query=query,
             content_type="application/merge-patch+json",
         )  # fmt: skip
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import partial
 
 from temporalio.exceptions import ApplicationError
@@ -15,46 +15,68 @@ from activities.delivery import Values, fingerprints, text_of, with_values
 from workflows.api.kinds import SECRET, Kind
 from workflows.api.korc import KorcObject
 from workflows.api.rotation import CredentialStatus
-from workflows.reconcile import clouds, credentials, korc
-from workflows.reconcile.child import Seen, fingerprint
+from workflows.reconcile import clouds, credentials
+from workflows.reconcile.child import Phase, Seen
 from workflows.reconcile.generations import CREDENTIAL, KIND, LOGIN, Generations, Series, failed
-from workflows.reconcile.manifests import REQUESTED, Manifests, requested
+from workflows.reconcile.login import Login, decide_login, withdraw
+from workflows.reconcile.manifests import REQUESTED, requested
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.revocation import as_admin
-from workflows.reconcile.verdict import Decision
+from workflows.reconcile.verdict import Decision, Verdict
 
 _log = logging.getLogger(__name__)
 
 
-async def login(ctx: StepContext, document: str) -> Values | str:
-    """The values of K-ORC's login Secret, or a message if the CA bundle that the plane names is missing."""
+@dataclass(frozen=True)
+class Access:
+    """The user's login for K-ORC: the values of its Secret, and their description for decisions."""
+
+    values: Values
+    login: Login
+
+
+async def access(ctx: StepContext, series: Series, password: str) -> Access | str:
+    """The login with this password, or a message if the CA bundle that the plane names is missing."""
+    user_id, project_id, *roles = series.scope
+    values = {clouds.DOCUMENT: clouds.login_by_id(ctx.plane, ctx.plane.service_auth_url, user_id, password, project_id)}
     field, ref = ctx.plane.keystone_bundle
-    if not ref.name:
-        return {clouds.DOCUMENT: document}
-    key = ref.key or "ca.crt"
-    if bundle := text_of(await ctx.management.get(SECRET, ctx.plane.namespace, ref.name), key):
-        return {clouds.DOCUMENT: document, clouds.CACERT: bundle}
-    secret = f"Secret {ctx.plane.namespace}/{ref.name}"
-    return f"{secret} is missing or has no {key}; {field} of ControlPlane {ctx.plane.key} names it."
+    if ref.name:
+        key = ref.key or "ca.crt"
+        values[clouds.CACERT] = text_of(await ctx.management.get(SECRET, ctx.plane.namespace, ref.name), key)
+        if not values[clouds.CACERT]:
+            secret = f"Secret {ctx.plane.namespace}/{ref.name}"
+            return f"{secret} is missing or has no {key}; {field} of ControlPlane {ctx.plane.key} names it."
+    content = fingerprints(values)
+    return Access(
+        values,
+        Login(
+            children=series.children, content=content, user_id=user_id, project_id=project_id, grants=",".join(roles)
+        ),
+    )
 
 
 async def provision(
-    ctx: StepContext, series: Series, status: CredentialStatus, values: Values, reporting: credentials.Reporting
+    ctx: StepContext, series: Series, status: CredentialStatus, access: Access, reporting: credentials.Reporting
 ) -> Decision:
-    """Makes, switches and removes generations. `values` are those of K-ORC's login."""
-    children = series.children
-    async with await declared.projection_of(ctx, fill=lambda body: _fill(values, body)) as projection:
+    """Makes, switches and removes generations."""
+    async with await declared.projection_of(ctx, fill=partial(_fill, access.values)) as projection:
         await projection.list(ctx.plane.namespace, credentials.KINDS, contents=True)
         await projection.get(series.delivered)
         seen = projection.seen
-        values = _past_stale_token(values, series.scope, children, seen)
         # The lists do not find a foreign object that has a child's name.
         wanted = Generations(series, status, seen).recovered().wanted
-        named = (children.child("Secret", LOGIN), series.secret(wanted), series.credential(wanted, seen))
+        named = (access.login.secret, series.secret(wanted), series.credential(wanted, seen))
         await projection.get(*(body for body in named if seen.of(body) is None))
-        return await projection.drive(
-            partial(credentials.decide_credentials, series, status, fingerprints(values), reporting)
-        )
+        return await projection.drive(partial(credentials.decide_credentials, series, status, access.login, reporting))
+
+
+async def suspend(ctx: StepContext, refusal: Verdict) -> Decision:
+    """Reports the refusal, and stops K-ORC if it is at work with the user's login."""
+    async with ctx.projection() as projection:
+        await projection.get(ctx.children.child("Secret", LOGIN))
+        if projection.seen.children:
+            await projection.list(ctx.plane.namespace, (KIND, "Project"))
+        return await projection.drive(lambda seen: Decision(verdict=refusal, do=withdraw(ctx.children, seen)))
 
 
 async def retire(
@@ -67,24 +89,23 @@ async def retire(
         return await projection.drive(partial(credentials.decide_retirement, series, status, reporting))
 
 
-async def renew(ctx: StepContext, values: Values | None, scope: Sequence[str], *, changing: bool) -> None:
-    """Brings an existing login up to date, if its values are known.
-
-    changing  the user's password is being replaced, so the plane's admin deletes the credentials
-    """
+async def renew(ctx: StepContext, access: Access | None) -> None:
+    """Brings an existing login up to date before a teardown. If it is unknown or unsafe, the plane's admin deletes."""
     children = ctx.children
 
     def decide(seen: Seen) -> Removing:
-        known = values is not None and children.own("Secret", LOGIN, seen)
-        do = credentials.decide_login(children, fingerprints(values or {}), seen).do if known else ()
+        if access is not None and children.own("Secret", LOGIN, seen):
+            state = decide_login(access.login, seen, revoking=True)
+            if state.ready or (state.phase is Phase.WAITING and state.do):
+                return Removing(do=state.do)
+        do = withdraw(children, seen)
         for number, child in children.generations(KIND, CREDENTIAL, seen).items():
             do += as_admin(child, children.child(KIND, f"{CREDENTIAL}{number}"), ctx.plane)
         return Removing(do=do)
 
-    async with ctx.projection(fill=lambda body: _fill(values or {}, body)) as projection:
+    async with ctx.projection(fill=partial(_fill, access.values if access else {})) as projection:
         await projection.get(children.child("Secret", LOGIN))
-        await projection.list(ctx.plane.namespace, (KIND,) if changing else ())
-        values = values and _past_stale_token(values, scope, children, projection.seen)
+        await projection.list(ctx.plane.namespace, (KIND,))
         await projection.drive(decide)
 
 
@@ -108,20 +129,6 @@ async def request(ctx: StepContext, kind: Kind, suffix: str, generation: int) ->
         mark = {"uid": live.metadata.uid, "annotations": {REQUESTED: str(generation)}}
         await ctx.management.patch(kind, namespace, name, {"metadata": mark})
         _log.info("generation %d requested", generation, extra=ctx.log)
-
-
-def _past_stale_token(values: Values, scope: Sequence[str], children: Manifests, seen: Seen) -> Values:
-    """Makes K-ORC log in again after the user or the project was recreated under its name.
-
-    K-ORC caches a token by the login's content, and Keystone answers 404 to a token with a former id. The changed
-    document stays until the password changes, because K-ORC would take a 404 for a successful revocation.
-    """
-    user_id, project_id, *_ = scope
-    document = clouds.distinguished(values[clouds.DOCUMENT], f"{user_id}-{project_id}")
-    live = children.own("Secret", LOGIN, seen)
-    changed = live is not None and live.data.get(clouds.DOCUMENT) == fingerprint(document.encode())
-    answers = (korc.http_status(korc.words(each)) for each in children.generations(KIND, CREDENTIAL, seen).values())
-    return {**values, clouds.DOCUMENT: document} if changed or 404 in answers else values
 
 
 def _fill(values: Values, body: Object) -> Object:

@@ -8,11 +8,12 @@ from collections.abc import Mapping
 from activities import declared, passwords, reads
 from activities.cluster import Object
 from activities.context import StepContext
+from activities.errors import ClusterError
 from workflows.api.kinds import SECRET, SECRET_STORE, STORE_KINDS
 from workflows.api.korc import KorcObject
 from workflows.api.meta import Meta, find, is_true
-from workflows.reconcile import backup
-from workflows.reconcile.child import fingerprint
+from workflows.reconcile import backup, clouds
+from workflows.reconcile.child import Seen, fingerprint, the
 from workflows.reconcile.manifests import Manifests
 from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
 
@@ -71,6 +72,24 @@ def auth_url(ctx: StepContext) -> str | Verdict:
     return ctx.plane.auth_url_from(ref.cluster) or false(
         backup.DELIVERY_READY, backup.NOT_PUBLISHED, message, REFRESH_SECONDS
     )
+
+
+async def unwritable(ctx: StepContext, delivery: backup.Delivery, seen: Seen) -> str:
+    """The API server's refusal of a dry run that changes the delivery's Secrets, as for an immutable one; or empty."""
+    change = with_values({}, {clouds.DOCUMENT: "dry run"})
+    for cluster, body in ((ctx.management, delivery.source), (ctx.home, delivery.delivered)):
+        live = seen.of(body)
+        if live is None or not ctx.marks.own(live.metadata):
+            continue
+        if live.immutable:
+            return f"{the(body)} is immutable; delete it, and the order makes it again"
+        try:
+            await cluster.patch(SECRET, live.metadata.namespace, live.metadata.name, change, dry_run=True)
+        except ClusterError as error:
+            if error.passing:
+                raise
+            return f"A dry run for {the(body)} has failed: {error}"
+    return ""
 
 
 async def deliver(ctx: StepContext, layout: backup.Layout, values: Values | Verdict) -> Decision:

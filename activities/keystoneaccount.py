@@ -7,16 +7,17 @@ from __future__ import annotations
 
 import logging
 from base64 import b64decode
+from datetime import UTC, datetime
 
 from temporalio.exceptions import ApplicationError
 
 from activities import credentials, shared_users, stores
 from activities.cluster import Object
 from activities.context import StepContext
-from activities.delivery import Values, read_value, store_fault, with_password
+from activities.delivery import read_value, store_fault, with_password
 from activities.errors import ClusterError
 from activities.keystonecontext import Block, Decide, RegistrationContext
-from activities.projection import Projection
+from activities.projection import Projection, child_of
 from workflows.api.kinds import (
     KORC_APPLICATION_CREDENTIAL,
     KORC_USER,
@@ -31,7 +32,8 @@ from workflows.keystoneservice.publish import Content, decide_publish
 from workflows.reconcile.backup import not_published
 from workflows.reconcile.child import Body, fingerprint
 from workflows.reconcile.clouds import CACERT
-from workflows.reconcile.generations import VALUE
+from workflows.reconcile.generations import LOGIN, VALUE, Series
+from workflows.reconcile.login import is_refused
 from workflows.reconcile.passwords import GENERATION, STEM, generation_of
 from workflows.reconcile.removal import held_pushes
 from workflows.reconcile.verdict import Decision, false
@@ -51,12 +53,18 @@ The only Secrets swept are a replaced user's passwords. They come first, so they
 async def nudge_account(shared: StepContext, generation: int) -> None:
     """Requests the next credential. For a password it empties the User's annotation, as an operator would by hand.
 
-    Does nothing unless the User is at `generation`, so a repeated request rotates only once.
+    Does nothing unless the User is at `generation`, so a repeated request rotates only once. A hidden password is
+    replaced too if Keystone has refused it, because no credential can be made otherwise.
     """
     ctx = RegistrationContext.of(shared)
     if not ctx.account.delivers_password:
         await credentials.request_credential(ctx, generation)
-        return
+        login = await ctx.management.get(SECRET, ctx.plane.namespace, ctx.children.name(LOGIN))
+        expiry = ctx.status.password_expires_at
+        expired = expiry is not None and datetime.fromisoformat(expiry) <= datetime.now(UTC)
+        if not (expired or (login and is_refused(child_of(login)))):
+            return
+        generation = ctx.status.password_generation or 1
     namespace = ctx.plane.namespace
     name = manifests.user(ctx.reg, ctx.account, 1, None)["metadata"]["name"]
     raw = await ctx.management.get(KORC_USER, namespace, name)
@@ -172,7 +180,7 @@ async def _read(ctx: RegistrationContext, projection: Projection) -> tuple[Decid
             live.metadata.annotations.get(GENERATION) == ""
             or rotation.due(reg, account, ctx.status, live, projection.seen.now)
         ):
-            await projection.get(*preflight.objects(reg, generation_of(live)))
+            await projection.get(*preflight.objects(reg, generation_of(live)), delivery.source_secret(reg))
     removal, status = ctx.removal(_UNDECLARED if account is None else _SWEPT, block, lost), ctx.status
     return lambda seen: decide_account(reg, account, status, seen, removal(seen), block.replaced(seen).was), block
 
@@ -184,24 +192,24 @@ async def provision_account_credential(shared: StepContext) -> Decision:
     status = ctx.status.application_credential or CredentialStatus()
     if ctx.account.delivers_password:
         decision = await credentials.retire(ctx, series, status, rotation.REPORTING)
-    elif isinstance(login := await _login(ctx), str):
-        return _wait(login)
+    elif isinstance(access := await _access(ctx, series), str):
+        return _wait(access)
     else:
-        decision = await credentials.provision(ctx, series, status, login, rotation.REPORTING)
+        decision = await credentials.provision(ctx, series, status, access, rotation.REPORTING)
     reported = CredentialStatus.model_validate(decision.fields) if decision.fields else None
     account = ctx.status.model_copy(update={"application_credential": reported})
     return decision.model_copy(update={"fields": {"account": account.serialized()}})
 
 
-async def _login(ctx: RegistrationContext) -> Values | str:
-    """The values of the login with which K-ORC makes application credentials, or the obstacle."""
+async def _access(ctx: RegistrationContext, series: Series) -> credentials.Access | str:
+    """The login with which K-ORC makes application credentials, or the obstacle."""
     if not (ctx.account.roles or ctx.account.adopt):
         return "An application credential needs a role on its project: add one to spec.account.roles."
     if not ctx.plane.service_auth_url:
         return not_published(ctx.plane.key, ctx.inputs.ref.location)
     if not (password := await _password(ctx)):
         return "The account's password cannot be read, and K-ORC needs it to make application credentials."
-    return await credentials.login(ctx, delivery.clouds_yaml(ctx.reg, ctx.account, password).decode())
+    return await credentials.access(ctx, series, password)
 
 
 def _wait(message: str) -> Decision:

@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
 
 from activities import credentials, delivery, membership, references
 from activities.cluster import Object
 from activities.context import StepContext
 from activities.errors import ClusterError
-from workflows.api.keystoneuser import KeystoneUserSpec
 from workflows.api.kinds import KORC_USER
 from workflows.api.korc import KorcObject
 from workflows.api.rotation import CredentialStatus
 from workflows.keystoneapplicationcredential import decide, reasons
 from workflows.reconcile import backup, clouds, passwords
-from workflows.reconcile.generations import VALUE
-from workflows.reconcile.manifests import requested
+from workflows.reconcile.generations import VALUE, Series
 from workflows.reconcile.membership import WAITING_FOR_PROJECT, WAITING_FOR_USER, Membership
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
@@ -27,14 +28,14 @@ async def provision_credential(ctx: StepContext) -> Decision:
     """Checks the references, then makes, switches and removes generations."""
     found = await references.targets(ctx)
     if refused := decide.refusal(ctx.inputs, found):
-        return Decision(verdict=refused)
+        return await credentials.suspend(ctx, refused)
     member = await membership.read(ctx, found)
-    if isinstance(login := await _login(ctx, member), Verdict):
-        return Decision(verdict=login)
+    series = decide.series(ctx.inputs, ctx.children, member, found["role"])
+    if isinstance(access := await _access(ctx, series, member, found), Verdict):
+        return await credentials.suspend(ctx, access)
     await membership.record_cluster(ctx)
-    series = decide.series(ctx.inputs, ctx.children, member)
     status = CredentialStatus.model_validate(ctx.inputs.order.status)
-    return await credentials.provision(ctx, series, status, login, decide.REPORTING)
+    return await credentials.provision(ctx, series, status, access, decide.REPORTING)
 
 
 async def deliver_credential(ctx: StepContext) -> Decision:
@@ -57,37 +58,30 @@ async def renew_login(ctx: StepContext) -> Removing:
         found = await references.targets(ctx)
         if found["user"] and found["project"]:
             member = await membership.read(ctx, found)
-            login, changing = await _login(ctx, member), await _password_changes(ctx, member, found["user"][0])
-            scope = decide.series(ctx.inputs, ctx.children, member).scope
-            await credentials.renew(ctx, None if isinstance(login, Verdict) else login, scope, changing=changing)
+            access = await _access(ctx, decide.series(ctx.inputs, ctx.children, member, found["role"]), member, found)
+            await credentials.renew(ctx, None if isinstance(access, Verdict) else access)
     except ClusterError as error:
         _log.info("the login was not renewed: %s", error, extra=ctx.log)
     return Removing()
 
 
-async def _password_changes(ctx: StepContext, member: Membership, order: Object) -> bool:
-    """True if a later generation than the one in the user's status is wanted."""
-    raw = await ctx.management.get(KORC_USER, ctx.plane.namespace, member.user_children.name("user"))
-    user = KorcObject.model_validate(raw) if raw else None
-    declared = KeystoneUserSpec.model_validate(order["spec"]).password_generation
-    wanted = max(declared, requested(user), passwords.generation_of(user) if user else 0)
-    return wanted > (member.user.password_generation or 1)
-
-
-async def _login(ctx: StepContext, member: Membership) -> delivery.Values | Verdict:
+async def _access(
+    ctx: StepContext, series: Series, member: Membership, found: Mapping[str, Sequence[Object]]
+) -> credentials.Access | Verdict:
     """The user's password login on the project, with the URL that K-ORC reaches."""
-    plane, project = ctx.plane, member.project.project_name
-    if not project:
-        return false(
-            reasons.CREDENTIAL_READY, WAITING_FOR_PROJECT, "The KeystoneProject has no status.projectName yet."
-        )
+    plane = ctx.plane
+    if not member.project.project_name:
+        message = "The KeystoneProject has no status.projectName yet."
+        return false(reasons.CREDENTIAL_READY, WAITING_FOR_PROJECT, message)
     suffix = f"{passwords.STEM}{member.user.password_generation or 1}"
     if not (password := await delivery.read_value(ctx, member.user_children, suffix, "password")):
         message = f"Secret {plane.namespace}/{member.user_children.name(suffix)} does not hold the user's password."
         return false(reasons.CREDENTIAL_READY, WAITING_FOR_USER, message)
-    if not (url := plane.service_auth_url):
+    if not plane.service_auth_url:
         message = backup.not_published(plane.key, "the management cluster")
         return false(reasons.CREDENTIAL_READY, backup.NOT_PUBLISHED, message, REFRESH_SECONDS)
-    document = clouds.password_login(plane, url, member.user_name, plane.admin_domain, password, project)
-    login = await credentials.login(ctx, document[clouds.DOCUMENT])
-    return false(reasons.CREDENTIAL_READY, reasons.WAITING_FOR_CA, login) if isinstance(login, str) else login
+    if isinstance(access := await credentials.access(ctx, series, password), str):
+        return false(reasons.CREDENTIAL_READY, reasons.WAITING_FOR_CA, access)
+    raw = await ctx.management.get(KORC_USER, plane.namespace, member.user_children.name("user"))
+    state = decide.password_state(found["user"][0], KorcObject.model_validate(raw) if raw else None, datetime.now(UTC))
+    return replace(access, login=replace(access.login, password=state, grants=decide.grants(found["role"])))

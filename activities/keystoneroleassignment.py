@@ -12,6 +12,7 @@ from workflows.keystoneroleassignment import decide, manifests, reasons
 from workflows.reconcile.binding import ASSIGNMENT
 from workflows.reconcile.child import Seen, write
 from workflows.reconcile.removal import Removing
+from workflows.reconcile.resource import is_kept
 from workflows.reconcile.steps import TRANSPORT_RETRY_FAILED
 from workflows.reconcile.verdict import Act, Decision
 
@@ -47,7 +48,7 @@ async def spare_shared_role(ctx: StepContext) -> Removing:
 
     def detach(seen: Seen) -> Removing:
         live = ctx.children.own(ASSIGNMENT, "assignment", seen)
-        done = live is None or live.deleting or (live.spec.get("managedOptions") or {}).get("onDelete") == "detach"
+        done = live is None or live.deleting or is_kept(live)
         return Removing(do=() if done else (write(Act.DETACH, body),))
 
     async with ctx.projection() as projection:

@@ -51,10 +51,12 @@ async def _delays(ctx: StepContext, order: OrderedUser, projection: Projection) 
     deleting = [each["metadata"]["name"] for each in dependents if each["metadata"].get("deletionTimestamp")]
     values = await _login(ctx, order)
     if isinstance(values, Verdict):
-        return partial(schedule.delay, ref.namespace, deleting, values)
+        return partial(schedule.delay, ref.namespace, deleting, values, "")
     current = backup.Delivery(manifests.LAYOUT, ctx.inputs, order.children, delivery.fingerprints(values))
     await projection.get(*current.objects)
-    return partial(schedule.delay, ref.namespace, deleting, current)
+    return partial(
+        schedule.delay, ref.namespace, deleting, current, await delivery.unwritable(ctx, current, projection.seen)
+    )
 
 
 async def _login(ctx: StepContext, order: OrderedUser) -> delivery.Values | Verdict:

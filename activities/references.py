@@ -32,7 +32,10 @@ async def holds(ctx: StepContext, registry: Registry) -> tuple[Verdict, ...]:
             continue
         key = dict(zip(reference.fields, reference.target_key(ref.name, order.spec), strict=True))
         others = (each["metadata"] for each in await referring(ctx, reference.source, key))
-        if names := sorted(meta["name"] for meta in others if meta["uid"] != order.uid):
+        names = sorted(meta["name"] for meta in others if meta["uid"] != order.uid)
+        if names and reference.only and not reference.only(ref.name, await referring(ctx, reference.target, key)):
+            continue
+        if names:
             message = (
                 f"Deletion waits: {reference.source.kind}s in namespace {ref.namespace} name this order as their"
                 f" {reference.noun}: {', '.join(map(repr, names))}. Delete them first. {reference.why}"

@@ -18,6 +18,7 @@ from activities import (
 from activities.context import Functions
 
 _ALL: tuple[Callable[..., Any], ...] = (
+    removal.await_consumers,
     removal.release_claims,
     keystoneservice.provision_catalog,
     keystoneaccount.provision_account,

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Awaitable, Callable
 from datetime import timedelta
+from functools import partial
 
 from activities import claims, declared, references, shared_users, stores
 from activities.context import Functions, StepContext
@@ -16,6 +17,8 @@ from activities.errors import holding_nothing
 from activities.projection import Projection
 from workflows.reconcile import gates
 from workflows.reconcile.child import Seen
+from workflows.reconcile.consumers import decide_consumers
+from workflows.reconcile.delivery import delivered_name
 from workflows.reconcile.kind import Call, Delete, Registry
 from workflows.reconcile.removal import Removing, decide_pushed, decide_removal, dependents_first, held_pushes
 from workflows.reconcile.steps import STEP_DEADLINE, Removal
@@ -36,12 +39,27 @@ async def remove(ctx: StepContext, registry: Registry, functions: Functions) -> 
     for stage in ctx.kind.stages:
         if ctx.inputs.plane is not None:
             removing = await run(stage)
+            if removing.held:
+                return Removal(held=removing.held)
             if removing.left:
                 return Removal(left=("a write is due",) if removing.do and ctx.guard is None else removing.left)
         elif ctx.guard is not None:
             with holding_nothing(ctx.log):
                 await run(stage)
     return Removal()
+
+
+async def await_consumers(ctx: StepContext) -> Removing:
+    """The stage that waits for K-ORC objects that use the delivered Secret, unless the consent was withdrawn."""
+    ref, order, plane = ctx.inputs.ref, ctx.inputs.order, ctx.inputs.plane
+    if plane is None or order.deleted is None or ctx.kind.consent(ref, order.plane_key, plane) is not None:
+        return Removing()
+    secret = {"kind": "Secret", "metadata": {"name": delivered_name(ref), "namespace": ref.namespace}}
+    async with await declared.projection_of(ctx) as projection:
+        await projection.get(secret)
+        return await projection.drive(
+            partial(decide_consumers, ctx.kind.condition_types[-1], secret, ctx.marks, order.deleted)
+        )
 
 
 async def release_claims(ctx: StepContext) -> Removing:

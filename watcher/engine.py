@@ -128,6 +128,7 @@ class Engine:
             orders=statistics.counts(),
             unready=statistics.oldest_unready(),
             deletions=statistics.oldest_deletion(),
+            rotations=statistics.oldest_rotation(),
             orphans=self._orphans(),
         )
 

@@ -13,7 +13,7 @@ from typing import Any
 from activities.cluster import Object
 from watcher import changes
 from workflows.api.controlplane import ControlPlane, NamespaceAssignment
-from workflows.api.kinds import DATABASE, KORC_ROLE_ASSIGNMENT
+from workflows.api.kinds import DATABASE, KEYSTONE_ROLE_ASSIGNMENT
 from workflows.reconcile.consents import narrowed
 from workflows.reconcile.kind import OrderKind, Registry
 from workflows.reconcile.order import OrderRef
@@ -60,7 +60,7 @@ class PlaneViews:
         if refusal := kind.consent(ref, self.plane.key, narrowed(self.plane, entries, allowed)):
             return refusal.message
         own = [each for each, entry in zip(raw, entries, strict=True) if entry.target_cluster_ref.name == ref.cluster]
-        if not any(each.resource == KORC_ROLE_ASSIGNMENT for each in kind.children):
+        if KEYSTONE_ROLE_ASSIGNMENT not in (kind.resource, *(each.target for each in kind.references)):
             own = [{**each, "allowedRoles": None} for each in own]
         needs_entry = kind.consent(ref, self.plane.key, narrowed(self.plane, (), allowed)) is not None
         return [self._shared[ref.kind, ref.cluster != self.plane.keystone_cluster], needs_entry and own]

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from activities.cluster import Object
 from watcher import changes, metrics
-from workflows.reconcile import backup, gates, korc, membership, steps
+from workflows.reconcile import backup, consumers, gates, korc, membership, steps
 from workflows.reconcile.conditions import ALL_READY, NOT_ALL_READY, PAUSED
 from workflows.reconcile.kind import Registry
 from workflows.reconcile.order import OrderRef
@@ -27,7 +27,7 @@ OTHER = "Other"
 
 def reasons_of(registry: Registry) -> frozenset[str]:
     """Every value of the metrics' label `reason`, except `OTHER`."""
-    modules = (gates, backup, membership, *(kind.reasons for kind in registry))
+    modules = (gates, backup, consumers, membership, *(kind.reasons for kind in registry))
     declared = (
         value for each in modules for name, value in vars(each).items() if name.isupper() and isinstance(value, str)
     )
@@ -63,10 +63,12 @@ class OrderStatistics:
         self._holds = {reference.hold for reference in registry.references}
         self._states: dict[OrderRef, OrderState] = {}
         self._begun: dict[OrderRef, float] = {}
+        self._rotations: dict[OrderRef, float] = {}
 
     def put(self, ref: OrderRef, found: Object) -> None:
         before = self._states.get(ref)
         now = self._states[ref] = self.state_of(ref.kind, found, before)
+        self._note_rotation(ref, found)
         if before is None and now.reason == NOT_OBSERVED and not _condition(found, "Ready"):
             # A new order. Creation timestamps have whole seconds, so up to one second of its age is ignored.
             age = time.time() - _seconds(found["metadata"].get("creationTimestamp"))
@@ -79,6 +81,7 @@ class OrderStatistics:
     def drop(self, ref: OrderRef) -> None:
         self._states.pop(ref, None)
         self._begun.pop(ref, None)
+        self._rotations.pop(ref, None)
 
     def counts(self) -> Counter[tuple[str, bool, str]]:
         """Counts orders by kind, readiness and reason. A kind without orders reports zero."""
@@ -93,6 +96,23 @@ class OrderStatistics:
     def oldest_deletion(self) -> dict[tuple[str, str], float]:
         """The age of the oldest unfinished deletion, in seconds, by kind and reason."""
         return _oldest((ref, each) for ref, each in self._states.items() if each.deleting)
+
+    def oldest_rotation(self) -> dict[tuple[str, str], float]:
+        """The longest time that a rotation has been due, in seconds, by kind and the order's reason."""
+        now = time.time()
+        return _oldest(
+            (ref, self._states[ref]._replace(since=due)) for ref, due in self._rotations.items() if due <= now
+        )
+
+    def _note_rotation(self, ref: OrderRef, found: Object) -> None:
+        """Records when the next rotation is due. A raised generation is due from the first event that shows it."""
+        before = self._rotations.pop(ref, None)
+        upcoming = self._registry[ref.kind].next_rotation(found.get("spec") or {}, found.get("status") or {})
+        dates = [_seconds(date) for date in upcoming.dates if date]
+        if upcoming.requested:
+            dates += [time.time(), before or time.time()]
+        if dates and changes.not_deleted(found):
+            self._rotations[ref] = min(dates)
 
     def state_of(self, kind: str, found: Object, before: OrderState | None = None) -> OrderState:
         """The order's state according to its status. `before` is its state at the previous event."""

@@ -81,7 +81,7 @@ class ServiceDesk(Desk):
         marks = {**source["metadata"], "labels": dict(labels)}
         marks.pop("ownerReferences", None)
         await self.cluster.create(SECRET, {**source, "metadata": marks})
-        content = delivery.digest(delivery.clouds_yaml(reg, account, password))
+        content = delivery.digest(delivery.password_login(reg, account, password)["clouds.yaml"].encode())
         pushed = await self.wrote(delivery.push_secret(reg, content), labels, sights, _ready)
         synced = pushed["status"]["syncedResourceVersion"]
         await self.wrote(delivery.external_secret(reg, content, synced), labels, sights, _ready)

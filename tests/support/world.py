@@ -380,7 +380,9 @@ class World:
         """Runs the teardown once and returns the remains. Releases the order if there are none."""
         inputs = await self.removal(ref)
         removal = await retried(self.steps.activities[REGISTRY[ref.kind].removal], inputs)
-        if not removal.left and not removal.held:
+        if removal.held:
+            await self.report(ref, await run(self.orders.examine, ref), Outcome(verdicts=removal.held))
+        elif not removal.left:
             await run(self.orders.release, inputs)
         return removal
 

@@ -42,6 +42,7 @@ class KorcObject(Model):
     spec: dict[str, Any] = Field(default_factory=dict)
     status: KorcStatus = Field(default_factory=KorcStatus)  # pydantic would copy an instance deeply
     data: dict[str, str] = Field(default_factory=dict)
+    immutable: bool = False
     partial: bool = False
 
     @property

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
 from functools import partial
+from typing import Any
 
 from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
+from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from workflows.api.korc import KorcObject
 from workflows.api.rotation import CredentialStatus
 from workflows.keystoneapplicationcredential import reasons
-from workflows.reconcile import clouds, membership
+from workflows.reconcile import clouds, membership, passwords
 from workflows.reconcile.backup import Layout
 from workflows.reconcile.child import Body, Phase, Seen
 from workflows.reconcile.credentials import Reporting, generation_in
 from workflows.reconcile.delivery import delivered_name, delivering_marks
 from workflows.reconcile.generations import Series
-from workflows.reconcile.kind import Keeps
-from workflows.reconcile.manifests import Manifests
+from workflows.reconcile.kind import Keeps, NextRotation, Spec
+from workflows.reconcile.login import Password
+from workflows.reconcile.manifests import Manifests, requested
 from workflows.reconcile.steps import StepInput
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, false
 
@@ -30,15 +35,21 @@ REPORTING = Reporting(
     },
 )
 
+_ABOUT_NOW = timedelta(seconds=10)
+"""A scheduled password rotation that is this near could meet a credential that is being made."""
+
 marks = partial(delivering_marks, "applicationcredential")
 
 
 def refusal(inputs: StepInput, references: Mapping[str, Sequence[Body]]) -> Verdict | None:
-    """User, project and a bound role. The role's id counts, not its condition, because a frozen order still binds."""
+    """User, project and a bound role. The first credential also waits for the roles that are about to be bound."""
     if refused := membership.refusal(reasons.CREDENTIAL_READY, inputs, references):
         return refused
-    if any((each.get("status") or {}).get("roleID") for each in references["role"]):
-        return None if inputs.order.status.get("credentialID") else _more_roles(references["role"])
+    if membership.bound(references["role"]):
+        if inputs.order.status.get("credentialID") or not (name := _about_to_bind(references["role"])):
+            return None
+        message = f"KeystoneRoleAssignment {name!r} is about to bind another role."
+        return false(reasons.CREDENTIAL_READY, reasons.WAITING, message)
     spec = KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
     message = (
         f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has bound a role of KeystoneUser"
@@ -47,19 +58,62 @@ def refusal(inputs: StepInput, references: Mapping[str, Sequence[Body]]) -> Verd
     return false(reasons.CREDENTIAL_READY, reasons.NO_ROLE, message, REFRESH_SECONDS)
 
 
-def _more_roles(assignments: Sequence[Body]) -> Verdict | None:
-    """The first credential waits for assignments that have not had their turn, because it would lack their roles."""
+def _about_to_bind(assignments: Sequence[Body]) -> str:
+    """The name of an assignment that has not had its turn, or empty."""
     for each in assignments:
         status = each.get("status") or {}
         reported = {condition.get("reason") for condition in status.get("conditions") or ()}
         untried = not reported or reported & {membership.WAITING_FOR_USER, membership.WAITING_FOR_PROJECT}
         if untried and not status.get("roleID") and not each["metadata"].get("deletionTimestamp"):
-            message = f"KeystoneRoleAssignment {each['metadata']['name']!r} is about to bind another role."
-            return false(reasons.CREDENTIAL_READY, reasons.WAITING, message)
+            return str(each["metadata"]["name"])
+    return ""
+
+
+def _barred(inputs: StepInput, bound: Sequence[Body]) -> Verdict | None:
+    """No credential is made while it would get a role that is being taken away, because it gets all of the user's."""
+    entry = inputs.admitted_plane.assignment(inputs.ref.namespace, inputs.ref.cluster)
+    for each in bound:
+        role = each["spec"]["role"]
+        if entry is None or role not in entry.allowed_roles:
+            message = (
+                f"No new credential is made while KeystoneRoleAssignment {each['metadata']['name']!r} binds the role"
+                f" {role!r}, which ControlPlane {inputs.order.plane_key} no longer allows. Delete that order."
+            )
+            return false(reasons.CREDENTIAL_READY, reasons.ROLE_NOT_ALLOWED, message, REFRESH_SECONDS)
+    if all(each["metadata"].get("deletionTimestamp") for each in bound):
+        message = (
+            "No new credential is made while the user's last role on the project is being deleted. Delete this order"
+            " too, or order another role."
+        )
+        return false(reasons.CREDENTIAL_READY, reasons.NO_ROLE, message, REFRESH_SECONDS)
     return None
 
 
-def series(inputs: StepInput, children: Manifests, member: membership.Membership) -> Series:
+def password_state(order: Body, user: KorcObject | None, now: datetime) -> Password:
+    """Whether the password in the status of this KeystoneUser is about to end. `user` is its K-ORC User."""
+    if membership.condition_of(order, "UserReady").get("reason") == passwords.ROTATION_REFUSED:
+        return Password.CURRENT
+    spec, status = (
+        KeystoneUserSpec.model_validate(order["spec"]),
+        KeystoneUserStatus.model_validate(order.get("status") or {}),
+    )
+    current = status.password_generation or 1
+    if user is not None and passwords.generation_of(user) != current:
+        return Password.CHANGING
+    scheduled = status.next_password_rotation is not None and status.next_password_rotation <= now + _ABOUT_NOW
+    return Password.DUE if scheduled or max(spec.password_generation, requested(user)) > current else Password.CURRENT
+
+
+def grants(assignments: Sequence[Body]) -> str:
+    """A text that changes whenever a role is bound, or bound again."""
+    conditions = (membership.condition_of(each, "AssignmentReady") for each in assignments)
+    return ",".join(sorted(each["lastTransitionTime"] for each in conditions if each.get("status") == "True"))
+
+
+def series(
+    inputs: StepInput, children: Manifests, member: membership.Membership, assignments: Sequence[Body]
+) -> Series:
+    bound = membership.bound(assignments)
     ref, spec = inputs.ref, KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
     return Series(
         children=children,
@@ -71,6 +125,9 @@ def series(inputs: StepInput, children: Manifests, member: membership.Membership
         schedule=spec.rotation,
         declared=spec.credential_generation,
         paused=bool(inputs.order.paused),
+        roles=frozenset(each["status"]["roleID"] for each in bound if not each["metadata"].get("deletionTimestamp")),
+        binding=bool(_about_to_bind(assignments)),
+        barred=_barred(inputs, bound),
     )
 
 
@@ -79,3 +136,8 @@ def keeps(inputs: StepInput, _seen: Seen) -> Keeps:
     status, prefix = CredentialStatus.model_validate(inputs.order.status), marks(inputs.ref, "").prefix
     live, previous = status.generation, status.previous_generation
     return lambda name: not live or generation_in(name.removeprefix(prefix)) in (0, live, previous)
+
+
+def announced(spec: Spec, status: Mapping[str, Any]) -> NextRotation:
+    live = status.get("credentialGeneration") or 0
+    return NextRotation((status.get("nextRotation"),), requested=0 < live < spec.get("credentialGeneration", 1))

@@ -9,6 +9,7 @@ from workflows.keystoneapplicationcredential import decide, reasons
 from workflows.reconcile import backup
 from workflows.reconcile.delivery import delivered_name
 from workflows.reconcile.kind import (
+    AWAIT_CONSUMERS,
     RELEASE_CLAIMS,
     Beside,
     Call,
@@ -20,7 +21,7 @@ from workflows.reconcile.kind import (
     Step,
 )
 from workflows.reconcile.membership import REFERENCED_BY_CREDENTIALS as HOLD
-from workflows.reconcile.membership import own_claim
+from workflows.reconcile.membership import is_last_role, own_claim
 
 _RESOURCE = kinds.KEYSTONE_APPLICATION_CREDENTIAL
 _CREDENTIAL = ConditionType(reasons.CREDENTIAL_READY, metric=f"{_RESOURCE.kind}Provision", error=reasons.ERROR)
@@ -38,6 +39,7 @@ _BESIDE_THE_PLANE = (
     Children(kinds.PUSH_SECRET, optional=True),
     Children(kinds.KORC_APPLICATION_CREDENTIAL),
     Children(kinds.KORC_PROJECT),
+    Children(kinds.KORC_USER),
     Children(kinds.SECRET),
 )
 _DELIVERED = Children(kinds.SECRET, Beside.ORDER, name=delivered_name)
@@ -62,7 +64,8 @@ KIND = OrderKind(
             kinds.KEYSTONE_ROLE_ASSIGNMENT,
             HOLD,
             "role",
-            "Credentials are made and deleted with a token for the project, which needs the role.",
+            "It is the user's last role on the project, and the credentials do not work without one.",
+            only=is_last_role,
         ),
     ),
     steps=(_PROVISION, _DELIVER),
@@ -71,6 +74,7 @@ KIND = OrderKind(
     keeps=decide.keeps,
     claim=lambda _ref, order, _plane: own_claim(order),
     removal="remove_credential",
-    stages=(Call("renew_login"), Delete(_BESIDE_THE_PLANE), Delete((_DELIVERED,)), RELEASE_CLAIMS),
+    stages=(AWAIT_CONSUMERS, Call("renew_login"), Delete(_BESIDE_THE_PLANE), Delete((_DELIVERED,)), RELEASE_CLAIMS),
     rotation="request_credential",
+    next_rotation=decide.announced,
 )

@@ -9,6 +9,7 @@ CREDENTIAL_READY = "CredentialReady"
 
 MINTED = "CredentialMinted"
 NO_ROLE = "NoRoleOnProject"
+ROLE_NOT_ALLOWED = "RoleNotAllowed"
 WAITING_FOR_CA = "WaitingForCABundle"
 WAITING = "WaitingForCredential"
 FAILED = "CredentialFailed"

@@ -7,12 +7,13 @@ from collections.abc import Mapping, Sequence
 
 from workflows.keystoneroleassignment import manifests, reasons
 from workflows.reconcile import binding, membership
+from workflows.reconcile.answers import PROBE
 from workflows.reconcile.child import Body, Phase, Seen, decide_child
 from workflows.reconcile.manifests import Manifests
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.removal import decide_removal
-from workflows.reconcile.revocation import PROBE, revocations
+from workflows.reconcile.revocation import revocations
 from workflows.reconcile.states import blocked, blocking, writes
 from workflows.reconcile.steps import StepInput
 from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false

@@ -18,13 +18,13 @@ from workflows.keystoneservice.identity import bound_to, resource_of
 from workflows.keystoneservice.manifests import Registration
 from workflows.keystoneservice.preflight import decide_preflight
 from workflows.keystoneservice.roles import decide_roles
-from workflows.reconcile import gated, korc, passwords, resource
+from workflows.reconcile import gated, korc, login, passwords, resource
 from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child, key, the
 from workflows.reconcile.generations import LOGIN
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.removal import Removing
 from workflows.reconcile.states import applies, blocked, blocking, writes
-from workflows.reconcile.verdict import Act, Decision, Verdict, false
+from workflows.reconcile.verdict import FROZEN_SECONDS, Act, Decision, Verdict, false
 
 _REASONS = {
     Phase.REFUSED: reasons.ACCOUNT_ERROR,
@@ -41,12 +41,16 @@ _GATED = (Phase.REFUSED, Phase.COLLISION, Phase.PROBING)
 
 
 class Password(Model):
-    """The wanted password generation, and the value for the managed User's annotation (`mark`)."""
+    """The wanted password generation, and the value for the managed User's annotation (`mark`).
+
+    obstacle  why a scheduled rotation waits, while the account stays Ready
+    """
 
     generation: int
     mark: str
     delayed: bool = False
     preflight: Decision | None = None
+    obstacle: str = ""
 
 
 def refusal(reg: Registration, account: Account, user: KorcObject | None, *, unknown: bool) -> Decision | None:
@@ -118,10 +122,12 @@ def decide_account(
         _blocked(reg, states, wanted, seen.now)
         or held(swept, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT)
         or wanted.preflight
-        or _provisioned(reg, account)
+        or _provisioned(reg, account, wanted.obstacle)
     )
     do = (*writes([domain, states.secret, states.project, states.user, *states.roles]), *swept.do)
     do += wanted.preflight.do if wanted.preflight else ()
+    if not states.applied.ready:
+        do = (*login.withdraw(reg.children, seen), *do)
     if states.applied.ready or seen.of(manifests.user(reg, account, 1, None)) is None:
         do = (*do, *passwords.superseded(reg.children, wanted.generation, seen))
     # A scheduled generation is reported only with the write to the User, because it is no longer due afterwards.
@@ -171,6 +177,11 @@ def _wanted_password(
     kept = password(user, seen, reg, held=True).model_copy(update={"delayed": True})
     if sweeping or blocking(decide_roles(reg, account, seen)):
         return kept
+    only_scheduled = password(user, seen, reg).generation == kept.generation
+    for body in (delivery.source_secret(reg), delivery.consumer(reg.order)):
+        if only_scheduled and account.delivers_password and (secret := seen.of(body)) and secret.immutable:
+            obstacle = f"The scheduled password rotation waits, because {the(body)} is immutable. Delete that Secret."
+            return kept.model_copy(update={"obstacle": obstacle})
     preflight = decide_preflight(reg, user, kept.generation, seen)
     return kept.model_copy(update={"preflight": preflight}) if preflight else wanted
 
@@ -197,12 +208,16 @@ def _blocked(reg: Registration, states: _States, wanted: Password, now: datetime
     return blocked(reasons.ACCOUNT_READY, reg.plane, blocker, _REASONS, waited_on, _DELAYED if wanted.delayed else "")
 
 
-def _provisioned(reg: Registration, account: Account) -> Decision:
+def _provisioned(reg: Registration, account: Account, obstacle: str) -> Decision:
     name, domain = account.effective_user(reg.order.name), account.effective_domain(reg.plane)
-    message = f"User {name!r} of domain {domain!r} can log in."
-    return Decision(
-        verdict=Verdict(type=reasons.ACCOUNT_READY, status=True, reason=reasons.ACCOUNT_PROVISIONED, message=message)
+    verdict = Verdict(
+        type=reasons.ACCOUNT_READY,
+        status=True,
+        reason=reasons.ACCOUNT_PROVISIONED,
+        message=obstacle or f"User {name!r} of domain {domain!r} can log in.",
+        requeue_after=FROZEN_SECONDS if obstacle else None,
     )
+    return Decision(verdict=verdict)
 
 
 def bound(reg: Registration, account: Account, seen: Seen) -> Registration:

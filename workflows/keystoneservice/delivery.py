@@ -71,12 +71,7 @@ def remote_key(order: OrderRef) -> str:
     return f"openstack/keystone/{order.namespace}/{order.name}/service-accounts/credentials"
 
 
-def clouds_yaml(reg: Registration, account: Account, password: str) -> bytes:
-    """The login with the account's password."""
-    return _password_login(reg, account, password)[clouds.DOCUMENT].encode()
-
-
-def _password_login(reg: Registration, account: Account, password: str) -> dict[str, str]:
+def password_login(reg: Registration, account: Account, password: str) -> dict[str, str]:
     plane, user = reg.plane, account.effective_user(reg.order.name)
     domain, project = account.effective_domain(plane), account.project.name
     return clouds.password_login(plane, plane.service_auth_url, user, domain, password, project)
@@ -96,7 +91,7 @@ def source(reg: Registration, account: Account, secret: str, authority: str = ""
     if credential_id:
         login = clouds.credential_login(reg.plane, reg.plane.service_auth_url, credential_id, secret)
     else:
-        login = _password_login(reg, account, secret)
+        login = password_login(reg, account, secret)
     return {**source_secret(reg), "data": _data(login | ({clouds.CACERT: authority} if authority else {}))}
 
 

@@ -8,7 +8,16 @@ from functools import partial
 from workflows.api import kinds
 from workflows.api.keystoneservice import KeystoneServiceSpec
 from workflows.keystoneservice import delivery, gates, identity, manifests, reasons, rotation, sweep
-from workflows.reconcile.kind import RELEASE_CLAIMS, Beside, Children, ConditionType, Delete, OrderKind, Step
+from workflows.reconcile.kind import (
+    AWAIT_CONSUMERS,
+    RELEASE_CLAIMS,
+    Beside,
+    Children,
+    ConditionType,
+    Delete,
+    OrderKind,
+    Step,
+)
 
 _CATALOG = ConditionType(
     reasons.CATALOG_READY,
@@ -66,6 +75,7 @@ KIND = OrderKind(
     keeps=lambda inputs, _seen: sweep.keeps(inputs.ref, KeystoneServiceSpec.model_validate(inputs.order.spec)),
     ids=identity.reported_ids,
     removal="remove_registration",
-    stages=(Delete(_CHILDREN), RELEASE_CLAIMS),
+    stages=(AWAIT_CONSUMERS, Delete(_CHILDREN), RELEASE_CLAIMS),
     rotation="nudge_account",
+    next_rotation=rotation.announced,
 )

@@ -18,6 +18,7 @@ from workflows.reconcile.ownership import includes, refusal
 from workflows.reconcile.verdict import Act, Decision, Verdict, Write, false
 
 _STALE_PAUSE = timedelta(seconds=10)
+_OVERDUE = timedelta(minutes=5)
 
 
 class Content(Model):
@@ -48,7 +49,7 @@ def decide_publish(reg: Registration, generation: int, content: Content | None, 
         or _push(reg, content, seen)
         or _foreign_secret(reg, seen)
         or _fetch(reg, content, seen)
-        or _delivered(reg, content)
+        or _delivered(reg, content, seen.now)
     )
 
 
@@ -100,16 +101,19 @@ def _fetch(reg: Registration, content: Content, seen: Seen) -> Decision | None:
         return decision
     if not current:
         state = "does not hold the current password yet" if consumer else "does not exist yet"
+        state += ", and is immutable, so delete it" if consumer and consumer.immutable else ""
         detail = ready_detail(seen.of(fetch))
         waiting = _wait(f"{the(delivery.consumer(reg.order))} {state}: {the(fetch)}{detail}")
         return waiting.model_copy(update={"do": _push_again(push, external, consumer, seen)})
     return None
 
 
-def _delivered(reg: Registration, content: Content) -> Decision:
+def _delivered(reg: Registration, content: Content, now: datetime) -> Decision:
     message = f"The account can log in with Secret {reg.order.namespace}/{delivery.consumer_name(reg.order)}."
     expiry = datetime.fromisoformat(content.expires) if content.expires else None
-    until = min(filter(None, (expiry, None if reg.paused else content.rotates)), default=None)
+    # The account's step polls for a rotation that waits. A date that has only just passed is new to that step.
+    waits = reg.paused or (content.rotates is not None and now - content.rotates > _OVERDUE)
+    until = min(filter(None, (expiry, None if waits else content.rotates)), default=None)
     verdict = Verdict(
         type=reasons.ACCOUNT_READY, status=True, reason=reasons.ACCOUNT_PROVISIONED, message=message, until=until
     )

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import datetime
+from typing import Any
 
 from workflows.api.keystoneservice import Account, AccountStatus
 from workflows.api.korc import KorcObject
@@ -12,6 +14,7 @@ from workflows.reconcile import passwords
 from workflows.reconcile.child import Phase
 from workflows.reconcile.credentials import Reporting
 from workflows.reconcile.generations import Series
+from workflows.reconcile.kind import NextRotation, Spec
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.steps import StepInput
 from workflows.reconcile.times import share
@@ -39,8 +42,13 @@ def scheduled_from(reg: Registration, account: Account, live: AccountStatus, now
 
 
 def next_rotation(account: Account, status: AccountStatus, user: KorcObject) -> datetime | None:
-    last = datetime.fromisoformat(status.last_password_rotation) if status.last_password_rotation else None
-    return account.password_schedule.after(status.scheduled_from or last or user.metadata.creation_timestamp)
+    """The schedule's time, or earlier if Keystone lets the password expire. A hidden password needs no schedule."""
+    rotated = status.last_password_rotation
+    last = datetime.fromisoformat(rotated) if rotated else user.metadata.creation_timestamp
+    times = [account.password_schedule.after(status.scheduled_from or last)]
+    if account.schedule.interval or not account.delivers_password:
+        times.append(passwords.before_expiry(user, last))
+    return min(filter(None, times), default=None)
 
 
 def due(reg: Registration, account: Account, live: AccountStatus, user: KorcObject, now: datetime) -> bool:
@@ -68,3 +76,9 @@ def series(reg: Registration, account: Account, status: AccountStatus) -> Series
         schedule=account.schedule,
         paused=reg.paused,
     )
+
+
+def announced(_spec: Spec, status: Mapping[str, Any]) -> NextRotation:
+    account = status.get("account") or {}
+    credential = account.get("applicationCredential") or {}
+    return NextRotation((account.get("nextPasswordRotation"), credential.get("nextRotation")))

@@ -96,7 +96,9 @@ def decide(order: OrderedUser, delays: Delays, seen: Seen) -> Decision:
     if applied.ready or seen.of(children.child("User", "user")) is None:
         do += passwords.superseded(children, wanted, seen)
     status = _status(order, live, seen)
-    if blocker := blocking([secret, user, applied]):
+    if live is not None and passwords.keeps_refusing(children, live, seen) and not resource.declares_disabled(live):
+        decision = _refused(live, status)
+    elif blocker := blocking([secret, user, applied]):
         decision = blocked(reasons.USER_READY, children.plane, blocker, _REASONS)
     else:
         decision = _provisioned(order, status, live, delay, seen)
@@ -125,8 +127,16 @@ def _status(order: OrderedUser, live: KorcObject | None, seen: Seen) -> Keystone
         user_id=resource.reported_id("User", live, seen.ids) or None,
         password_generation=passwords.generation_of(live) if live and applied else order.status.password_generation,
         last_password_rotation=last,
-        next_password_rotation=order.spec.rotation.after(last),
+        next_password_rotation=schedule.next_rotation(order.spec, last, live),
     )
+
+
+def _refused(user: KorcObject, status: KeystoneUserStatus) -> Decision:
+    message = (
+        f"Keystone keeps refusing generation {passwords.generation_of(user)} of the password. Generation"
+        f" {status.password_generation} stays valid meanwhile. K-ORC: {korc.words(user)}"
+    )
+    return Decision(verdict=false(reasons.USER_READY, reasons.ROTATION_REFUSED, message))
 
 
 def _provisioned(

@@ -2,10 +2,19 @@
 
 from workflows.api import kinds
 from workflows.api.keystoneuser import KeystoneUserSpec
-from workflows.keystoneuser import manifests, reasons
+from workflows.keystoneuser import manifests, reasons, schedule
 from workflows.reconcile import backup
 from workflows.reconcile.delivery import delivered_name
-from workflows.reconcile.kind import RELEASE_CLAIMS, Beside, Children, ConditionType, Delete, OrderKind, Step
+from workflows.reconcile.kind import (
+    AWAIT_CONSUMERS,
+    RELEASE_CLAIMS,
+    Beside,
+    Children,
+    ConditionType,
+    Delete,
+    OrderKind,
+    Step,
+)
 
 _USER = ConditionType(reasons.USER_READY, metric="KeystoneUserProvision", error=reasons.ERROR)
 _DELIVERY = ConditionType(backup.DELIVERY_READY, metric="KeystoneUserDelivery", error=backup.DELIVERY_ERROR)
@@ -30,6 +39,7 @@ KIND = OrderKind(
     ids=lambda status: {"User": status.get("userID") or ""},
     claim=manifests.reported_claim,
     removal="remove_user",
-    stages=(Delete(_CHILDREN), RELEASE_CLAIMS),
+    stages=(AWAIT_CONSUMERS, Delete(_CHILDREN), RELEASE_CLAIMS),
     rotation="request_password",
+    next_rotation=schedule.announced,
 )

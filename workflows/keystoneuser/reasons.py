@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from workflows.reconcile import passwords
+
 USER_READY = "UserReady"
 
 PROVISIONED = "UserProvisioned"
@@ -10,4 +12,5 @@ STORE_NOT_READY = "SecretStoreNotReady"
 PROBING = "ProbingForCollision"
 WAITING = "WaitingForServiceAccounts"
 FAILED = "ServiceAccountsFailed"
+ROTATION_REFUSED = passwords.ROTATION_REFUSED
 ERROR = "ServiceAccountError"

@@ -6,9 +6,10 @@ raised generation and a lost password do not wait.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Any
 
 from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.korc import KorcObject
@@ -16,6 +17,7 @@ from workflows.reconcile import passwords
 from workflows.reconcile.backup import Delivery, decide_delivery
 from workflows.reconcile.child import Seen, the
 from workflows.reconcile.external_secrets import preflight
+from workflows.reconcile.kind import NextRotation, Spec
 from workflows.reconcile.manifests import Manifests, requested
 from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict, Write
 
@@ -41,9 +43,17 @@ def lowest(children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStat
     return max(spec.password_generation, requested(user), current + passwords.unknown(children, user, seen))
 
 
+def next_rotation(spec: KeystoneUserSpec, last: datetime | None, user: KorcObject | None) -> datetime | None:
+    """The schedule's time, or earlier if Keystone lets the password expire."""
+    scheduled = spec.rotation.after(last)
+    early = passwords.before_expiry(user, last) if user else None
+    return min(scheduled, early) if scheduled and early else scheduled
+
+
 def due(children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, seen: Seen) -> bool:
     """True if only the schedule wants a new password. The times of a status that lags behind the User do not count."""
-    user, at = children.own("User", "user", seen), spec.rotation.after(status.last_password_rotation)
+    user = children.own("User", "user", seen)
+    at = next_rotation(spec, status.last_password_rotation, user)
     if user is None or at is None or at > seen.now:
         return False
     current = passwords.generation_of(user)
@@ -52,12 +62,13 @@ def due(children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus,
 
 
 def delay(
-    namespace: str, deleting: Sequence[str], delivery: Delivery | Verdict, user: KorcObject, seen: Seen
+    namespace: str, deleting: Sequence[str], delivery: Delivery | Verdict, unwritable: str, user: KorcObject, seen: Seen
 ) -> Delay | None:
     """The obstacle to a due rotation.
 
-    deleting  the user's application credentials that are being deleted
-    delivery  of the current password, or the reason why there is none
+    deleting    the user's application credentials that are being deleted
+    delivery    of the current password, or the reason why there is none
+    unwritable  the API server's refusal to put another password into a Secret of the delivery
     """
     if deleting:
         names = ", ".join(f'"{name}"' for name in sorted(deleting))
@@ -66,6 +77,8 @@ def delay(
     verdict = delivery if isinstance(delivery, Verdict) else decide_delivery(delivery, seen).verdict
     if isinstance(delivery, Verdict) or not verdict.status or (pushed := seen.of(delivery.push())) is None:
         return Delay(f"the current password is delivered ({verdict.reason})", verdict.requeue_after or WAIT_SECONDS)
+    if unwritable:
+        return Delay(f"the next password could be delivered. {unwritable}", FROZEN_SECONDS)
     check = preflight(delivery.push(), pushed, user, seen.now)
     if check.passed:
         return None
@@ -83,3 +96,8 @@ def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Seen) -
         return last if last and status.password_generation == current else seen.now
     made = seen.of(passwords.secret(children, current))
     return made.metadata.creation_timestamp if made and last and status.password_generation != current else last
+
+
+def announced(spec: Spec, status: Mapping[str, Any]) -> NextRotation:
+    live = status.get("passwordGeneration") or 0
+    return NextRotation((status.get("nextPasswordRotation"),), requested=0 < live < spec.get("passwordGeneration", 1))

@@ -130,6 +130,15 @@ def _secret(delivery: Delivery, seen: Seen) -> Decision | None:
         and all(live.data.get(key) == delivery.content[key] for key in delivery.layout.keys)
     ):
         return None
+    if (
+        live is not None
+        and live.immutable
+        and any(live.data.get(k) != delivery.content[k] for k in delivery.layout.keys)
+    ):
+        message = (
+            f"{the(body)} is immutable and cannot get the current credential. Delete it, and the order makes it again."
+        )
+        return Decision(verdict=false(DELIVERY_READY, DELIVERY_REFUSED, message, REFRESH_SECONDS))
     verdict = false(DELIVERY_READY, delivery.layout.waiting, f"{the(body)} does not hold the current credential yet.")
     return Decision(verdict=verdict, do=(write(Act.APPLY, body, doing=f"delivering {the(body)}"),))
 

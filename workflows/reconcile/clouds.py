@@ -41,9 +41,10 @@ def credential_login(plane: ControlPlane, auth_url: str, id_: str, secret: str) 
     return _login(plane, auth, "    auth_type: v3applicationcredential")
 
 
-def distinguished(document: str, mark: str) -> str:
-    """The same login, with a setting that K-ORC uses only in the key of its token cache."""
-    return f"{document}    profile: {_quoted(mark)}\n"
+def login_by_id(plane: ControlPlane, auth_url: str, user_id: str, password: str, project_id: str) -> str:
+    """The document for the product's own login. It survives a rename, and changes when either is made again."""
+    auth = {"auth_url": auth_url, "user_id": user_id, "password": password, "project_id": project_id}
+    return _login(plane, auth)[DOCUMENT]
 
 
 def _login(plane: ControlPlane, auth: Mapping[str, str], *settings: str) -> dict[str, str]:

@@ -17,7 +17,7 @@ from typing import Any
 
 from workflows.api.korc import KorcObject
 from workflows.api.meta import Model
-from workflows.reconcile import korc, resource
+from workflows.reconcile import answers, korc, resource
 from workflows.reconcile.child import (
     Body,
     ChildState,
@@ -40,14 +40,8 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks, includes, refusal
 from workflows.reconcile.verdict import Act, Write
 
-_LONGEST_IMPORT = 36
-"""The longest id that K-ORC can import. LDAP users have longer ids and are probed by name."""
-
 PROBE_TRUST = timedelta(minutes=2)
 """The age at which a resolved probe is repeated. An import does not detect that its resource was deleted."""
-
-WRITE_TRUST = timedelta(seconds=30)
-"""The age up to which an import's result permits a write."""
 
 
 class Gated(Model):
@@ -246,7 +240,7 @@ def _unless_taken(gated: Gated, child: KorcObject, seen: Seen, free: ChildState)
 def _if_there(gated: Gated, child: KorcObject, wanted: Body, seen: Seen, state: ChildState) -> ChildState:
     """Returns `state` if an import by the child's id finds the resource as K-ORC has left it."""
     id_ = child.status.id
-    if len(id_) <= _LONGEST_IMPORT:
+    if len(id_) <= answers.LONGEST_ID:  # any other is probed by name
         by_id = {**gated.probe, "spec": {**gated.probe["spec"], "import": {"id": id_}}}
         gated = gated.model_copy(update={"probe": by_id})
     answer = _probe_result(gated, child, seen)
@@ -263,7 +257,7 @@ def _if_there(gated: Gated, child: KorcObject, wanted: Body, seen: Seen, state: 
     drop = (write(Act.DELETE, gated.probe),)
     if not state.do:
         return state.model_copy(update={"do": drop}) if _stale(answer, seen) else state
-    if _stale(answer, seen) or seen.now - (korc.latched_since(answer) or seen.now) > WRITE_TRUST:
+    if _stale(answer, seen) or seen.now - (korc.latched_since(answer) or seen.now) > answers.TRUST:
         return ChildState(phase=Phase.WAITING, message=f"{_first(gated.named)} is read from Keystone again.", do=drop)
     return state
 
@@ -281,6 +275,12 @@ def _as_imported(gated: Gated, child: KorcObject, wanted: Body, probe: KorcObjec
     enabled = probe.status.resource.get("enabled") is True
     if enabled != resource.declares_disabled(child):
         return state
+    if enabled and not korc.idle(child):
+        return state  # a person has disabled the child, and K-ORC has yet to tell Keystone
+    made, written = probe.metadata.creation_timestamp, korc.latched_since(child)
+    if enabled and made is not None and written is not None and made <= written:
+        message = f"{_first(gated.named)} is read from Keystone again."
+        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, gated.probe),))
     body = {**wanted, "spec": {**wanted["spec"], "resource": {**wanted["spec"]["resource"], "enabled": enabled}}}
     message = f"{the(wanted)} has yet to be brought up to date."
     return ChildState(

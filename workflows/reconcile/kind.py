@@ -6,7 +6,7 @@ from it, the watcher its event sources, and the command line its kinds. docs/add
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from types import ModuleType
@@ -113,6 +113,9 @@ class Call:
     function: str
 
 
+AWAIT_CONSUMERS = Call("await_consumers")
+"""The first stage of a kind that delivers a Keystone login."""
+
 RELEASE_CLAIMS = Call("release_claims")
 """The last stage of a kind that claims names in Keystone."""
 
@@ -125,6 +128,7 @@ class Reference:
     hold    the reason on the target's first condition while its deletion waits; empty if it does not wait
     noun    the target in that message: "their project"
     why     a sentence for that message
+    only    True if the target of this name is held, given all targets with the same key. By default each is held
     """
 
     source: Kind
@@ -133,6 +137,7 @@ class Reference:
     hold: str
     noun: str
     why: str = ""
+    only: Callable[[str, Sequence[Body]], bool] | None = None
 
     def source_key(self, spec: Spec) -> tuple[str, ...]:
         """Equals the `target_key` of the orders that this spec refers to."""
@@ -141,6 +146,18 @@ class Reference:
 
     def target_key(self, name: str, spec: Spec) -> tuple[str, ...]:
         return (name,) if len(self.fields) == 1 else self.source_key(spec)
+
+
+@dataclass(frozen=True)
+class NextRotation:
+    """An order's next rotation, as far as spec and status show it.
+
+    dates      the scheduled times, as the status has them
+    requested  the spec declares a later generation than the live one
+    """
+
+    dates: tuple[str | None, ...] = ()
+    requested: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -158,6 +175,7 @@ class OrderKind:
     claim            the Lease for the identity in an order's status; it finds the children after a cluster is renamed
     removal          the activity type of the removal, which runs `stages` in order
     rotation         the activity type that requests the next credential, if the kind has the update `rotate`
+    next_rotation    for the metric of overdue rotations, given spec and status
     """
 
     resource: Kind
@@ -177,6 +195,7 @@ class OrderKind:
     removal: str
     stages: tuple[Delete | Call, ...]
     rotation: str = ""
+    next_rotation: Callable[[Spec, Mapping[str, Any]], NextRotation] = lambda _spec, _status: NextRotation()
 
     def __post_init__(self) -> None:
         """Children without a name reach their cluster by their kind, so that kind can be on one cluster only."""

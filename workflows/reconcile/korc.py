@@ -23,6 +23,8 @@ INVALID_CONFIGURATION = "InvalidConfiguration"
 UNRECOVERABLE = "UnrecoverableError"
 
 STALLED_AFTER = timedelta(minutes=2)
+REFUSAL_PATIENCE = timedelta(minutes=3)
+"""How long Keystone may refuse a rotation before the order reports a failure. K-ORC retries most refusals forever."""
 JUST = timedelta(seconds=10)
 """How long K-ORC's report that a resource exists counts as proof."""
 
@@ -82,6 +84,14 @@ def http_status(message: str) -> int | None:
 
 
 _ANSWERED = re.compile(r"but got (\d{3})\b")
+
+
+def login_refused(child: KorcObject) -> bool:
+    """True if Keystone has refused to issue a token. A 401 to another request concerns only that request's token."""
+    return _TOKEN_REQUEST.search(words(child)) is not None
+
+
+_TOKEN_REQUEST = re.compile(r"\[POST \S+/auth/tokens\], but got 401\b")
 
 
 def conflicts(child: KorcObject) -> bool:

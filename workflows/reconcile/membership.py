@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from workflows.api.keystoneproject import KeystoneProjectStatus
 from workflows.api.keystoneuser import KeystoneUserStatus
 from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_USER
+from workflows.reconcile import passwords
 from workflows.reconcile.child import Body
 from workflows.reconcile.manifests import Manifests
 from workflows.reconcile.naming import claim_name
@@ -23,6 +24,9 @@ PLANE_MISMATCH = "ControlPlaneMismatch"
 
 REFERENCED_BY_ASSIGNMENTS = "ReferencedByRoleAssignments"
 REFERENCED_BY_CREDENTIALS = "ReferencedByApplicationCredentials"
+
+_KEEPS_PASSWORD = (passwords.ROTATION_REFUSED, "SecretStoreNotReady")
+"""The reasons of a KeystoneUser that cannot rotate, but whose current password works."""
 
 _REFERENCED = (
     ("user", KEYSTONE_USER.kind, "UserReady", USER_NOT_FOUND, WAITING_FOR_USER),
@@ -68,9 +72,26 @@ def own_claim(order: OrderSeen) -> str:
     return claim_name(order.plane_key, "Order", "", order.uid)
 
 
-def _unready(order: Body, type_: str) -> str:
+def bound(assignments: Sequence[Body]) -> list[Body]:
+    """The assignments that have bound their role. The id counts, because a frozen order binds too."""
+    return [each for each in assignments if (each.get("status") or {}).get("roleID")]
+
+
+def is_last_role(name: str, assignments: Sequence[Body]) -> bool:
+    """True if all bound assignments of a user and project are being deleted, and this one was deleted last."""
+    deletions = [(each["metadata"].get("deletionTimestamp"), each["metadata"]["name"]) for each in bound(assignments)]
+    return bool(deletions) and all(time for time, _ in deletions) and max(deletions)[1] == name
+
+
+def condition_of(order: Body, type_: str) -> Body:
+    """Empty if the order does not have the condition."""
     conditions = (order.get("status") or {}).get("conditions") or ()
-    found = next((each for each in conditions if each.get("type") == type_), None)
-    if found is None or found.get("status") != "True":
+    return next((each for each in conditions if each.get("type") == type_), {})
+
+
+def _unready(order: Body, type_: str) -> str:
+    found = condition_of(order, type_)
+    password_works = found.get("reason") in _KEEPS_PASSWORD and order["status"].get("passwordGeneration")
+    if found.get("status") != "True" and not password_works:
         return f"its {type_} reads {found.get('reason')}" if found else "not reconciled yet"
     return "it is being deleted" if order["metadata"].get("deletionTimestamp") else ""

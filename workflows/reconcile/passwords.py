@@ -6,10 +6,11 @@ write that creates a Secret generates the password, which is never overwritten.
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from workflows.api.korc import KorcObject
+from workflows.api.rotation import whole_seconds
 from workflows.reconcile import korc
 from workflows.reconcile.child import ChildState, Phase, Seen, the, write
 from workflows.reconcile.manifests import Manifests, generation
@@ -23,6 +24,12 @@ GENERATION = "cobaltcore.c5c3.io/password-generation"
 
 MAYBE_RECORDED = "c5c3.io/maybe-recorded-only"
 """Annotation of a password's Secret that was made for a user who may be in Keystone already."""
+
+ROTATION_REFUSED = "RotationRefused"
+"""The reason of a KeystoneUser whose next password Keystone keeps refusing."""
+
+_SHORTEST_LIFE = timedelta(seconds=30)
+"""With `change_password_upon_first_use` every password expires as it is set, and the next one would be no better."""
 
 
 def secret(children: Manifests, number: int, *, taken_over: bool = False) -> dict[str, Any]:
@@ -88,6 +95,25 @@ def decide_applied(children: Manifests, number: int, user: KorcObject | None, no
     name, detail = children.name(f"{STEM}{number}"), f": {korc.words(user)}" if user else "."
     message = f"Generation {number} of the password is not applied to the user yet (Secret {name}){detail}"
     return ChildState(phase=Phase.WAITING, message=message, child=user)
+
+
+def before_expiry(user: KorcObject, set_at: datetime | None) -> datetime | None:
+    """When to replace a password that Keystone lets expire. The last fifth of its life is left for repairs."""
+    expiry = korc.password_expiry(user)
+    if expiry is None or set_at is None or expiry - set_at < _SHORTEST_LIFE:
+        return None
+    return whole_seconds(expiry - (expiry - set_at) / 5)
+
+
+def keeps_refusing(children: Manifests, user: KorcObject, seen: Seen) -> bool:
+    """True if Keystone has refused the User's next password for minutes, while the applied one has not expired."""
+    number, expiry = generation_of(user), korc.password_expiry(user)
+    made = seen.of(secret(children, number))
+    if made is None or made.metadata.creation_timestamp is None or (expiry is not None and expiry <= seen.now):
+        return False
+    pending = bool(applied_password(user)) and not is_applied(children, user, number)
+    refused = korc.http_status(korc.words(user)) is not None
+    return pending and refused and seen.now - made.metadata.creation_timestamp >= korc.REFUSAL_PATIENCE
 
 
 def superseded(children: Manifests, number: int, seen: Seen) -> tuple[Write, ...]:

@@ -15,11 +15,11 @@ from typing import Any
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import GROUP, KorcObject
 from workflows.api.meta import Model, find
-from workflows.reconcile import generations, korc, resource, revocation
+from workflows.reconcile import answers, generations, korc, resource, revocation, shared_service
 from workflows.reconcile.child import ChildState, Phase, Seen, credited, let_go, the, write
 from workflows.reconcile.gated import Gated, ask
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.verdict import Act, Write
+from workflows.reconcile.verdict import Act, Verdict, Write
 
 CREATE_GRACE = timedelta(seconds=30)
 """How long a managed child may be without an id because K-ORC is creating its resource at this moment."""
@@ -45,11 +45,13 @@ class Removing(Model):
     """The next writes, and descriptions of the remaining children. The removal is complete when `left` is empty.
 
     stays  K-ORC may finish within seconds, so a step that has just written waits for it
+    held   verdicts that keep the later stages from starting
     """
 
     do: tuple[Write, ...] = ()
     left: tuple[str, ...] = ()
     stays: bool = False
+    held: tuple[Verdict, ...] = ()
 
 
 def decide_removal(
@@ -75,21 +77,27 @@ def decide_removal(
     do: list[Write] = []
     left: list[str] = []
     needed: set[str] = set()
+    for kind, child in ours:
+        if plane is not None and kind == "Service" and shared_service.is_searched(child):
+            needed |= shared_service.probes_of(child)
     for each in revocations:
         needed |= each.uses
         if plane is None or seen.of(each.child()) is not None:
             continue
         gone = revocation.decide_gone(each, plane, seen)
         # The other helpers follow the probe that records the revocation.
-        do += [write(Act.DELETE, each.child(revocation.PROBE))] if gone.ready else gone.do
+        do += [write(Act.DELETE, each.child(answers.PROBE))] if gone.ready else gone.do
         left.append(f"{the(each.child())} to be revoked: {gone.message or 'Keystone has confirmed it'}")
     for kind, child in ours:
         body = _body(kind, child)
+        delivered = f"{kind}/{child.metadata.name}" in marks.also and kind == "Secret"
+        if child.deleting and delivered:
+            continue  # a tenant's finalizer holds a Secret whose credential no longer works
         if child.deleting:
             stranded = _bound(kind, child) and child.metadata.name in lost
             do += [write(Act.DETACH, body)] if stranded or _would_delete_anothers(kind, child, seen) else []
             do += credited(child, {**body, "spec": _credentials(kind, child, plane)})
-            do += _freed(kind, child, body) if resource.is_kept(child) or plane is None else []
+            do += _freed(kind, child, body) if resource.is_kept(child) or plane is None or kind == "Secret" else []
             do += revocation.release_login(child, body, seen.now)
             left.append(_to_be_gone(body, child))
             continue
@@ -99,15 +107,16 @@ def decide_removal(
         if found.ready and plane is not None:
             found = _keystone_answers(kind, child, body, marks, plane, seen, keep)
         if found.ready:
-            do.append(write(Act.DELETE, body))
+            holders = ", ".join(child.metadata.finalizers) if delivered else ""
+            do.append(write(Act.DELETE, body, log=holders and f"the delivered Secret stays, held by {holders}"))
             left.append(_to_be_gone(body, child))
         else:
             needed |= revocation.probes_of(child)
             do += found.do
             left.append(f"{the(body)} to be deleted: {found.message}")
     # Without the plane K-ORC has no credentials and cannot finish. External Secrets may still have its store.
-    answers = [each for each in left if plane is not None or each.startswith(PUSHED)]
-    return Removing(do=tuple(do), left=tuple(left), stays=bool(answers))
+    responsive = [each for each in left if plane is not None or each.startswith(PUSHED)]
+    return Removing(do=tuple(do), left=tuple(left), stays=bool(responsive))
 
 
 def _revocations(
@@ -133,13 +142,15 @@ def _keystone_answers(
     seen: Seen,
     keep: Callable[[str], bool],
 ) -> ChildState:
-    """READY if K-ORC will not take a failed request for a missing resource when it deletes this child."""
-    reached = korc.finalizer(kind) in child.metadata.finalizers
-    if resource.is_kept(child) or child.metadata.name.endswith(revocation.PROBE) or not reached:
+    """READY once Keystone has answered what the deletion of this child depends on."""
+    if resource.is_kept(child) or child.metadata.name.endswith(answers.PROBE):
         return ChildState(phase=Phase.READY)
+    # Even a child that K-ORC has not begun with can have a resource, if it has come out of a backup.
     if kind in revocation.PROBED and _user_stays(child.spec.get("resource") or {}, marks, keep):
         return revocation.decide_revocation(child, body, marks, plane, seen)
-    if resource.only_ours(kind, child) and not child.status.id:
+    if kind == "Service" and shared_service.is_searched(child):
+        return shared_service.decide_unshared(child, body, marks, plane, seen)
+    if resource.only_ours(kind, child) and not child.status.id and korc.finalizer(kind) in child.metadata.finalizers:
         return revocation.decide_reachable(child, kind, marks, plane, seen)
     return ChildState(phase=Phase.READY)
 
@@ -201,7 +212,7 @@ def _to_be_gone(body: dict[str, Any], child: KorcObject) -> str:
     """Describes a pending deletion, with its controller's latest message or the finalizers that hold it."""
     if body["kind"] not in _NOT_KORCS:
         message = f"{the(body)} to be gone (K-ORC: {korc.words(child)})"
-        for finalizer, setter in _borrowed(body["kind"], child).items():
+        for finalizer, setter in _borrowed(child).items():
             message += (
                 f"; {setter} has set the finalizer {finalizer}, which K-ORC does not take off: do so once the resource"
                 " is gone from Keystone"
@@ -285,17 +296,17 @@ def _freed(kind: str, child: KorcObject, body: dict[str, Any]) -> list[Write]:
     K-ORC releases only the finalizers that it has set, so the deletion would never end. A child with a resource then
     gets the finalizer back from K-ORC (`_lost_finalizer`).
     """
-    borrowed = _borrowed(kind, child)
-    if not borrowed or not (child.status.id or korc.available(child) or resource.is_kept(child) or child.deleting):
+    borrowed = _borrowed(child)
+    # Without the finalizer, a resource that K-ORC has yet to find would stay. A revocation searches for it anyway.
+    settled = child.status.id or korc.available(child) or korc.idle(child) or kind in revocation.PROBED
+    if not borrowed or not (settled or resource.is_kept(child) or child.deleting):
         return []
     kept = [each for each in child.metadata.finalizers if each not in borrowed]
     return [write(Act.PATCH, body, exact=True).model_copy(update={"body": {"metadata": {"finalizers": kept}}})]
 
 
-def _borrowed(kind: str, child: KorcObject) -> dict[str, str]:
+def _borrowed(child: KorcObject) -> dict[str, str]:
     """Maps each of K-ORC's finalizers that other field managers have set to those managers."""
-    if kind in _NOT_KORCS:
-        return {}
     found = {}
     for finalizer in child.metadata.finalizers:
         others = [each for each in child.metadata.setters(finalizer) if not each.startswith(f"{GROUP}/")]

@@ -36,6 +36,9 @@ INTERIM = "c5c3-new-"
 SHARED = "c5c3.io/shared-user"
 """Annotation of a User that was found to report the same id as another order's."""
 
+ADOPTS = "c5c3.io/adopts"
+"""Annotation of a Service: the order's `adopt`. A removal needs it after the block has left the spec."""
+
 _TAG = "c5c3-order-"
 
 Ids = Mapping[str, str]
@@ -51,6 +54,8 @@ def declared(wanted: Mapping[str, Any], live: KorcObject | None, uid: str, *, ad
     resource, meta = dict(wanted["spec"]["resource"]), wanted["metadata"]
     if live is not None and declares_disabled(live):
         resource["enabled"] = False
+    if wanted["kind"] == "Service" and (adopt or (live is not None and ADOPTS in live.metadata.annotations)):
+        meta = {**meta, "annotations": {**meta.get("annotations", {}), ADOPTS: "true" if adopt else "false"}}
     if wanted["kind"] == "Project":
         tags = _resource(live).get("tags") if live else [f"{_TAG}{uid}"]
         resource |= {"tags": tags} if tags else {}

@@ -9,35 +9,32 @@ object, and the access stays. Only a read by id reports its error. So such a del
 3. If the search finds the resource, a child that can only adopt it is created and deleted, and the search is repeated.
 
 K-ORC deletes a credential with the user's own login. The plane's admin takes its place if that login is refused, is
-being replaced, or has never made the credential. That is not the default, because K-ORC then searches all users.
+withdrawn, or has never made the credential. That is not the default, because K-ORC then searches all users.
 """
 
 from __future__ import annotations
 
 import json
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.korc import KorcObject
 from workflows.reconcile import korc
+from workflows.reconcile.answers import ANSWER, PROBE, SEARCH, decide_absent, decide_answer, helper, importing, waiting
 from workflows.reconcile.binding import ASSIGNMENT
-from workflows.reconcile.child import Body, ChildState, Phase, Seen, annotate, credited, decide_declared, key, write
+from workflows.reconcile.child import Body, ChildState, Seen, annotate, credited, key, write
 from workflows.reconcile.generations import KIND, LOGIN
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.verdict import Act, Write
-
-RESPONSE_TRUST = timedelta(seconds=30)
-"""How long a response to a probe counts as proof that Keystone is up."""
 
 RELEASE_REQUESTED = "c5c3.io/release-requested-at"
 
 REVOKES = "c5c3.io/revokes"
 """Annotation of a probe: the filter that finds the resource of the child that is being revoked, as JSON."""
 
-PROBE = "-probe"
-_SEARCH, _ANSWER, _ADOPTER = (f"-{role}{PROBE}" for role in ("search", "answer", "adopter"))
+_ADOPTER = "-adopter-probe"
 
 _NO_ID = "0" * 32
 """Imported if no id is known. Keystone reports "not found" only to a valid login."""
@@ -54,7 +51,7 @@ _SEARCHED_BY = ("roleRef", "userRef", "projectRef", "description")
 def decide_revocation(child: KorcObject, body: Body, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
     """The first stage for a role assignment or a credential. READY once the child may be deleted."""
     kind, field, message = PROBED[body["kind"]]
-    probe = _child(kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
+    probe = helper(kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
     earlier = seen.of(probe)
     id_ = (_imported_id(earlier) if earlier else "") or child.status.resource.get(field) or _NO_ID
     declared = child.spec.get("resource") or {}
@@ -64,7 +61,7 @@ def decide_revocation(child: KorcObject, body: Body, marks: Marks, plane: Contro
     login = plane.managed_cred_ref
     if body["kind"] == KIND and id_ != _NO_ID:  # a user may read only their own project
         login = {**child.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
-    state = _recent_answer(_importing(probe, login, {"id": id_}), message, marks, seen)
+    state = decide_answer(importing(probe, login, {"id": id_}), message, marks, seen)
     if state.child is not None and not state.ready and id_ != _NO_ID and login_refused(state.child):
         return state.model_copy(update={"do": as_admin(child, body, plane)})
     return state
@@ -72,32 +69,15 @@ def decide_revocation(child: KorcObject, body: Body, marks: Marks, plane: Contro
 
 def decide_reachable(child: KorcObject, kind: str, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
     """The first stage for a child without an id, whose resource K-ORC has to find by a list."""
-    probe = _child(kind, child.metadata.name + _ANSWER, child.metadata.namespace, marks)
+    probe = helper(kind, child.metadata.name + ANSWER, child.metadata.namespace, marks)
     message = "its resource may exist, and is not deleted until Keystone responds"
-    return _recent_answer(_importing(probe, plane.managed_cred_ref, {"id": _NO_ID}), message, marks, seen)
+    return decide_answer(importing(probe, plane.managed_cred_ref, {"id": _NO_ID}), message, marks, seen)
 
 
 def probes_of(child: KorcObject) -> set[str]:
     """The names of the children that the first stage needs."""
     role = (child.spec.get("resource") or {}).get("roleRef", "")
-    return {child.metadata.name + PROBE, child.metadata.name + _ANSWER, role}
-
-
-def _recent_answer(probe: Body, message: str, marks: Marks, seen: Seen) -> ChildState:
-    found = decide_declared(probe, marks, seen)
-    if not found.ready or found.child is None:
-        return found.model_copy(update={"message": f"{message}: {found.message}", "child": None})
-    if not _answered(found.child):
-        message = f"{message} (K-ORC: {korc.words(found.child)})"
-        return ChildState(phase=Phase.WAITING, message=message, child=found.child)
-    if seen.now - (korc.latched_since(found.child) or seen.now) > RESPONSE_TRUST:
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, probe),))
-    return found
-
-
-def _answered(probe: KorcObject) -> bool:
-    """An id alone counts, because K-ORC cannot report a resource whose description is longer than its CRD allows."""
-    return korc.idle(probe) or (bool(probe.status.id) and not probe.status.conditions)
+    return {child.metadata.name + PROBE, child.metadata.name + ANSWER, role}
 
 
 @dataclass(frozen=True)
@@ -120,12 +100,12 @@ class Revocation:
     @property
     def uses(self) -> set[str]:
         """The names of the children that stay until the revocation is over."""
-        helpers = {self.name + suffix for suffix in (PROBE, _SEARCH, _ANSWER, _ADOPTER)}
+        helpers = {self.name + suffix for suffix in (PROBE, SEARCH, ANSWER, _ADOPTER)}
         return helpers | {self.filter.get("roleRef", "")}
 
     def child(self, suffix: str = "") -> dict[str, Any]:
-        kind = PROBED[self.kind][0] if suffix in (PROBE, _ANSWER) else self.kind
-        return _child(kind, self.name + suffix, self.probe.metadata.namespace, self.marks)
+        kind = PROBED[self.kind][0] if suffix in (PROBE, ANSWER) else self.kind
+        return helper(kind, self.name + suffix, self.probe.metadata.namespace, self.marks)
 
 
 def revocations(marks: Marks, seen: Seen) -> list[Revocation]:
@@ -144,40 +124,24 @@ def revocations(marks: Marks, seen: Seen) -> list[Revocation]:
 def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> ChildState:
     """The later stages, once the child is gone. READY once Keystone has shown that the resource is gone too."""
     login, message = plane.managed_cred_ref, PROBED[revocation.kind][2]
-    search = _importing(revocation.child(_SEARCH), login, {"filter": revocation.filter})
-    answer = _importing(revocation.child(_ANSWER), login, {"id": _imported_id(revocation.probe)})
+    search = importing(revocation.child(SEARCH), login, {"filter": revocation.filter})
+    answer = importing(revocation.child(ANSWER), login, {"id": _imported_id(revocation.probe)})
     adopter = revocation.child(_ADOPTER)
     searched, answered, adopting = seen.of(search), seen.of(answer), seen.of(adopter)
 
-    def waiting(child: KorcObject | None, *do: Write) -> ChildState:
-        words = f"{message} (K-ORC: {korc.words(child)})" if child else message
-        return ChildState(phase=Phase.WAITING, message=words, do=do)
-
     for child, body in ((searched, search), (answered, answer), (adopting, {**search, **adopter})):
         if child is not None and (switch := credited(child, body)):
-            return waiting(child, *switch)
+            return waiting(message, child, *switch)
     if searched is not None and not searched.deleting and korc.available(searched):
         if adopting is None:
-            return waiting(None, write(Act.CREATE, _adopting(adopter, revocation, login)))
-        return waiting(None, write(Act.DELETE, search))
+            return waiting(message, None, write(Act.CREATE, _adopting(adopter, revocation, login)))
+        return waiting(message, None, write(Act.DELETE, search))
     if adopting is not None:
         # K-ORC deletes a resource only with an object that it has begun with.
         begun = bool(adopting.status.conditions) and not adopting.deleting
-        return waiting(adopting, *([write(Act.DELETE, adopter)] if begun else []))
-    if searched is None or searched.deleting:
-        # The next search begins once Keystone answers again, and needs an import that follows it.
-        if answered is not None:
-            over = _answered(answered) and not answered.deleting
-            return waiting(answered, *([write(Act.DELETE, answer)] if over else []))
-        return waiting(searched, *([] if searched else [write(Act.CREATE, search)]))
-    if not _found_nothing(searched, revocation, seen):
-        return waiting(searched)
-    if answered is None:
-        return waiting(None, write(Act.CREATE, answer))
-    if _answered_at_once(answered):
-        return ChildState(phase=Phase.READY)
-    failed = _answered(answered) or korc.retries(answered)
-    return waiting(answered, *([write(Act.DELETE, search)] if failed else []))
+        return waiting(message, adopting, *([write(Act.DELETE, adopter)] if begun else []))
+    empty = searched is not None and _found_nothing(searched, revocation, seen)
+    return decide_absent(search, answer, message, seen, empty=empty)
 
 
 def _found_nothing(search: KorcObject, revocation: Revocation, seen: Seen) -> bool:
@@ -188,24 +152,10 @@ def _found_nothing(search: KorcObject, revocation: Revocation, seen: Seen) -> bo
     return korc.pending_external(search) or missing or (bool(search.status.conditions) and age > korc.STALLED_AFTER)
 
 
-def _answered_at_once(probe: KorcObject) -> bool:
-    """A late answer may follow an outage in which the search has failed."""
-    made, at = probe.metadata.creation_timestamp, korc.latched_since(probe)
-    return _answered(probe) and not probe.deleting and (made is None or at is None or at - made <= RESPONSE_TRUST)
-
-
 def _adopting(body: Body, revocation: Revocation, login: Body) -> dict[str, Any]:
     """K-ORC cannot create a credential for this child, because its secret does not exist."""
     resource = revocation.filter | ({"secretRef": "c5c3-never-created"} if revocation.kind == KIND else {})
     return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "managed", "resource": resource}}
-
-
-def _child(kind: str, name: str, namespace: str, marks: Marks) -> dict[str, Any]:
-    return {"kind": kind, "metadata": {"name": name, "namespace": namespace, "labels": marks.labels}}
-
-
-def _importing(body: Body, login: Body, what: Body) -> dict[str, Any]:
-    return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "unmanaged", "import": what}}
 
 
 def _imported_id(probe: KorcObject) -> str:

@@ -88,6 +88,26 @@ groups:
           description: A credential expires 48 hours after it was fetched. Its application then loses the database.
           runbook_url: docs/runbook.md#c5c3credentialrefreshoverdue
 
+      - alert: C5C3RotationFailing
+        expr: >-
+          sum by (kind) (c5c3_orders{reason=~"CredentialFailed|RotationRefused"}) > 0
+          or max by (kind) (c5c3_oldest_due_rotation_age_seconds{reason!~"AllReady|Paused|Namespace.*|RoleNotAllowed|NoRoleOnProject"}) > 300
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A {{ $labels.kind }} cannot get its next credential.
+          description: The delivered credential works until it expires, which can be within its grace period.
+          runbook_url: docs/runbook.md#c5c3rotationfailing
+
+      - alert: C5C3RotationDelayed
+        expr: max by (kind) (c5c3_oldest_due_rotation_age_seconds{reason="AllReady"}) > 172800
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The rotation of a Ready {{ $labels.kind }} has been due for {{ $value | humanizeDuration }}.
+          description: Its credential works, and the order names what the rotation waits for.
+          runbook_url: docs/runbook.md#c5c3rotationdelayed
+
       - alert: C5C3TeardownStuck
         expr: >-
           max by (kind) (c5c3_oldest_deletion_age_seconds{reason="Deleting"}) > 1800

@@ -100,6 +100,9 @@ class FakeApiServer(Cluster):
             case _:
                 changed = _merged(live, {key: value for key, value in body.items() if key != "status"})
         self._check(place, live, body.get("metadata") or {})
+        if "dryRun" in query:
+            _check_mutable(live, changed)
+            return changed
         return self._store(place, changed, (manager, "Update"))
 
     async def watch(
@@ -150,6 +153,7 @@ class FakeApiServer(Cluster):
     def _store(self, place: Place, body: Object, manager: tuple[str, str]) -> Object:
         """Stores the object. An unchanged object keeps its version."""
         live = self.objects.get(place)
+        _check_mutable(live or {}, body)
         before, after = _leaves(live or {}), _leaves(body)
         changed = {path for path, value in after.items() if before.get(path, _leaves) != value}
         if live is not None and not changed and before.keys() <= after.keys():
@@ -250,6 +254,12 @@ class FakeApiServer(Cluster):
                 self._store(place, {**live, "metadata": {**meta, "finalizers": kept}}, ("collector", "Update"))
 
 
+def _check_mutable(live: Object, changed: Object) -> None:
+    if live.get("immutable") and live.get("data") != changed.get("data"):
+        cause = "data: Forbidden: field is immutable when `immutable` is set"
+        raise ClusterError(f"writing {live['metadata']['name']}", 422, "Invalid", cause)
+
+
 def _named(body: Object) -> str:
     meta = body["metadata"]
     return str(meta.get("name") or f"{meta['generateName']}{uuid.uuid4().hex[:5]}")
@@ -324,7 +334,7 @@ def _fields(owned: Mapping[tuple[str, str], set[Path]]) -> list[Object]:
         fields: Object = {}
         for path in paths:
             at = fields
-            for key in path:
-                at = at.setdefault(f"f:{key}", {})
+            for above, key in zip(("", *path), path, strict=False):
+                at = at.setdefault(f'v:"{key}"' if above == "finalizers" else f"f:{key}", {})
         made.append({"manager": manager, "operation": operation, "fieldsV1": fields})
     return made

@@ -7,9 +7,10 @@ or roles change.
 from __future__ import annotations
 
 import unicodedata
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 INSTALLATION = "the installation"
@@ -44,7 +45,8 @@ class Refused(Exception):
     """A response with an error status, in the words of K-ORC's client."""
 
     def __init__(self, status: int, message: str) -> None:
-        super().__init__(f"Expected HTTP response code [200 201], but got {status} instead: {message}")
+        request = " when accessing [POST http://127.0.0.1:5000/v3/auth/tokens]" if status == 401 else ""
+        super().__init__(f"Expected HTTP response code [200 201]{request}, but got {status} instead: {message}")
         self.status = status
 
 
@@ -69,14 +71,25 @@ class Token:
 
 @dataclass
 class FakeKeystone:
-    """trespasses   changes and deletions that did not come from the resource's maker
-    stops_after  the number of requests until an outage begins
+    """trespasses        changes and deletions that did not come from the resource's maker
+    stops_after       the number of requests until an outage begins
+    wrong_passwords   the number of logins with a wrong password, by user
+    lockout_after     `lockout_failure_attempts`; a successful login and an update of the user reset the count
+    password_life     `password_expires_days`
+    credential_limit  `[application_credential] user_limit`
+    passwords_refused no new password matches `password_regex`
     """
 
     rows: dict[str, Resource] = field(default_factory=dict)
     up: bool = True
     trespasses: list[str] = field(default_factory=list)
     stops_after: int | None = None
+    wrong_passwords: Counter[str] = field(default_factory=Counter)
+    lockout_after: int = 0
+    password_life: timedelta | None = None
+    credential_limit: int | None = None
+    passwords_refused: bool = False
+    _failures: Counter[str] = field(default_factory=Counter)
     _made: int = 0
 
     def __post_init__(self) -> None:
@@ -117,6 +130,10 @@ class FakeKeystone:
 
     def create(self, kind: str, fields: Mapping[str, Any], maker: str, secret: str = "") -> str:
         stored = self._checked(kind, fields, "")
+        if kind == "User":
+            stored |= self._expiry()
+        if kind == "ApplicationCredential":
+            self._admit_credential(stored)
         self._made += 1
         id_ = f"{self._made:032x}"
         self.rows[id_] = Resource(kind, maker, stored, secret)
@@ -124,13 +141,19 @@ class FakeKeystone:
 
     def update(self, id_: str, fields: Mapping[str, Any], by: str, secret: str = "") -> None:
         row = self.rows[id_]
+        if secret and self.passwords_refused:
+            raise Refused(400, "The password does not match the requirements.")
         self._note("changes", id_, by)
         row.fields = self._checked(row.kind, {**row.fields, **fields}, id_)
+        del self._failures[id_]
         if secret:
             row.secret = secret
+            row.fields |= self._expiry()
 
     def delete(self, id_: str, by: str) -> None:
         self._note("deletes", id_, by)
+        for endpoint in self.list("Endpoint", {"serviceID": id_}):
+            self._note("deletes", endpoint, by)
         self.remove(id_)
 
     def log_in(self, auth: Mapping[str, str]) -> Token:
@@ -141,6 +164,11 @@ class FakeKeystone:
             raise Unreachable
         if self.stops_after:
             self.stops_after -= 1
+        user = self._user_of(auth) if "password" in auth else ""
+        if user in self.rows and not self._locked(user):
+            wrong = self.rows[user].secret != auth["password"]
+            self.wrong_passwords[user] += wrong
+            self._failures[user] = self._failures[user] + 1 if wrong else 0
         return self.token_for(auth)
 
     def token_for(self, auth: Mapping[str, str]) -> Token:
@@ -152,8 +180,10 @@ class FakeKeystone:
         return token
 
     def _by_password(self, auth: Mapping[str, str]) -> Token | None:
-        user = auth.get("user_id") or self._named("User", auth["username"], auth["user_domain_name"])
+        user = self._user_of(auth)
         if user not in self.rows or self.rows[user].secret != auth["password"]:
+            return None
+        if self._locked(user) or _passed(self.rows[user].fields.get("passwordExpiresAt")):
             return None
         project = auth.get("project_id", "")
         if "project_name" in auth:
@@ -165,11 +195,29 @@ class FakeKeystone:
         row = self.rows.get(auth["application_credential_id"])
         if row is None or row.secret != auth["application_credential_secret"]:
             return None
-        if (expiry := row.fields.get("expiresAt")) and datetime.fromisoformat(expiry) <= datetime.now(UTC):
+        if _passed(row.fields.get("expiresAt")):
             return None
         user, project = row.fields["userID"], row.fields["projectID"]
         own = {self.rows[role["id"]].fields["name"] for role in row.fields["roles"] if role["id"] in self.rows}
         return Token(user, project, self._roles(user, project) & own)
+
+    def _user_of(self, auth: Mapping[str, str]) -> str:
+        return auth.get("user_id") or self._named("User", auth["username"], auth["user_domain_name"])
+
+    def _locked(self, user: str) -> bool:
+        return 0 < self.lockout_after <= self._failures[user] and self.rows[user].maker != INSTALLATION
+
+    def _expiry(self) -> dict[str, str]:
+        if self.password_life is None:
+            return {}
+        return {"passwordExpiresAt": f"{datetime.now(UTC) + self.password_life:%Y-%m-%dT%H:%M:%SZ}"}
+
+    def _admit_credential(self, fields: Mapping[str, Any]) -> None:
+        if _passed(fields.get("expiresAt")):
+            raise Refused(400, "The 'expires_at' must not be before now.")
+        held = len(self.list("ApplicationCredential", {"userID": fields["userID"]}))
+        if self.credential_limit is not None and held >= self.credential_limit:
+            raise Refused(403, f"Maximum of {self.credential_limit} already exceeded for user.")
 
     def _roles(self, user: str, project: str) -> frozenset[str]:
         assignments = self.list("RoleAssignment", {"userID": user, "projectID": project})
@@ -193,6 +241,10 @@ class FakeKeystone:
         row = self.rows[id_]
         if by != row.maker:
             self.trespasses.append(f"{by} {action} {row.kind} {row.fields.get('name')!r}, made by {row.maker}")
+
+
+def _passed(time: str | None) -> bool:
+    return time is not None and datetime.fromisoformat(time) <= datetime.now(UTC)
 
 
 def _matches(row: Resource, wanted: Mapping[str, Any]) -> bool:

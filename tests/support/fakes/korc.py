@@ -73,11 +73,12 @@ def _terminal(message: str, reason: str = "InvalidConfiguration") -> Stop:
 
 
 class FakeKorc:
-    """`version` is one of `rules.VERSIONS`."""
+    """`version` is one of `rules.VERSIONS`. The controllers of the kinds in `stalled` do nothing."""
 
     def __init__(self, cluster: Cluster, namespace: str, keystone: FakeKeystone | None = None, version: str = V2_6):
         self.cluster, self.namespace, self.version = cluster, namespace, version
         self.keystone = keystone or FakeKeystone()
+        self.stalled: set[str] = set()
         self.projects = self.of("Project")
         self._cache: dict[tuple[str, str], Object] = {}
         self._logins: dict[bytes, dict[str, str]] = {}
@@ -166,13 +167,37 @@ class FakeKorc:
 
     async def _reconcile_all(self, only: Iterable[Kind]) -> None:
         for kind in only:
-            for key in [key for key in self._cache if key[0] == kind.kind]:
+            for key in [key for key in self._cache if key[0] == kind.kind and kind.kind not in self.stalled]:
                 try:
                     if live := self._cache.get(key):
                         await self._reconcile(live)
                 except ClusterError as error:  # a lost race; an event or the next turn follows
                     if error.status == 404 and self._cache.get(key) is live:
                         self._cache.pop(key, None)
+        await self._release_secrets()
+
+    async def _guard_secret(self, secret: Object, kind: str, *, held: bool) -> None:
+        """Sets or drops the finalizer by which objects of a kind hold the Secret with their login."""
+        if held == (_finalizer(kind) in (secret["metadata"].get("finalizers") or [])):
+            return
+        meta = {key: secret["metadata"][key] for key in ("name", "namespace", "uid")}
+        meta["finalizers"] = [_finalizer(kind)] if held else []
+        body = {"apiVersion": "v1", "kind": "Secret", "metadata": meta}
+        applied = await self.cluster._request(
+            "PATCH", SECRET, self.namespace, meta["name"], body=body,
+            query={"fieldManager": f"{_finalizer(kind)}controller", "force": "true"},
+            content_type="application/apply-patch+yaml",
+        )  # fmt: skip
+        self._keep(applied)
+
+    async def _release_secrets(self) -> None:
+        """A Secret keeps the finalizer until it is deleted and no object uses it."""
+        for (kind, name), secret in list(self._cache.items()):
+            if kind == SECRET.kind and "deletionTimestamp" in secret["metadata"]:
+                users = {live["kind"] for live in self._cache.values() if _login_of(live) == name}
+                for unused in {each.kind for each in KINDS} - users:
+                    with suppress(ClusterError):
+                        await self._guard_secret(secret, unused, held=False)
 
     async def _reconcile(self, live: Object) -> None:
         deleting, before = "deletionTimestamp" in live["metadata"], _condition(live, "Progressing")
@@ -200,8 +225,13 @@ class FakeKorc:
 
     async def _log_in(self, live: Object) -> dict[str, str]:
         """With a cached token nothing is sent, so an outage or a refusal shows only in later requests."""
-        ref = live["spec"]["cloudCredentialsRef"]
-        document = b64decode((await self._dependency("Secret", ref["secretName"]))["data"]["clouds.yaml"])
+        secret = await self._dependency("Secret", _login_of(live))
+        if _name(secret).endswith("-mint-cloud") and "deletionTimestamp" not in secret["metadata"]:
+            await self._guard_secret(secret, live["kind"], held=True)  # the plane's own logins outlive a test
+        if "clouds.yaml" not in (secret.get("data") or {}):
+            message = f"OpenStack credentials secret {_name(secret)} did not contain key clouds.yaml"
+            raise Stop("True", "TransientError", message)
+        document = b64decode(secret["data"]["clouds.yaml"])
         if document not in self._logins:
             auth = next(iter(yaml.safe_load(document)["clouds"].values()))["auth"]
             try:
@@ -333,12 +363,12 @@ class FakeKorc:
 
     @contextmanager
     def _writing(self, action: str) -> Iterator[None]:
-        """A conflict ends the retries, and in some versions a broken connection does. Other errors are retried."""
+        """A conflict ends the retries. In some versions a broken connection or a refused new login does too."""
         try:
             yield
         except (Unreachable, Refused) as error:
-            final = error.status == 409 if isinstance(error, Refused) else self.version in FOLLOWED_BY[BROKEN_ENDS]
-            if final:
+            status = error.status if isinstance(error, Refused) else None
+            if status == 409 or (status in (None, 401) and self.version in FOLLOWED_BY[BROKEN_ENDS]):
                 raise _terminal(f"invalid configuration {action} resource: {error}") from None
             raise
 
@@ -425,6 +455,10 @@ def _maker(live: Object) -> str:
 
 def _name(live: Object) -> str:
     return live["metadata"]["name"]
+
+
+def _login_of(live: Object) -> str:
+    return ((live.get("spec") or {}).get("cloudCredentialsRef") or {}).get("secretName", "")
 
 
 def _id(live: Object) -> str:

@@ -9,7 +9,7 @@ V2_6, V3_PRE, MAIN = "2.6.0", "v3.0-pre1", "c22784ca"
 VERSIONS = (V2_6, V3_PRE, MAIN)
 """The K-ORC that is served today, a later one, and its main branch."""
 
-BROKEN_ENDS = "a connection that breaks while something is created or changed ends the retries"
+BROKEN_ENDS = "a broken connection or a refused new login during a write ends the retries"
 MADE_ANEW = "a managed resource that vanished loses its id, and is then made anew or adopted"
 
 FOLLOWED_BY = {BROKEN_ENDS: (V2_6, MAIN), MADE_ANEW: (V3_PRE, MAIN)}
@@ -44,10 +44,19 @@ RULES = {
     "K-ORC internal/controllers/generic/status/status.go": ("a failed reconciliation drops `status.resource`",),
     "K-ORC internal/osclients/applicationcredential.go": ("a credential that cannot be read counts as not found",),
     "K-ORC internal/osclients/identity.go": ("a list that fails reads as an empty one",),
-    "K-ORC internal/util/errors/errors.go": ("409 ends the retries; 400, 401 and 403 never do", BROKEN_ENDS),
+    "K-ORC internal/util/errors/errors.go": (
+        "409 ends the retries; 400, 403 and a refused first login never do",
+        BROKEN_ENDS,
+    ),
     "K-ORC internal/util/finalizers/finalizer.go": ("its finalizer is taken off by server-side apply",),
-    "K-ORC internal/util/dependency/deletion_guard.go": ("what others refer to goes after them",),
-    "Keystone keystone/identity/backends/sql.py": ("names are unique in a domain, without regard to case",),
+    "K-ORC internal/util/dependency/deletion_guard.go": (
+        "what others refer to goes after them",
+        "a Secret is released only once it is deleted",
+    ),
+    "Keystone keystone/identity/backends/sql.py": (
+        "names are unique in a domain, without regard to case",
+        "only a wrong password counts towards a lockout",
+    ),
     "mariadb-operator pkg/sql/sql.go": ("a schema that exists is a success, whoever made it",),
     "mariadb-operator pkg/controller/sql/controller.go": (
         "the finalizer comes after the schema",

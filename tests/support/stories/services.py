@@ -5,8 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from tests.support.fakes.keystone import SOMEBODY
+from tests.support.fakes.rules import FOLLOWED_BY, MADE_ANEW
 from tests.support.services import CATALOG
 from tests.support.stories.story import Story, event, ready
+from tests.support.world import World
 from workflows.api.kinds import KEYSTONE_SERVICE
 from workflows.keystoneservice import manifests
 
@@ -23,6 +25,11 @@ class Services(Story):
     """Orders for the service images with the user imager, who works in the project imaging."""
 
     kind = KEYSTONE_SERVICE
+
+    def __init__(self, korc: str, real: World | None = None) -> None:
+        super().__init__(korc, real)
+        self.shared: set[str] = set()
+        self.deleted_by_hand: set[str] = set()
 
     async def place(self, name: str) -> None:
         account = {"userName": "imager", "project": {"name": "imaging", "create": True}, "roles": ["reader"]}
@@ -41,11 +48,24 @@ class Services(Story):
     async def somebody_deletes(self, kind: str) -> None:
         for id_ in self.keystone.list(kind, _named(kind)) if self.keystone.up else ():
             self.keystone.remove(id_)
+            self.deleted_by_hand.add(kind)
 
     @event("somebody deletes the {} in Keystone and creates another one", *_BY_HAND)
     async def somebody_replaces(self, kind: str) -> None:
         await self.somebody_deletes(kind)
         await self.somebody_creates(kind)
+
+    @event("somebody adds an endpoint to the service")
+    async def endpoint_is_added(self) -> None:
+        """Not during a deletion, because an endpoint that follows the last search goes with the service."""
+        searching = any(name.endswith("-search-probe") for _, _, name in self.admin.objects)
+        going = any(
+            kind == "services" and "deletionTimestamp" in live["metadata"]
+            for (kind, _, _), live in self.admin.objects.items()
+        )
+        for id_ in self.keystone.list("Service", _named("Service")) if not (searching or going) else ():
+            self.keystone.create("Endpoint", {"serviceID": id_, "interface": "public", "url": "https://two"}, SOMEBODY)
+            self.shared.add(id_)
 
     @event("somebody edits the K-ORC User of {!r}", *Story.orders)
     async def child_is_edited(self, name: str, kind: str = "User") -> None:
@@ -74,6 +94,11 @@ class Services(Story):
                 assert row is None or row.maker == mine, f"{name!r} is Ready with a {kind} that {row.maker} made"
 
     async def nothing_is_left(self) -> None:
+        """A shared service stays. So does a user or service that K-ORC has made again, because it could be foreign."""
+        remade = self.deleted_by_hand - {"Project"} if self.korc.version in FOLLOWED_BY[MADE_ANEW] else set()
+        for id_, row in self.keystone.rows.items():
+            if id_ in self.shared or row.kind in remade:
+                row.maker = SOMEBODY
         await super().nothing_is_left()
         assert not self.registered.eso.bao, f"OpenBao still has {', '.join(self.registered.eso.bao)}"
 

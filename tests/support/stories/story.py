@@ -188,12 +188,11 @@ class Story:
 
     @event("a backup is made")
     async def backup_is_made(self) -> None:
-        self._saved = [
-            (kind, live)
-            for kind in _KINDS
-            for live in (await self.admin.list(kind))["items"]
-            if "deletionTimestamp" not in live["metadata"]
-        ]
+        """Without what is being deleted. Children that return without their order would have nobody to remove them."""
+        found = [(kind, live) for kind in _KINDS for live in (await self.admin.list(kind))["items"]]
+        going = [live for _, live in found if "deletionTimestamp" in live["metadata"]]
+        refs = [ref for ref in self.all_refs() if await self.world.find(ref) in going]
+        self._saved = [(kind, live) for kind, live in found if live not in going and not _belongs_to(live, refs)]
 
     @event("what is missing is restored from the backup")
     async def backup_is_restored(self) -> None:
@@ -201,7 +200,24 @@ class Story:
         for kind, saved in self._saved:
             meta = {key: value for key, value in saved["metadata"].items() if key in _RESTORED}
             if await self.admin.get(kind, meta["namespace"], meta["name"]) is None:
-                await self.admin.create(kind, {**saved, "metadata": meta})
+                body, query = {**saved, "metadata": meta}, {"fieldManager": "velero"}
+                await self.admin._request("POST", kind, meta["namespace"], body=body, query=query)
+
+    async def lose_and_restore(self, refs: Sequence[OrderRef], *, status: bool) -> None:
+        """The orders and their children vanish without a teardown, and return as they were saved."""
+        for kind in _KINDS:
+            for meta in [
+                live["metadata"] for live in (await self.admin.list(kind))["items"] if _belongs_to(live, refs)
+            ]:
+                await self.admin.patch(kind, meta["namespace"], meta["name"], {"metadata": {"finalizers": None}})
+                await self.admin.delete(kind, meta["namespace"], meta["name"], meta["uid"])
+        everything, self._saved = self._saved, [each for each in self._saved if _belongs_to(each[1], refs)]
+        await self.backup_is_restored()
+        for kind, saved in self._saved:
+            if status and "status" in saved:
+                meta = saved["metadata"]
+                await self.admin.patch(kind, meta["namespace"], meta["name"], {"status": saved["status"]}, sub="status")
+        self._saved = everything
 
     # -- time passes ----------------------------------------------------------------------------------------------
 
@@ -284,6 +300,13 @@ class Story:
             if row.maker not in (SOMEBODY, INSTALLATION)
         ]
         assert not left, f"what was made for orders is left: {', '.join(left)}"
+
+
+def _belongs_to(live: Object, refs: Sequence[OrderRef]) -> bool:
+    """True for one of these orders, and for their children."""
+    name, labels = live["metadata"]["name"], live["metadata"].get("labels") or {}
+    is_order = any((live["kind"], name) == (ref.kind, ref.name) for ref in refs)
+    return is_order or any(labels.get(f"c5c3.io/{ref.kind.lower()}-name") == ref.name for ref in refs)
 
 
 def ready(live: Object) -> bool:

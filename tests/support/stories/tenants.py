@@ -15,7 +15,7 @@ import yaml
 from activities.cluster import Object
 from tests.support import clock
 from tests.support.fakes.external_secrets import FakeExternalSecrets
-from tests.support.fakes.keystone import ADMIN_PASSWORD, Refused, Token
+from tests.support.fakes.keystone import ADMIN_PASSWORD, INSTALLATION, Refused, Token
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.story import Story, event, ready
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, SERVICE, USER, prefix
@@ -35,6 +35,7 @@ class Tenants(Story):
     abandoned  orders whose finalizer was removed by hand, until they are served again
     disabled   users that Keystone's administrator has disabled
     changed    Keystone was changed behind K-ORC's back, or a backup was restored
+    forgotten  ids of the application credentials that a restore has taken from their order
     """
 
     def __init__(self, korc: str, real: World | None = None) -> None:
@@ -45,6 +46,8 @@ class Tenants(Story):
         self.abandoned: set[OrderRef] = set()
         self.disabled: set[str] = set()
         self.changed = False
+        self.forgotten: set[str] = set()
+        self.keystone.lockout_after = 5
 
     def part(self, tenant: str, part: str) -> OrderRef:
         return OrderRef(kind=_PARTS[part], cluster="", namespace=self.tenant, name=f"{tenant}-{part}")
@@ -59,6 +62,14 @@ class Tenants(Story):
         await self.is_placed("one")
         await self.turns(14)
         assert ready(await self.world.live(self.part("one", "credential")))
+        await self.backup_is_made()
+
+    @event("what is missing is restored from the backup")
+    async def backup_is_restored(self) -> None:
+        before = set(self.admin.objects)
+        await super().backup_is_restored()
+        if any(kind == "secrets" and "password-v" in name for kind, _, name in self.admin.objects.keys() - before):
+            self.changed = True
 
     async def others_act(self) -> None:
         await super().others_act()
@@ -123,6 +134,25 @@ class Tenants(Story):
         if (live := await self.world.find(ref)) is not None:
             await self.edit(ref, **{field: live["spec"].get(field, 1) + 1})
 
+    @event("the user and the credential get new generations", weight=2)
+    async def both_are_rotated(self) -> None:
+        await self.is_rotated("credential")
+        await self.is_rotated("user")
+
+    @event("the credential's grace period is set to zero")
+    async def grace_ends(self) -> None:
+        if await self.world.find(ref := self.part("one", "credential")) is not None:
+            await self.edit(ref, rotation={"gracePeriod": "0s"})
+
+    @event("the credential is lost and restored {} status", "with", "without", weight=2)
+    async def credential_is_restored(self, status: str) -> None:
+        """Into a tenant that still has its user and project. Later generations stay in Keystone."""
+        ref = self.part("one", "credential")
+        saved = any((kind.kind, live["metadata"]["name"]) == (ref.kind, ref.name) for kind, live in self._saved)
+        if saved and await self.world.find(ref) is not None:
+            self.forgotten |= set(self.keystone.list("ApplicationCredential", {}))
+            await self.lose_and_restore([ref], status=status == "with")
+
     # -- Keystone and its administrator -----------------------------------------------------------------------------
 
     @event("the administrator disables the user", weight=2)
@@ -167,6 +197,9 @@ class Tenants(Story):
         await super().holds()
         for id_ in self.disabled & self.keystone.rows.keys():
             assert not self.keystone.rows[id_].fields["enabled"], "a user that was disabled is enabled again"
+        if not (self.changed or self.forgotten):  # K-ORC tries a restored login before the product can stop it
+            users = self.keystone.rows.keys() & +self.keystone.wrong_passwords
+            assert all(self.keystone.rows[each].maker == INSTALLATION for each in users), "a former password was sent"
         for ref in self.all_refs():
             if auth := await self.auth(ref):
                 self.delivered[ref, str(auth)] = auth
@@ -174,7 +207,10 @@ class Tenants(Story):
                 self.abandoned.discard(ref)
         for (ref, _), auth in self.delivered.items():
             if token := self._token(auth):
-                assert await self.world.find(ref) is not None, f"a credential of {ref.name!r} outlives its order"
+                ordered = (
+                    await self.world.find(ref) is not None or auth.get("application_credential_id") in self.forgotten
+                )
+                assert ordered, f"a credential of {ref.name!r} outlives its order"
                 owner = ref if ref.kind == SERVICE else self.part(ref.name.partition("-")[0], "user")
                 maker = self.keystone.rows[token.user].maker
                 assert maker == f"User {prefix(owner)}user", f"{ref.name!r} logs in as the user of {maker}"
@@ -232,3 +268,17 @@ def story_test(test):
     signature = inspect.signature(test)
     wrapper.__signature__ = signature.replace(parameters=list(signature.parameters.values())[1:])
     return wrapper
+
+
+async def reported(story, ref):
+    """Reason and message of the first condition that is False, or of Ready."""
+    conditions = await story.world.conditions(ref)
+    overall = conditions.pop("Ready")
+    worst = next((each for each in conditions.values() if each["status"] != "True"), overall)
+    return worst["reason"], worst["message"]
+
+
+def roles_of(story, user):
+    rows = story.keystone.rows
+    granted = story.keystone.list("RoleAssignment", {"userID": story.keystone.id_of("User", user)})
+    return [rows[rows[id_].fields["roleID"]].fields["name"] for id_ in granted]

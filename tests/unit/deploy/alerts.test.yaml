@@ -57,6 +57,8 @@ tests:
       - {series: 'c5c3_oldest_unready_order_age_seconds{kind="KeystoneProject",reason="WaitingForProject"}', values: 60x60}
       - {series: 'c5c3_oldest_deletion_age_seconds{kind="KeystoneProject",reason="ReferencedByRoleAssignments"}', values: 90000+60x60}
       - {series: 'c5c3_oldest_deletion_age_seconds{kind="KeystoneProject",reason="Deleting"}', values: 20x60}
+      - {series: 'c5c3_oldest_due_rotation_age_seconds{kind="KeystoneUser",reason="AllReady"}', values: 80000+60x60}
+      - {series: 'c5c3_oldest_due_rotation_age_seconds{kind="KeystoneUser",reason="Paused"}', values: 900000+60x60}
       - {series: 'c5c3_children_without_order{kind="Project"}', values: '0 0 3 3 0x56'}
       - {series: 'c5c3_orders{kind="KeystoneService",ready="False",reason="WaitingForCatalog"}', values: 3x60}
       - {series: 'c5c3_openbao_request_duration_seconds_count{method="GET",code="200"}', values: 0+6x60}
@@ -74,6 +76,8 @@ tests:
       - {eval_time: 50m, alertname: C5C3ClusterRegisteredTwice, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3OrderStuck, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3CredentialRefreshOverdue, exp_alerts: []}
+      - {eval_time: 50m, alertname: C5C3RotationFailing, exp_alerts: []}
+      - {eval_time: 50m, alertname: C5C3RotationDelayed, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3TeardownStuck, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3ChildrenWithoutOrder, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3OpenBaoUnreachable, exp_alerts: []}
@@ -86,6 +90,35 @@ tests:
       - {series: 'c5c3_pass_duration_seconds_count{kind="KeystoneProject",result="error"}', values: '0 1 1 1 1 1 2 2 2 2 2 3x50'}
     alert_rule_test:
       - {eval_time: 20m, alertname: C5C3ErrorRateHigh, exp_alerts: []}
+
+  - name: rotations that do not happen
+    interval: 1m
+    input_series:
+      - {series: 'c5c3_orders{kind="KeystoneApplicationCredential",reason="CredentialFailed"}', values: 1x60}
+      - {series: 'c5c3_oldest_due_rotation_age_seconds{kind="KeystoneService",reason="ServiceAccountsFailed"}', values: 180+60x60}
+      - {series: 'c5c3_oldest_due_rotation_age_seconds{kind="KeystoneUser",reason="AllReady"}', values: 180000x60}
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: C5C3RotationFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, kind: KeystoneApplicationCredential}
+            exp_annotations:
+              summary: A KeystoneApplicationCredential cannot get its next credential.
+              description: The delivered credential works until it expires, which can be within its grace period.
+              runbook_url: docs/runbook.md#c5c3rotationfailing
+          - exp_labels: {severity: critical, kind: KeystoneService}
+            exp_annotations:
+              summary: A KeystoneService cannot get its next credential.
+              description: The delivered credential works until it expires, which can be within its grace period.
+              runbook_url: docs/runbook.md#c5c3rotationfailing
+      - eval_time: 6m
+        alertname: C5C3RotationDelayed
+        exp_alerts:
+          - exp_labels: {severity: warning, kind: KeystoneUser}
+            exp_annotations:
+              summary: The rotation of a Ready KeystoneUser has been due for 2d 2h 0m 0s.
+              description: Its credential works, and the order names what the rotation waits for.
+              runbook_url: docs/runbook.md#c5c3rotationdelayed
 
   - name: all is ill
     interval: 1m

@@ -19,6 +19,8 @@ from tests import ROOT
 from tests.support.pages import rows
 from worker.cli.remedies import remedy
 from workflows.reconcile import backup, clouds, conditions, gates, korc, membership, steps
+from workflows.reconcile.consumers import SECRET_IN_USE
+from workflows.reconcile.kind import AWAIT_CONSUMERS
 from workflows.reconcile.run import DELETING
 from workflows.registry import REGISTRY
 
@@ -90,6 +92,8 @@ def _declared(name: str) -> Iterator[tuple[str, str]]:
         yield from product(kind.condition_types, _gates().get(gate.__name__, ()))
     holds = (each.hold for each in REGISTRY.references if each.target.kind == name and each.hold)
     yield from product(kind.condition_types[:1], holds)
+    if AWAIT_CONSUMERS in kind.stages:
+        yield kind.condition_types[-1], SECRET_IN_USE
 
 
 def _in_source(name: str) -> Iterator[tuple[str, str]]:

@@ -5,17 +5,9 @@ import pytest
 from tests.support import clock
 from tests.support.fakes.rules import V2_6, VERSIONS
 from tests.support.stories.story import ready
-from tests.support.stories.tenants import Tenants, story_test
+from tests.support.stories.tenants import Tenants, reported, roles_of, story_test
 from tests.support.tenants import prefix
 from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_USER
-
-
-async def reported(story, ref):
-    """Reason and message of the first condition that is False, or of Ready."""
-    conditions = await story.world.conditions(ref)
-    overall = conditions.pop("Ready")
-    worst = next((each for each in conditions.values() if each["status"] != "True"), overall)
-    return worst["reason"], worst["message"]
 
 
 def play(*lines, korc=V2_6):
@@ -136,6 +128,17 @@ async def test_a_disabled_user_gets_a_new_password_and_stays_disabled(story, ord
     await story.holds_in_the_end()
 
 
+@pytest.mark.parametrize("turns", range(4))
+@story_test
+async def test_a_user_that_the_planes_owner_disables_during_a_rotation_stays_disabled(story, turns):
+    ref = story.part("one", "user")
+    await story.is_rotated("user")
+    await story.turns(turns, 1)
+    await story.admin.patch(KORC_USER, story.plane, f"{prefix(ref)}user", {"spec": {"resource": {"enabled": False}}})
+    await story.turns(12, 1)
+    assert story.keystone.rows[story.keystone.id_of("User", "one-user")].fields["enabled"] is False
+
+
 @story_test
 async def test_a_renamed_user_is_not_written_until_it_has_its_name_again(story):
     ref, user = story.part("one", "user"), story.keystone.rows[story.keystone.id_of("User", "one-user")]
@@ -214,12 +217,6 @@ async def test_a_resource_whose_id_was_never_recorded_is_deleted_after_an_outage
 
 
 # -- what an earlier order has left -----------------------------------------------------------------------------------
-
-
-def roles_of(story, user):
-    rows = story.keystone.rows
-    granted = story.keystone.list("RoleAssignment", {"userID": story.keystone.id_of("User", user)})
-    return [rows[rows[id_].fields["roleID"]].fields["name"] for id_ in granted]
 
 
 @story_test

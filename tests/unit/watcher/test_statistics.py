@@ -96,6 +96,28 @@ def test_a_deletion_has_an_age_of_its_own_and_one_that_is_held_says_so() -> None
     assert statistics.oldest_deletion() == pytest.approx(expected)
 
 
+def test_a_rotation_counts_from_its_date_or_from_the_raised_generation_until_it_has_happened(clock) -> None:
+    statistics = OrderStatistics(REGISTRY)
+    user, app = (
+        OrderRef(kind=kind, cluster="", namespace="a", name="one")
+        for kind in ("KeystoneUser", "KeystoneApplicationCredential")
+    )
+
+    def ready(spec: Object, **status: object) -> Object:
+        found = reads(order("one"), "True", "Provisioned")
+        return {**found, "spec": spec, "status": {**found["status"], **status}}
+
+    statistics.put(user, ready({}, passwordGeneration=1, nextPasswordRotation=ago(-60)))
+    assert statistics.oldest_rotation() == {}
+    for _ in range(2):
+        statistics.put(app, ready({"credentialGeneration": 3}, credentialGeneration=2, nextRotation=ago(-9000)))
+        clock.elapsed += 50
+    assert statistics.oldest_rotation() == {(user.kind, "AllReady"): 40, (app.kind, "AllReady"): 100}
+    statistics.put(app, ready({"credentialGeneration": 3}, credentialGeneration=3, nextRotation=ago(-9000)))
+    statistics.drop(user)
+    assert statistics.oldest_rotation() == {}
+
+
 def test_an_edited_order_counts_as_not_observed_since_it_was_heard_of(clock) -> None:
     statistics, edited = OrderStatistics(REGISTRY), reads(order(generation=2), "True", "ProjectProvisioned", since=9000)
     statistics.put(ref(), reads(order(), "True", "ProjectProvisioned", since=9000))

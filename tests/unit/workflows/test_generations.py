@@ -20,6 +20,7 @@ from workflows.keystoneapplicationcredential import decide
 from workflows.reconcile import korc
 from workflows.reconcile.child import Body, Seen, fingerprint, key
 from workflows.reconcile.credentials import decide_credentials
+from workflows.reconcile.login import Login
 from workflows.reconcile.verdict import Act, Decision, Write
 
 pytestmark = pytest.mark.row("AC09")
@@ -30,7 +31,8 @@ class Story:
     """One order with a clock, K-ORC and a delivery. Each write is checked against the invariants."""
 
     def __init__(self) -> None:
-        self.series = decide.series(inputs(CREDENTIAL), children(CREDENTIAL), membership())
+        self.series = replace(decide.series(inputs(CREDENTIAL), children(CREDENTIAL), membership(), ()), barred=None)
+        self.login = Login(children=self.series.children, content=LOGIN, user_id="user", project_id="project")
         self.live, self.status, self.now, self._ids = Live(), CredentialStatus(), NOW, count()
         self.blocked = self.failing = False
         self.delivered = ""
@@ -70,7 +72,7 @@ class Story:
 
     def reconcile(self, *, report: bool = True) -> Decision:
         for _ in range(12):
-            decision = decide_credentials(self.series, self.status, LOGIN, decide.REPORTING, self._seen)
+            decision = decide_credentials(self.series, self.status, self.login, decide.REPORTING, self._seen)
             if not decision.do:
                 break
             for write in decision.do:

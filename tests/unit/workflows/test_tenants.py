@@ -20,6 +20,7 @@ from workflows.api.keystoneapplicationcredential import KeystoneApplicationCrede
 from workflows.api.keystoneproject import KeystoneProjectStatus
 from workflows.api.keystoneservice import Account, AccountStatus, Catalog
 from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from workflows.api.korc import KorcObject
 from workflows.api.rotation import Schedule
 from workflows.keystoneapplicationcredential import decide as credential
 from workflows.keystoneroleassignment import manifests as assignment
@@ -28,7 +29,7 @@ from workflows.keystoneservice import rotation, sweep
 from workflows.keystoneuser import manifests as user
 from workflows.keystoneuser.decide import OrderedUser, decide
 from workflows.reconcile import backup, clouds, passwords
-from workflows.reconcile.child import Body, Seen
+from workflows.reconcile.child import Body, Seen, key
 from workflows.reconcile.manifests import Manifests
 from workflows.reconcile.membership import Membership
 from workflows.reconcile.order import OrderRef
@@ -84,16 +85,25 @@ def test_names_labels_and_bodies(cluster: str) -> None:
         roleRef=name(ROLE, "role"), userRef=name(USER, "user"), projectRef=name(PROJECT, "project")
     )
     check(assignment.assignment(children(ROLE, cluster), member), ROLE, "assignment", expected)
-    series = credential.series(inputs(CREDENTIAL, cluster), children(CREDENTIAL, cluster), member)
+    series = credential.series(inputs(CREDENTIAL, cluster), children(CREDENTIAL, cluster), member, ())
+    seen = Seen(
+        uid="uid-1",
+        now=NOW,
+        children={
+            key("Secret", "openstack", name(CREDENTIAL, "secret-v7")): KorcObject(
+                metadata={"name": "", "uid": "secret-0123456789ab"}
+            )
+        },
+    )
     expected = given.managed(
         name(CREDENTIAL, "mint-cloud"),
-        description="KeystoneApplicationCredential team-a/shop generation 7 uid-1",
+        description="KeystoneApplicationCredential team-a/shop generation 7 0123456789ab uid-1",
         userRef=name(USER, "user"),
         unrestricted=False,
         secretRef=name(CREDENTIAL, "secret-v7"),
         expiresAt="2026-12-31T12:00:00Z",
     )
-    check(series.credential(7, Seen(uid="uid-1", now=NOW)), CREDENTIAL, "credential-v7", expected)
+    check(series.credential(7, seen), CREDENTIAL, "credential-v7", expected)
     for kind, layout, keys in (
         (USER, user.LAYOUT, ["password"]),
         (CREDENTIAL, credential.LAYOUT, ["application_credential_id", "application_credential_secret"]),

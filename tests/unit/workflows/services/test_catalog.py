@@ -276,6 +276,8 @@ def test_a_latched_service_without_an_id_is_cleared_only_past_a_fresh_probe() ->
     live.put(manifests.service_probe(live.reg, TWO), *DONE, age=timedelta(minutes=2))
     says(decided(live), "ServiceCollision")
     # An adopting order needs no probe.
+    body = manifests.service(live.reg, TWO)
+    live.put({**body, "metadata": {**body["metadata"], "annotations": {"c5c3.io/adopts": "true"}}}, *LATCHED)
     says(decided(live, TWO.model_copy(update={"adopt": True})), "CatalogFailed", (Act.UNLATCH, SERVICE))
 
 

@@ -34,6 +34,10 @@ clouds:
 """
 
 
+def clouds_yaml(reg, account, password):
+    return delivery.password_login(reg, account, password)["clouds.yaml"].encode()
+
+
 def over(**spec: object) -> ControlPlane:
     return ControlPlane.model_validate({"metadata": {"name": "cp", "namespace": "openstack"}, "spec": spec})
 
@@ -83,12 +87,12 @@ def test_a_password_is_kept_beside_the_user() -> None:
 
 @pytest.mark.row("A22")
 def test_the_document_is_exactly_this() -> None:
-    document = delivery.clouds_yaml(registration(), account(), PASSWORD)
+    document = clouds_yaml(registration(), account(), PASSWORD)
     assert document == DOCUMENT.encode()
-    assert delivery.clouds_yaml(registration(), account("a", "b"), PASSWORD) == document, "byte-stable"
+    assert clouds_yaml(registration(), account("a", "b"), PASSWORD) == document, "byte-stable"
     named = account(userName="Glänce", domainName="Other", project="Serv ice")
     west = over(region="west-1", korc={"adminCredential": {"cloudCredentialsRef": {"cloudName": "west"}}})
-    read = yaml.safe_load(delivery.clouds_yaml(registration(over=west), named, PASSWORD))
+    read = yaml.safe_load(clouds_yaml(registration(over=west), named, PASSWORD))
     ((name, cloud),) = read["clouds"].items()
     assert name == "west"
     assert cloud == {
@@ -137,7 +141,7 @@ def test_no_name_escapes_its_quotes(text: str) -> None:
         services={"keystone": {"mode": "External", "external": {"authURL": text, "endpointType": text}}},
     )
     user = account(userName=text, project=text)
-    read = yaml.safe_load(delivery.clouds_yaml(registration(over=weird), user, text))
+    read = yaml.safe_load(clouds_yaml(registration(over=weird), user, text))
     assert set(read) == {"clouds"}
     ((name, cloud),) = read["clouds"].items()
     assert name == (text or "admin")
@@ -166,7 +170,7 @@ def test_no_name_escapes_its_quotes(text: str) -> None:
     ],
 )
 def test_which_endpoints_a_service_uses(keystone: dict[str, object], word: str) -> None:
-    document = delivery.clouds_yaml(registration(over=over(services={"keystone": keystone})), account(), PASSWORD)
+    document = clouds_yaml(registration(over=over(services={"keystone": keystone})), account(), PASSWORD)
     assert f"\n    endpoint_type: {word}\n".encode() in document
 
 
@@ -221,4 +225,4 @@ def test_both_go_through_the_planes_store() -> None:
 
 
 def test_a_plane_of_the_things_has_the_same_document() -> None:
-    assert delivery.clouds_yaml(registration(over=plane()), account(), PASSWORD) == DOCUMENT.encode()
+    assert clouds_yaml(registration(over=plane()), account(), PASSWORD) == DOCUMENT.encode()

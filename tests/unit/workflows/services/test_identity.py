@@ -129,7 +129,8 @@ def test_another_service_goes_with_its_endpoints() -> None:
         decision = decide_catalog(live.reg, new, live.seen, swept, gone.was)
         assert decision.verdict.reason == "WaitingForCatalog"
         assert "service 'images' of type 'image'" in decision.verdict.message
-        assert {(act, name) for act, _, name in does(decision)} == {(Act.DELETE, each) for each in gone.names}
+        assert {(act, name) for act, _, name in does(decision)} == {(Act.DELETE, f"{P}endpoint-public")}
+        assert any(f"{P}service to be deleted" in each for each in swept.left)
         assert decision.fields["catalog"]["serviceID"] == ""
 
 

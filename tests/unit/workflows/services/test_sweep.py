@@ -27,9 +27,12 @@ LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
 
 
 def whole() -> Live:
+    """The service is adopted, so its deletion needs no search for the endpoints of others."""
     live = Live()
     for body in everything(live.reg, FULL):
         bare = {key: value for key, value in body.items() if key != "data"}
+        if body["kind"] == "Service":
+            bare["metadata"] = {**body["metadata"], "annotations": {"c5c3.io/adopts": "true"}}
         live.put(bare, *DONE, id_="x", finalizers=(f"openstack.k-orc.cloud/{body['kind'].lower()}",))
     return live
 

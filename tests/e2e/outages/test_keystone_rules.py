@@ -1,0 +1,115 @@
+"""Rotations in a Keystone that locks users out, lets passwords expire and limits application credentials."""
+
+from __future__ import annotations
+
+import asyncio
+from datetime import datetime, timedelta
+
+import pytest
+
+from deploy.local import kube
+from deploy.local.parts import mariadb
+from tests.support.stack.services import ORDERS, account
+from tests.support.stack.stage import until
+
+LOCKOUT = 5
+
+
+@pytest.fixture(scope="module", autouse=True)
+async def rules(real_stack):
+    compliance = {"lockout_failure_attempts": LOCKOUT, "password_expires_days": 5}
+    async with real_stack.keystone_rules(security_compliance=compliance, application_credential={"user_limit": 2}):
+        yield
+
+
+async def failures(tenant):
+    """Keystone's count of the user's wrong passwords."""
+    query = ("SELECT failed_auth_count FROM keystone.local_user WHERE name = %s", (tenant.name,))
+    ((count,),) = await asyncio.to_thread(mariadb.execute, tenant.stage.stack, query)
+    return count or 0
+
+
+async def test_password_and_credential_rotate_together_without_a_wrong_password(real_stack, tenants):
+    tenant = tenants()
+    tenant.credential.spec["rotation"] = {"gracePeriod": "0s"}
+    await tenant.ready()
+    for generation in (2, 3):
+        async with real_stack.without("korc"):  # it forgets its tokens, and finds both changes at its start
+            await tenant.credential.edit(credentialGeneration=generation)
+            await tenant.user.edit(passwordGeneration=generation)
+
+        async def state():
+            assert await failures(tenant) == 0
+            return await tenant.credential.status()
+
+        await until(state, lambda status, wanted=generation: status["credentialGeneration"] == wanted, pause=0.05)
+        await tenant.user.ready_with(passwordGeneration=generation)
+        await tenant.credential.ready_with(previousCredentialGeneration=None)
+    assert await tenant.user.logs_in()
+    assert await tenant.credential.logs_in()
+
+
+@pytest.mark.parametrize("restart", [False, True], ids=["cached token", "first login"])
+async def test_a_refused_password_is_not_repeated_and_a_rotation_of_the_user_mends_it(real_stack, tenants, restart):
+    tenant = tenants()
+    await tenant.ready()
+    if restart:
+        await real_stack.kill("korc")
+        await real_stack.start("korc")
+    user = (await tenant.user.status())["userID"]
+    await real_stack.keystone.request("PATCH", f"/users/{user}", {"user": {"password": "set by an administrator"}})
+    await tenant.credential.edit(credentialGeneration=2)
+    await tenant.credential.says("CredentialReady", "could lock the user out")
+    await tenant.credential.resync()
+    assert "clouds.yaml" not in (await tenant.credential.child("Secret", "mint-cloud")).get("data", {})
+    assert 0 < await failures(tenant) < LOCKOUT
+    assert await tenant.credential.logs_in()
+
+    await tenant.user.handle.execute_update("rotate")
+    await tenant.credential.ready_with(credentialGeneration=2)
+    assert await tenant.credential.logs_in()
+
+
+async def test_passwords_are_due_before_they_expire(tenants, register):
+    tenant, rotation = tenants(), {"mode": "Scheduled"}
+    service = register(
+        account=lambda name: account(name, "member", credentialType="ApplicationCredential", rotation=rotation)
+    )
+    await asyncio.gather(tenant.ready(tenant.user), service.place())
+    await service.is_ready()
+    for status in (await tenant.user.status(), (await service.status())["account"]):
+        left = datetime.fromisoformat(status["nextPasswordRotation"]) - datetime.now().astimezone()
+        assert timedelta(days=3.9) < left < timedelta(days=4.1)
+
+    delivered, past = await service.credentials(), {"lastPasswordRotation": "2020-01-01T00:00:00Z"}
+    await kube.patch(
+        service.stage.stack,
+        "management",
+        ORDERS,
+        service.namespace,
+        service.name,
+        {"status": {"account": past}},
+        "status",
+    )
+    await service.resync()
+    await until(service.status, lambda status: status["account"]["passwordGeneration"] == 2)
+    await service.is_ready()
+    assert await service.credentials() == delivered
+    await service.handle.execute_update("rotate")
+    await until(service.credentials, delivered.__ne__)
+    assert await service.logs_in()
+
+
+@pytest.mark.prove
+@pytest.mark.timeout(600)
+async def test_a_rotation_at_the_limit_of_credentials_is_reported_after_three_minutes(tenants):
+    tenant = tenants()
+    other = tenant.order("KeystoneApplicationCredential", f"{tenant.name}-other", **tenant.pair)
+    await tenant.ready()
+    await tenant.credential.edit(credentialGeneration=2)
+    assert (await tenant.credential.says("CredentialReady", "403"))["status"] == "True"
+    failed = await tenant.credential.reads("CredentialReady", "CredentialFailed", seconds=200)
+    assert "403" in failed["message"]
+    assert await tenant.credential.logs_in()
+    await other.delete()
+    await tenant.credential.ready_with(200, credentialGeneration=2)

@@ -1,0 +1,85 @@
+"""Roles that come and go while a credential lives, and others that depend on what an order deletes."""
+
+from __future__ import annotations
+
+import pytest
+
+from deploy.local import kube
+from tests.support.stack.services import SECRETS, catalog
+from tests.support.stack.stage import CHILDREN
+
+
+async def roles_of(credential):
+    return {each["name"] for each in (await credential.logs_in())["roles"]}
+
+
+@pytest.mark.row("R14")
+async def test_a_later_role_reaches_the_credential_and_a_withdrawn_one_leaves_it(tenants):
+    tenant = tenants()
+    tenant.role.spec["role"] = "reader"
+    await tenant.ready()
+    project = (await tenant.project.status())["projectID"]
+    await tenant.stage.keystone.request(
+        "PATCH", f"/projects/{project}", {"project": {"name": f"{tenant.name}-renamed"}}
+    )
+    member = tenant.order("KeystoneRoleAssignment", f"{tenant.name}-member", **tenant.pair, role="member")
+    await tenant.ready(member)
+    await tenant.credential.ready_with(credentialGeneration=2)
+    assert await roles_of(tenant.credential) == {"member", "reader"}
+
+    await member.delete()
+    await member.gone()
+    assert await roles_of(tenant.credential) == {"reader"}
+    await tenant.role.delete()
+    await tenant.role.reads("AssignmentReady", "ReferencedByApplicationCredentials")
+    assert (await tenant.credential.status())["credentialGeneration"] == 2
+
+
+async def test_k_orc_objects_that_use_the_delivered_secret_go_before_the_revocation(real_stack, tenants):
+    tenant = tenants()
+    order, at = tenant.credential, (real_stack.stack, "management")
+    await tenant.ready()
+    spec = {
+        "cloudCredentialsRef": {"secretName": f"{order.name}-credentials", "cloudName": "admin"},
+        "managementPolicy": "unmanaged",
+        "import": {"id": (await tenant.project.status())["projectID"]},
+    }
+    meta = {"name": tenant.name, "namespace": tenant.namespace}
+    await kube.apply(
+        *at, [{"apiVersion": "openstack.k-orc.cloud/v1alpha1", "kind": "Project", "metadata": meta, "spec": spec}]
+    )
+    await kube.wait(*at, CHILDREN, tenant.namespace, tenant.name, kube.condition("Available"), 120)
+
+    await order.delete()
+    assert "openstack.k-orc.cloud/project" in (await order.reads("DeliveryReady", "SecretInUse"))["message"]
+    assert await order.logs_in()
+    await real_stack.delete("management", CHILDREN, tenant.namespace, tenant.name)
+    await order.gone()
+    assert await tenant.credentials() == []
+    assert await order.delivered() == {}
+
+
+async def test_a_scheduled_password_waits_while_the_delivered_secret_is_immutable(real_stack, tenants):
+    tenant = tenants()
+    user, secret = tenant.user, ("management", SECRETS, tenant.namespace, f"{tenant.name}-credentials")
+    await tenant.ready(user)
+    await kube.patch(real_stack.stack, *secret, {"immutable": True})
+    await user.backdate("lastPasswordRotation")
+    assert (await user.says("UserReady", "is immutable"))["status"] == "True"
+    assert await user.logs_in()
+    await real_stack.delete(*secret)
+    await user.ready_with(passwordGeneration=2)
+    assert await user.logs_in()
+
+
+@pytest.mark.parametrize("regions", [1, 2])
+async def test_a_service_with_endpoints_for_other_regions_stays(real_stack, register, regions):
+    service = await register(catalog=catalog("public")).place()
+    id_ = (await service.is_ready())["status"]["catalog"]["serviceID"]
+    fields = {"service_id": id_, "interface": "public", "url": "https://two.example.org"}
+    theirs = {(await real_stack.keystone.create("endpoints", **fields))["id"] for _ in range(regions)}
+    await service.delete()
+    await service.gone()
+    assert {each["id"] for each in await real_stack.keystone.endpoints(id_)} == theirs
+    assert f"({id_}) stays in the catalog" in real_stack.log("worker")
+    await real_stack.keystone.delete("services", id_)
