@@ -1,0 +1,59 @@
+"""Runs "Taking access away" of docs/security.md, and asks Keystone for the result of each step."""
+
+from __future__ import annotations
+
+import pytest
+
+from deploy.local import kube
+from tests import ROOT
+from tests.support.pages import blocks
+from tests.support.stack.shell import Shell
+from tests.support.stack.stage import PLANES, Plane, until
+from tests.support.stack.tenants import Ordered
+
+PLANE = Plane("cp-ext", "openstack-ext")
+SAMPLE = "deploy/samples/tenant.yaml"
+
+
+@pytest.fixture
+async def shell(real_stack, tmp_path):
+    """With the sample tenant. The plane gets its entries back afterwards."""
+    shell, plane = Shell(real_stack, tmp_path), (real_stack.stack, "management", PLANES, PLANE.namespace, PLANE.name)
+    entries = (await kube.get(*plane))["spec"]["namespaceAssignments"]
+    await shell.run(f"kubectl apply -f {SAMPLE}; kubectl wait -f {SAMPLE} --for=condition=Ready --timeout=150s")
+    yield shell
+    await kube.patch(*plane, {"spec": {"namespaceAssignments": entries}})
+    await shell.run(f"kubectl delete -f {SAMPLE}")
+
+
+async def test_each_step_of_the_page_ends_the_access_that_it_names(real_stack, shell):
+    user, credential = (
+        Ordered(real_stack, kind, name, "team-ext", "management", PLANE, {})
+        for kind, name in (("KeystoneUser", "shop-owner"), ("KeystoneApplicationCredential", "shop-app"))
+    )
+    *leaks, one_user, tenant = (block.text for block in blocks(ROOT / "docs" / "security.md", "sh"))
+
+    async def logins():
+        return [bool(await order.logs_in()) for order in (user, credential)]
+
+    for order, commands in zip((credential, user), leaks, strict=True):
+        leaked = await order.delivered()
+        await shell.run(commands)
+        await until(order.delivered, leaked.__ne__)
+        await order.is_ready()
+        assert await order.logs_in(leaked) is None
+        assert await logins() == [True, True]
+
+    await shell.run(one_user)
+    await user.says("UserReady", "is disabled in Keystone")
+    await user.edit(passwordGeneration=5)
+    await until(user.status, lambda status: status["passwordGeneration"] == 5)
+    assert await logins() == [False, False]
+    await shell.run(one_user.replace('"enabled":false', '"enabled":true'))
+    await until(logins, all)
+
+    await shell.run(tenant)
+    await until(logins, lambda works: not any(works))
+    await user.resync()
+    assert await real_stack.keystone.assignments(user=(await user.status())["userID"]) == []
+    assert await logins() == [False, False]
