@@ -11,8 +11,10 @@ from deploy.local import kube
 from deploy.local.api import Api
 from tests.prove.client import new_database, refreshed, rotated
 from tests.support.stack.databases import DATABASES, GENERATORS
-from tests.support.stack.services import RESOURCES, Service, account, catalog
-from tests.support.stack.stage import CP, Object, Order, Stage, until
+from tests.support.stack.services import Service, account, catalog
+from tests.support.stack.stage import CP, Object, Stage, until
+from tests.support.stack.tenants import CHILD_RESOURCES, Tenants
+from workflows.registry import REGISTRY
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -20,16 +22,20 @@ RESTORED = ("name", "namespace", "labels", "annotations", "finalizers")
 """The metadata that Velero restores (pkg/restore/restore.go). It restores Secrets first, and status on request."""
 
 
+@pytest.mark.parametrize("older", [False, True], ids=["current", "older than a rotation"])
 @pytest.mark.parametrize("status", [False, True], ids=["without status", "with status"])
 async def test_restored_orders_are_served_and_leave_nothing(
-    real_stack: Stage, place: Callable[..., Order], register: Callable[..., Service], status: bool
+    real_stack: Stage, tenants: Tenants, register: Callable[..., Service], status: bool, older: bool
 ) -> None:
     at = (real_stack.stack, "management")
-    project, database = place("restored"), new_database(real_stack, "restored")
+    tenant, database = tenants("restored"), new_database(real_stack, "restored")
+    user, credential = tenant.user, tenant.credential
+    credential.spec["rotation"] = {"gracePeriod": "0s"}
     service = register("restored", catalog=catalog("public"), account=lambda name: account(name, "reader"))
-    orders = (project, service, database)
+    orders = (*tenant.orders, service, database)
+    assert {order.body["kind"] for order in orders} == {kind.name for kind in REGISTRY}
+    await asyncio.gather(*(order.place() for order in orders))
     for order in orders:
-        await order.place()
         await order.is_ready()
     await rotated(service)
     table = f"{database.effective}.kept"
@@ -37,23 +43,32 @@ async def test_restored_orders_are_served_and_leave_nothing(
     await database.settles()
 
     async def objects() -> list[tuple[str, Object]]:
-        kinds = {*RESOURCES.values(), DATABASES, GENERATORS, *(order.resource for order in orders)}
+        kinds = {*CHILD_RESOURCES.values(), DATABASES, GENERATORS, *(order.resource for order in orders)}
         return [
             (kind, live)
-            for namespace in (CP.namespace, project.namespace)
+            for namespace in (CP.namespace, tenant.namespace)
             for kind in sorted(kinds, key=lambda kind: (kind != "secrets", kind))
             for live in await kube.items(*at, kind, namespace)
             if any(order.name in str(live["metadata"]) for order in orders)
         ]
 
-    async def rows() -> list[list[Object]]:
-        return [await read() for read in (project.rows, service.service_rows, service.user_rows, service.project_rows)]
+    async def rows() -> list[list[str]]:
+        keystone = real_stack.keystone
+        found = [await read() for read in (service.service_rows, service.user_rows, service.project_rows)]
+        found += [await keystone.users(name=tenant.name), await keystone.projects(name=tenant.name)]
+        return [[row["id"] for row in each] for each in found]
 
-    backup, before = await objects(), await rows()
+    backup, before, saved_credential = await objects(), await rows(), await credential.delivered()
+    if older:
+        await asyncio.gather(rotated(service), refreshed(database), user.handle.execute_update("rotate"))
+        await user.ready_with(passwordGeneration=2)
+        await credential.handle.execute_update("rotate")
+        await credential.ready_with(credentialGeneration=2, previousCredentialGeneration=None)
+    lost = await objects()
     async with real_stack.without("worker", "watcher", "korc", "standin-roleassignment"):
         async with real_stack.without("external-secrets"):  # the objects are lost, and what they stand for stays
             await database.estate.patch(DATABASES, f"{database.prefix}-database", {"spec": {"cleanupPolicy": "Skip"}})
-            places = [(kind, live["metadata"]["namespace"], live["metadata"]["name"]) for kind, live in backup]
+            places = [(kind, live["metadata"]["namespace"], live["metadata"]["name"]) for kind, live in lost]
             for each in places:
                 await kube.patch(*at, *each, {"metadata": {"finalizers": None}})
             for each in places:
@@ -71,16 +86,31 @@ async def test_restored_orders_are_served_and_leave_nothing(
     for order in orders:
         await until(order.open_runs, bool)
         await order.handle.execute_update("resync_now")
+    for order in (user, service, database):
         await order.is_ready()
-    assert await rows() == before
-    assert await service.logs_in()
-    await asyncio.gather(rotated(service), refreshed(database))
-    assert await service.logs_in()
+    if not older:
+        assert await service.logs_in()
+        assert await user.logs_in()
+    # The page asks for these rotations if a password is older than Keystone's.
+    await asyncio.gather(rotated(service), refreshed(database), user.handle.execute_update("rotate"))
+    await user.ready_with(passwordGeneration=2)
+    await credential.ready_with(credentialGeneration=3 if older else 2, previousCredentialGeneration=None)
+    for order in orders:
+        await order.is_ready()
+    assert (await rows(), await tenant.roles()) == (before, {"member"})
+    assert all([await service.logs_in(), await user.logs_in(), await credential.logs_in()])
+    assert await credential.logs_in(saved_credential) is None
+    generations = [2, 3] if older else [2]
+    await until(tenant.credentials, lambda found: sorted(int(each["name"][-1]) for each in found) == generations)
+    if older:
+        await credential.says("CredentialReady", f"{credential.prefix}credential-v2")
     assert await database.sql(await database.delivered(), f"SELECT * FROM {table}") == [(42,)]
 
     await asyncio.gather(*(order.delete() for order in orders))
     for order in orders:
         await order.gone()
-        await order.left_nothing()
+    await service.left_nothing()
+    await database.left_nothing()
     assert await objects() == []
+    assert await rows() == [[]] * len(before)
     print(f"\n{len(backup)} objects restored")

@@ -1,4 +1,4 @@
-"""From each earlier release to this checkout and back, with Ready, waiting and deleting orders of three kinds.
+"""From each earlier release to this checkout and back, with Ready, waiting, half-made and deleting orders.
 
 The release is taken from the git history: its worker, watcher, definitions, rights and OpenBao policies.
 """
@@ -8,8 +8,9 @@ from __future__ import annotations
 import asyncio
 import subprocess
 import sys
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 from unittest import mock
@@ -24,8 +25,9 @@ from deploy.local.parts.crds import load
 from tests.prove.client import logging_in, refreshed, replica_down, rotated
 from tests.support.audit import OPERATOR, WRITES, Audit
 from tests.support.stack.databases import Database, Estate, estate
-from tests.support.stack.services import Service, account, catalog
+from tests.support.stack.services import KORC, Service, account, catalog
 from tests.support.stack.stage import CP, LEASES, Order, Placed, Plane, Stage, condition, unique, until
+from tests.support.stack.tenants import Tenants
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -172,3 +174,76 @@ async def test_orders_are_carried_on_by_an_upgrade_and_by_a_return(
     for order in (*ready, *waiting, *later):
         await order.gone()
         await order.left_nothing()
+
+
+@asynccontextmanager
+async def unreported(stage: Stage, *children: str) -> AsyncIterator[None]:
+    """Within the block a policy denies every status of these K-ORC objects."""
+    group, name = "admissionregistration.k8s.io", unique("unreported")
+    rule = {
+        "apiGroups": [KORC],
+        "apiVersions": ["*"],
+        "operations": ["UPDATE"],
+        "resources": ["users/status", "services/status"],
+    }
+    specs = {
+        "ValidatingAdmissionPolicy": {
+            "matchConstraints": {"resourceRules": [{**rule, "resourceNames": list(children)}]},
+            "validations": [{"expression": "false"}],
+        },
+        "ValidatingAdmissionPolicyBinding": {"policyName": name, "validationActions": ["Deny"]},
+    }
+    objects = [
+        {"apiVersion": f"{group}/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+        for kind, spec in specs.items()
+    ]
+    await kube.apply(stage.stack, "management", objects)
+    await asyncio.sleep(2)  # the API server reads policies once a second
+    try:
+        yield
+    finally:
+        for plural in ("validatingadmissionpolicybindings", "validatingadmissionpolicies"):
+            await stage.delete("management", f"{plural}.{group}", None, name)
+
+
+@pytest.mark.parametrize("commit", RELEASES[1:])
+async def test_a_tenant_keeps_its_ids_and_credentials_and_half_made_orders_go_on(
+    real_stack: Stage, release: Path, tenants: Tenants, register: Callable[..., Service], commit: str
+) -> None:
+    await install(real_stack, release)
+    tenant, late = tenants("ready"), tenants("late")
+    await tenant.ready()
+    await tenant.ready(tenant.order("KeystoneRoleAssignment", f"{tenant.name}-later", **tenant.pair, role="reader"))
+    await served(tenant.orders)
+    stored = [await order.live() for order in tenant.orders]
+    delivered = [await tenant.user.delivered(), await tenant.credential.delivered()]
+
+    # K-ORC answers the probes, and then gets no further with the user and the service.
+    service = register("late", catalog=catalog("public"), account=lambda name: account(name, "reader"))
+    async with unreported(real_stack, f"{late.user.prefix}user", f"{service.prefix}user", f"{service.prefix}service"):
+        await asyncio.gather(service.place(), *(order.place() for order in late.orders))
+        children = [
+            await until(read, bool)
+            for read in (
+                partial(late.user.child, "User", "user"),
+                partial(service.child, "User", "user"),
+                partial(service.child, "Service", "service"),
+            )
+        ]
+        assert not any("name" in child["spec"]["resource"] for child in children)
+        await install(real_stack, CHECKOUT)
+    await served((*tenant.orders, *late.orders, service))
+
+    assert [await order.live() for order in tenant.orders] == stored
+    assert [await tenant.user.delivered(), await tenant.credential.delivered()] == delivered
+    assert all([await late.user.logs_in(), await late.credential.logs_in(), await service.logs_in()])
+    # What K-ORC had made under a child's name could be a tenant's, so it stays (docs/upgrades.md).
+    for collection, read in (("users", real_stack.keystone.users), ("services", real_stack.keystone.services)):
+        rows = await read()
+        assert [row["name"] for row in rows if row["name"].startswith("c5c3-new-")] == []
+        for row in (each for each in rows if each["name"].startswith((late.user.prefix, service.prefix))):
+            assert await real_stack.keystone.assignments(user=row["id"]) == []
+            await real_stack.keystone.delete(collection, row["id"])
+    await tenant.credential.handle.execute_update("rotate")
+    await tenant.credential.ready_with(credentialGeneration=2)
+    assert await tenant.credential.logs_in()
