@@ -54,9 +54,8 @@ async def _delays(ctx: StepContext, order: OrderedUser, projection: Projection) 
         return partial(schedule.delay, ref.namespace, deleting, values, "")
     current = backup.Delivery(manifests.LAYOUT, ctx.inputs, order.children, delivery.fingerprints(values))
     await projection.get(*current.objects)
-    return partial(
-        schedule.delay, ref.namespace, deleting, current, await delivery.unwritable(ctx, current, projection.seen)
-    )
+    unwritable = await delivery.unwritable(ctx, current, projection.seen)
+    return partial(schedule.delay, ref.namespace, deleting, current, unwritable)
 
 
 async def _login(ctx: StepContext, order: OrderedUser) -> delivery.Values | Verdict:

@@ -23,13 +23,14 @@ class Call:
     name: str
     sub: str
     body: Object | None
+    dry_run: bool = False
 
     def __str__(self) -> str:
         return f"{self.method} {self.plural}{'/' + self.sub if self.sub else ''}"
 
     @property
     def writes(self) -> bool:
-        return self.method != "GET"
+        return self.method != "GET" and not self.dry_run
 
 
 Hook = Callable[[Call], Awaitable[None]]
@@ -59,7 +60,7 @@ class Meddled(Cluster):
         path: str = "",
     ) -> Object:
         meta: dict[str, Any] = (body or {}).get("metadata") or {}
-        call = Call(method, kind.plural, name or meta.get("name") or "", sub or "", body)
+        call = Call(method, kind.plural, name or meta.get("name") or "", sub or "", body, "dryRun" in (query or {}))
         if self.before is not None:
             await self.before(call)
         self.calls.append(call)

@@ -39,7 +39,9 @@ async def test_the_first_credential_follows_a_bound_role(tenant: Tenant) -> None
         given.grant(tenant)
         with tenant.refusing("GET keystoneroleassignments", unserved=True):
             await app.reads("NoRoleOnProject", 600)
-    await tenant.allow()
+        await tenant.allow()
+        await app.reads("RoleNotAllowed", 600, "'grant'", "'member'")
+    await tenant.allow("member")
     await app.reads("WaitingForCredential", 10)
 
     status = await app.converge()
@@ -57,7 +59,9 @@ async def test_the_first_credential_follows_a_bound_role(tenant: Tenant) -> None
     }
     assert re.fullmatch(r"[\w-]{43}", secret)
     assert await app.children() == {"mint-cloud", "secret-v1", "credential-v1", "source", "backup"}
-    assert await app["mint-cloud"].values() == given.scoped_login(plane_ns, "second")
+    user_id, project_id = tenant.keystone.id_of("User", "owner"), tenant.keystone.id_of("Project", "shop")
+    by_id = given.login(plane_ns, user_id=user_id, password="second", project_id=project_id)
+    assert await app["mint-cloud"].values() == {"clouds.yaml": by_id["clouds.yaml"]}
     values = given.login(plane_ns, application_credential_id=id_, application_credential_secret=secret)
     assert list(tenant.eso.bao.values()) == [values]
     assert await app.delivered.values() == {key: values[key] for key in status["secretKeys"]}
@@ -92,6 +96,7 @@ async def test_the_login_waits_for_project_name_password_and_ca_bundle(tenant: T
     }
     await tenant.world.delete_plane()
     await tenant.world.plane(services={"keystone": {**placed, "caBundleSecretRef": {"name": "ca"}}})
+    await tenant.allow("member")
     await project.set_status(projectName=None)
     await user["password-v2"].delete()
     with tenant.untouched():
@@ -196,6 +201,8 @@ async def test_strays_are_deleted_unless_they_are_foreign(
     await app["secret-v9"].create({})
     unprefixed = Child(app, SECRET, "secret-v7")
     kept = [await app["secret-v1"].create({}, labels={}), await unprefixed.create({})]
+    await app.reconcile()
+    await tenant.respond(CREDENTIAL)
     with tenant.refusing("DELETE applicationcredentials"):
         await app.fails("CredentialError", "deleting stray credential generation")
     await app.converge()

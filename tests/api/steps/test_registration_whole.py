@@ -116,20 +116,19 @@ async def test_deletion_asks_dependents_first_and_waits_for_the_last(registered:
     audit = Audit(registered.world.stack)
     removal = await registered.world.torn_down(ref)
     deleted = [one.resource for one in await audit.asked(registered.world.plane_ns) if one.verb == "delete"]
-    assert deleted == ["roleassignments", "roles", "endpoints", "endpoints", "services", "users", "projects", "secrets"]
-    assert any("Service" in each and "K-ORC" in each for each in removal.left)
+    assert deleted == ["roleassignments", "roles", "endpoints", "endpoints", "users", "projects", "secrets"]
+    assert any("Service" in each and "is deleted first" in each for each in removal.left)
     assert (await registered.world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]
     assert len(await registered.leases()) == 3, "nobody else may create what is still going"
     # A child that cannot be deleted holds the order and is named in the status.
     hand, user = registered.hand(ref, "user")
     async with registered.eso.playing():
-        for suffix in ("assign-" + manifests.role_slug("reader"), "role-" + manifests.role_slug("reader"), "service",
-                       "endpoint-public", "endpoint-internal", "project"):  # fmt: skip
-            each, name = registered.hand(ref, suffix)
-            await each.let_go(name)
         await hand.transient(user, "Expected HTTP 204 but got 403")
-        while len((removal := await registered.world.torn_down(ref)).left) > 1:
-            pass
+        registered.korc.stalled = {"User"}
+        await registered.hand(ref, "project")[0].let_go(registered.name(ref, "project"))
+        async with registered.korc.playing():
+            while len((removal := await registered.world.torn_down(ref)).left) > 1:
+                pass
     assert "got 403" in removal.left[0]
     assert user in removal.left[0]
     assert await registered.world.steps.check_removal(await registered.world.removal(ref)) == removal

@@ -73,6 +73,10 @@ async def test_names_too_long_for_a_label_hold_no_deletion(tenant: Tenant) -> No
 async def test_an_order_of_the_reference_is_carried_on_and_torn_down_while_frozen(tenant: Tenant, kind: str) -> None:
     world, order = tenant.world, await given.order_of(tenant, kind)
     before = await order.status()
+    if kind == CREDENTIAL:  # its login gets the ids, and its credential a note of the roles
+        specs = (await order["credential-v2"].get())["spec"], await order.delivered.get()
+        assert await order.reconcile() == READY[kind]
+        assert ((await order["credential-v2"].get())["spec"], await order.delivered.get()) == specs
     with tenant.untouched():
         assert await order.reconcile() == READY[kind]
         await given.report(order, "Outdated")  # so that the steps run with their write guard
@@ -206,7 +210,9 @@ async def test_foreign_objects_are_neither_written_nor_deleted(tenant: Tenant, k
 async def test_errors_are_reported_and_counted(
     tenant: Tenant, told: Told, kind: str, request_: str, reason: str
 ) -> None:
-    order, change = await given.order_of(tenant, kind), Change(told)
+    order = await given.order_of(tenant, kind)
+    await order.reconcile()
+    change = Change(told)
     with tenant.refusing(request_):
         await order.fails(reason, "403")
     if kind != ROLE:
