@@ -210,5 +210,5 @@ def show_rotation(out: Console, found: Rotation) -> None:
     if rotated.delivered:
         out.print(f"{found.order}: credential generation {rotated.generation} is delivered")
     else:
-        out.print(f"{found.order}: credential generation {rotated.generation} is requested; it waits for", end=" ")
+        out.print(f"{found.order}: the next credential is requested, and is not delivered yet.", end=" ")
         out.print(show.said(rotated.waits_on), soft_wrap=True)

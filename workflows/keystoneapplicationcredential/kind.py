@@ -64,7 +64,7 @@ KIND = OrderKind(
             kinds.KEYSTONE_ROLE_ASSIGNMENT,
             HOLD,
             "role",
-            "It is the user's last role on the project, and the credentials do not work without one.",
+            "Or order another role: credentials do not work without the user's last role on the project.",
             only=is_last_role,
         ),
     ),

@@ -71,7 +71,7 @@ def _decide_service(reg: Registration, catalog: Catalog, seen: Seen) -> ChildSta
         named=f"service {name!r} of type {catalog.service_type!r}",
         where="the catalog",
         remedy="It is not taken over silently: set spec.catalog.adopt to true to take it over, or order under another"
-        " serviceName.",
+        " serviceName. An adopted service is deleted with the order, and so are all its endpoints.",
         recreate="Take spec.catalog out of the order, wait until it reads CatalogNotDeclared, and put it back.",
         adopt=catalog.adopt,
         same=same,

@@ -221,7 +221,8 @@ def _pending(now: Generations, removing: Removing) -> str:
 def _working(now: Generations, reporting: Reporting, message: str, pending: str) -> Decision:
     if now.in_grace:
         message += f" Generation {now.previous} is deleted at {now.status.previous_delete_at:%Y-%m-%dT%H:%M:%SZ}."
-        message += " The next rotation waits until then." if now.live and now.due else ""
+        if now.live and now.due:
+            message += " The next rotation waits until then. A gracePeriod of 0s ends that wait."
     dates = [now.replace_at, now.status.previous_delete_at, now.status.expires_at]
     if pending and now.live:
         dates.append(_deadline(now))

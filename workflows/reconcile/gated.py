@@ -171,11 +171,14 @@ def _stopped(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> Child
 
 def _disabled(gated: Gated, child: KorcObject, wanted: Body, seen: Seen) -> ChildState | None:
     """The last write found the resource disabled. The import is repeated until it is enabled again."""
-    if not (resource.declares_disabled(child) and child.status.id and korc.up_to_date(child)):
+    if not (resource.declares_disabled(child) and child.status.id) or korc.terminal(child) is not None:
         return None
+    if not korc.up_to_date(child):
+        message = f"{_first(gated.named)} is disabled, and K-ORC is updating it: {korc.words(child)}"
+        return ChildState(phase=Phase.WAITING, message=message, child=child)
     message = (
         f"{_first(gated.named)} ({child.status.id}) is disabled in Keystone. The order never enables it, and goes on"
-        " once Keystone's administrator has."
+        " once an administrator has enabled it, in Keystone or in its K-ORC object."
     )
     return _if_there(gated, child, wanted, seen, ChildState(phase=Phase.FAILED, message=message))
 

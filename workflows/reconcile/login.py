@@ -186,8 +186,9 @@ def _refused(login: Login, cause: str, *do: Write) -> ChildState:
     message = f"Keystone has refused the login of user {login.user_id} on project {login.project_id} with 401"
     if cause in ("", _PASSWORD):
         message += (
-            ". It is not tried again, because that could lock the user out. Check that the user has a role there, and"
-            " run `c5c3-orders rotate` for the order that has made the user."
+            ". It is not tried again, because that could lock the user out. If the password was changed in Keystone,"
+            " run `c5c3-orders rotate` for the KeystoneUser or KeystoneService that has made the user. Otherwise check"
+            " that the user has a role on the project."
         )
     else:
         message += f", because the {cause} is disabled. The order goes on once Keystone's administrator has enabled it."
