@@ -3,28 +3,22 @@
 from collections.abc import Callable
 from typing import Any
 
-from activities import (
-    credentials,
-    keystoneaccount,
-    keystoneapplicationcredential,
-    keystoneroleassignment,
-    keystoneservice,
-    keystoneuser,
-    mariadbdatabase,
-    mariadbdelivery,
-    mariadbremoval,
-    removal,
-)
-from activities.context import Functions
+from activities.keystone import credentials
+from activities.kinds import keystoneapplicationcredential, keystoneroleassignment, keystoneuser
+from activities.kinds.keystoneservice import account, catalog
+from activities.kinds.mariadbdatabase import delivery, provision
+from activities.kinds.mariadbdatabase import removal as mariadbremoval
+from activities.step import removal
+from activities.step.context import Functions
 
 _ALL: tuple[Callable[..., Any], ...] = (
     removal.await_consumers,
     removal.release_claims,
-    keystoneservice.provision_catalog,
-    keystoneaccount.provision_account,
-    keystoneaccount.provision_account_credential,
-    keystoneaccount.publish_account,
-    keystoneaccount.nudge_account,
+    catalog.provision_catalog,
+    account.provision_account,
+    account.provision_account_credential,
+    account.publish_account,
+    account.nudge_account,
     keystoneuser.provision_user,
     keystoneuser.deliver_password,
     keystoneuser.request_password,
@@ -34,8 +28,8 @@ _ALL: tuple[Callable[..., Any], ...] = (
     keystoneapplicationcredential.deliver_credential,
     keystoneapplicationcredential.renew_login,
     credentials.request_credential,
-    mariadbdatabase.provision_database,
-    mariadbdelivery.deliver_database,
+    provision.provision_database,
+    delivery.deliver_database,
     mariadbremoval.withdraw_database,
 )
 FUNCTIONS: Functions = {function.__name__: function for function in _ALL}

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, NoReturn
 
 from watcher.settings import WatcherSettings
-from worker import start
+from worker.runtime import start
 
 if TYPE_CHECKING:
-    from workflows.reconcile.kind import Registry
+    from workflows.declaration.kind import Registry
 
 
 def main(

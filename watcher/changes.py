@@ -10,11 +10,11 @@ import hashlib
 import json
 from typing import Any
 
-from activities.cluster import Object
+from activities.clients.kube.cluster import Object
 from workflows.api.controlplane import PAUSED
-from workflows.reconcile import korc
-from workflows.reconcile.passwords import GENERATION
-from workflows.reconcile.resource import INTERIM, KEYSTONE_ID
+from workflows.keystone import korc
+from workflows.keystone.adoption import INTERIM, KEYSTONE_ID
+from workflows.logins.passwords import GENERATION
 from workflows.reconcile.times import seconds
 
 PLANE_GATES = ("AdminCredentialReady", "DBCredentialsReady")
@@ -47,7 +47,7 @@ def ours(found: Object) -> tuple[bool, bool]:
 
 
 def plane(found: Object) -> object:
-    """Planes: spec, pause, deletion and the flips of the gates. `watcher.planes` selects the orders."""
+    """Planes: spec, pause, deletion and the flips of the gates. `watcher.index.planes` selects the orders."""
     meta = _meta(found)
     gates = [[c.get("type"), c.get("status")] for c in conditions_of(found) if c.get("type") in PLANE_GATES]
     paused = (meta.get("annotations") or {}).get(PAUSED) == "true"

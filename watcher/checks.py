@@ -8,14 +8,14 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from activities.cluster import Cluster
-from activities.clusters import REGISTRATION_LABEL
-from activities.errors import ClusterError, NotServed
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import REGISTRATION_LABEL
+from watcher.events.sources import sources_of
 from watcher.leader import NAME
 from watcher.settings import WatcherSettings
-from watcher.sources import sources_of
 from workflows.api.kinds import LEASE, SECRET, Kind
-from workflows.reconcile.kind import Registry
+from workflows.declaration.kind import Registry
 
 _log = logging.getLogger(__name__)
 

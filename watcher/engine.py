@@ -18,8 +18,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from activities.cluster import Cluster, Object
-from activities.clusters import (
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import (
     REGISTRATION_LABEL,
     BadKubeconfig,
     Registration,
@@ -28,20 +29,19 @@ from activities.clusters import (
     namespaces_of,
     placed_namespaces_of,
 )
-from activities.errors import ClusterError
-from watcher.checkpoint import Checkpoint
-from watcher.handler import EventHandler
-from watcher.index import Index
-from watcher.mapping import Source
+from watcher.events.handler import EventHandler
+from watcher.events.mapping import Source
+from watcher.events.sources import sources_of
+from watcher.index.orders import Index
+from watcher.informer.registrations import Registrations
+from watcher.informer.stream import Pace, Stream, cluster_name
 from watcher.metrics import Snapshot
-from watcher.probes import Probes
-from watcher.registrations import Registrations
-from watcher.signals import NotTaken, Signaller
-from watcher.sources import sources_of
-from watcher.stream import Pace, Stream, cluster_name
-from watcher.workqueue import Rates, WorkQueue
+from watcher.queue.checkpoint import Checkpoint
+from watcher.queue.probes import Probes
+from watcher.queue.signals import NotTaken, Signaller
+from watcher.queue.workqueue import Rates, WorkQueue
 from workflows.api.kinds import SECRET
-from workflows.reconcile.kind import Registry
+from workflows.declaration.kind import Registry
 from workflows.reconcile.order import OrderRef
 
 _log = logging.getLogger(__name__)

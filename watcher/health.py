@@ -14,8 +14,8 @@ from aiohttp import web
 from watcher.engine import Engine
 from watcher.leader import Leader
 from watcher.metrics import Snapshot
-from worker import serving
-from worker.serving import Metrics
+from worker.runtime import serving
+from worker.runtime.serving import Metrics
 
 FRESH_SECONDS = 90.0
 QUEUE_SECONDS = 60.0

@@ -14,8 +14,8 @@ import time
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 
-from activities.cluster import Cluster, Object
-from activities.errors import ClusterError, Conflict
+from activities.clients.errors import ClusterError, Conflict
+from activities.clients.kube.cluster import Cluster, Object
 from workflows.api.kinds import LEASE
 from workflows.reconcile.naming import WATCHER_LEASE
 

@@ -18,18 +18,18 @@ import uvloop
 from temporalio.client import Client
 from temporalio.service import RPCError
 
-from activities.clusters import BadKubeconfig, connect_management
+from activities.clients.kube.clusters import BadKubeconfig, connect_management
 from watcher import metrics
 from watcher.checks import CannotStart, check_cluster
 from watcher.engine import Engine
 from watcher.health import Health, serve
 from watcher.leader import Leader
+from watcher.queue.signals import TemporalSignaller
+from watcher.queue.workqueue import Rates
 from watcher.settings import WatcherSettings
-from watcher.signals import TemporalSignaller
-from watcher.workqueue import Rates
-from worker.telemetry import Telemetry, start
-from worker.temporal import TemporalUnusable, beside, check_search_attributes, connect, follow_credentials
-from workflows.reconcile.kind import Registry
+from worker.runtime.telemetry.providers import Telemetry, start
+from worker.runtime.temporal import TemporalUnusable, beside, check_search_attributes, connect, follow_credentials
+from workflows.declaration.kind import Registry
 
 _log = logging.getLogger("watcher")
 

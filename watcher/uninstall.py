@@ -10,8 +10,9 @@ import asyncio
 import sys
 from collections.abc import Sequence
 
-from activities.cluster import Cluster
-from activities.clusters import (
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import (
     REGISTRATION_LABEL,
     BadKubeconfig,
     connect_management,
@@ -19,9 +20,8 @@ from activities.clusters import (
     kubeconfig_of,
     namespaces_of,
 )
-from activities.errors import ClusterError, NotServed
 from watcher.settings import WatcherSettings
-from worker import start
+from worker.runtime import start
 from workflows.api.kinds import SECRET
 from workflows.registry import REGISTRY
 

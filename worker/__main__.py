@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NoReturn
 
-from worker import start
+from worker.runtime import start
 from worker.settings import WorkerSettings
 
 if TYPE_CHECKING:
-    from workflows.reconcile.kind import Registry
+    from workflows.declaration.kind import Registry
 
 
 def main(

@@ -21,16 +21,16 @@ from temporalio.worker import (
     WorkflowRunner,
 )
 
-from activities.clusters import Clusters
-from activities.context import Functions
-from activities.openbao import OpenBao
-from activities.orders import Orders
+from activities.clients.kube.clusters import Clusters
+from activities.clients.openbao.sessions import OpenBao
+from activities.orders.shared import Orders
 from activities.registry import FUNCTIONS
-from activities.runner import StepRunner
-from activities.window import Window
-from worker.release import version
+from activities.step.context import Functions
+from activities.step.runner import StepRunner
+from activities.step.window import Window
+from worker.runtime.release import version
 from worker.settings import WorkerSettings
-from workflows.reconcile.kind import Registry
+from workflows.declaration.kind import Registry
 
 
 def activities_over(

@@ -11,8 +11,8 @@ import logging
 from collections.abc import Sequence
 from typing import Any
 
-from activities.cluster import Cluster
-from activities.errors import ClusterError, NotServed
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Cluster
 from worker.settings import WorkerSettings
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -22,7 +22,7 @@ from workflows.api.kinds import (
     SECRET,
     Kind,
 )
-from workflows.reconcile.kind import Registry
+from workflows.declaration.kind import Registry
 
 _log = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from temporalio.api.common.v1 import Payload
 from temporalio.converter import PayloadCodec
 
-from activities import saved
+from activities.clients import saved
 
 _log = logging.getLogger(__name__)
 

@@ -21,8 +21,8 @@ from temporalio.api.workflowservice.v1 import DescribeTaskQueueRequest
 from temporalio.service import RPCError
 from temporalio.worker import Worker
 
-from worker import serving
-from worker.serving import Metrics
+from worker.runtime import serving
+from worker.runtime.serving import Metrics
 
 RECENT = timedelta(seconds=130)
 """A poll lasts up to a minute and is noted at its end and beginning; two of them may be lost."""

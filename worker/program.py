@@ -21,13 +21,15 @@ from temporalio.client import Client
 from temporalio.service import RPCError
 from temporalio.worker import Worker
 
-from activities.clusters import BadKubeconfig, Clusters, connect_management
-from activities.errors import ClusterError
-from activities.openbao import OpenBao
-from worker import assembly, health, telemetry, temporal, versions
+from activities.clients.errors import ClusterError
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, connect_management
+from activities.clients.openbao.sessions import OpenBao
+from worker import assembly, health, versions
 from worker.checks import CannotStart, check_cluster
+from worker.runtime import temporal
+from worker.runtime.telemetry import providers as telemetry
 from worker.settings import WorkerSettings
-from workflows.reconcile.kind import Registry
+from workflows.declaration.kind import Registry
 
 _log = logging.getLogger("worker")
 T = TypeVar("T")

@@ -28,7 +28,7 @@ from pydantic import (
 from pydantic.fields import FieldInfo
 from pydantic_settings import BaseSettings, SettingsConfigDict
 
-from activities import saved
+from activities.clients import saved
 
 PREFIX = "C5C3_"
 _NOT_OURS = "C5C3_STACK_"  # the local stack's own settings, set beside ours on a developer's machine

@@ -1,5 +1,6 @@
 """The kinds that c5c3-orders serves. Worker, watcher and command line receive this registry as an argument."""
 
+from workflows.declaration.kind import Registry
 from workflows.keystoneapplicationcredential.teardown import KeystoneApplicationCredentialTeardown
 from workflows.keystoneapplicationcredential.workflow import KeystoneApplicationCredential
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
@@ -12,7 +13,6 @@ from workflows.keystoneuser.teardown import KeystoneUserTeardown
 from workflows.keystoneuser.workflow import KeystoneUser
 from workflows.mariadbdatabase.teardown import MariaDBDatabaseTeardown
 from workflows.mariadbdatabase.workflow import MariaDBDatabase
-from workflows.reconcile.kind import Registry
 
 REGISTRY = Registry(
     KeystoneProject,

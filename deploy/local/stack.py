@@ -20,10 +20,11 @@ from weakref import WeakKeyDictionary
 
 import psutil
 
-from deploy.local import ports, processes, programs
+from deploy.local import ports, processes
 from deploy.local.files import alone
 from deploy.local.part import Part, PartError, Stack, _saying, full_disk
 from deploy.local.parts import registry
+from deploy.local.provide import programs
 
 DEFAULT = "demo"
 # How long a process of an earlier run may fail to answer before it is replaced.

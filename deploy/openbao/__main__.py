@@ -19,7 +19,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from activities import saved
+from activities.clients import saved
 from deploy.openbao import layout
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
 from deploy.openbao.kubernetes import Cluster, tenant

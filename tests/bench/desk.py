@@ -13,16 +13,16 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontext
 from types import TracebackType
 from typing import Self
 
-from activities.cluster import Cluster, Object
-from activities.clusters import connect_management
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import connect_management
 from deploy.local import kube
 from deploy.local.part import Stack
+from workflows.api.child import KorcObject
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KINDS, KORC_PROJECT, LEASE, SECRET, Kind
-from workflows.api.korc import KorcObject
+from workflows.keystone import adoption, korc
 from workflows.keystoneproject import manifests
-from workflows.reconcile import korc, resource
 from workflows.reconcile.order import OrderRef
 
 USER = "bench"
@@ -198,7 +198,7 @@ class Desk:
         meta = seen["metadata"]
         async with self._writing:
             await self.cluster.delete(KINDS[probe["kind"]], meta["namespace"], meta["name"], meta["uid"])
-        first = resource.declared(child, None, child["metadata"]["name"], adopt=self._plain)
+        first = adoption.declared(child, None, child["metadata"]["name"], adopt=self._plain)
         made = await self.wrote(first, labels, sights, available)
         if first["spec"]["resource"]["name"] == child["spec"]["resource"]["name"]:
             return made

@@ -6,9 +6,10 @@ import asyncio
 import secrets
 from collections.abc import Mapping, Sequence
 
-from activities.cluster import Object
-from activities.delivery import with_values
+from activities.clients.kube.cluster import Object
+from activities.delivery.backup import with_values
 from tests.bench.desk import NAMESPACE, Desk, Snapshot, available
+from workflows.api.child import KorcObject
 from workflows.api.keystoneservice import KeystoneServiceSpec
 from workflows.api.kinds import (
     EXTERNAL_SECRET,
@@ -22,7 +23,6 @@ from workflows.api.kinds import (
     PUSH_SECRET,
     SECRET,
 )
-from workflows.api.korc import KorcObject
 from workflows.api.meta import is_true
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.manifests import Registration

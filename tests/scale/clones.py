@@ -15,7 +15,7 @@ from itertools import groupby
 
 import aiohttp
 
-from activities.cluster import Object
+from activities.clients.kube.cluster import Object
 from deploy.local.part import Stack
 from workflows.mariadbdatabase.manifests import schema_label
 from workflows.reconcile.order import OrderRef

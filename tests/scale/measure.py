@@ -13,7 +13,7 @@ from statistics import median
 
 import psutil
 
-from activities.cluster import Object
+from activities.clients.kube.cluster import Object
 from deploy.local import kube, processes, stack
 from deploy.local.part import Stack
 from tests.scale.report import Figure

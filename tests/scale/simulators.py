@@ -16,15 +16,15 @@ from dataclasses import dataclass, field
 
 import hvac
 
-from activities.cluster import Cluster, Object
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
 from deploy.local import kube
 from tests.support.fakes.conditions import set_ready
 from tests.support.fakes.external_secrets import FakeExternalSecrets, version
 from tests.support.fakes.korc_status import NO_CONNECTION, KorcStatus
 from tests.support.stack.stage import condition
+from workflows.api.child import GROUP
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, KINDS, PUSH_SECRET, Kind
-from workflows.api.korc import GROUP
 
 _KORC = tuple(kind for kind in KINDS.values() if kind.group == GROUP)
 _RETRY_SECONDS = 1.0

@@ -18,9 +18,9 @@ import aiohttp
 from prometheus_client.parser import text_string_to_metric_families
 from temporalio.client import Client
 
-from activities.cluster import Cluster, Object
-from activities.clusters import connect_management
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import connect_management
 from deploy.local import kube, processes, stack
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao, planes, product, temporal

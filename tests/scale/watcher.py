@@ -7,7 +7,7 @@ import signal
 from unittest.mock import patch
 
 from watcher.__main__ import main
-from watcher.workqueue import WorkQueue
+from watcher.queue.workqueue import WorkQueue
 
 _feed = WorkQueue._feed
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 from dataclasses import fields
 from pathlib import Path
 
-from activities.cluster import Cluster
-from activities.clusters import connect_management
-from activities.transport import Transport
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import connect_management
+from activities.clients.kube.transport import Transport
 
 _open: dict[Path, Transport] = {}
 

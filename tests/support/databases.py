@@ -12,8 +12,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
-from activities.cluster import Cluster, Object
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
 from tests.support.fakes import cert_manager
 from tests.support.fakes.conditions import condition, set_ready
 from tests.support.fakes.external_secrets import FakeExternalSecrets
@@ -32,10 +32,10 @@ from workflows.api.kinds import (
     SECRET,
     VAULT_DYNAMIC_SECRET,
 )
+from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import manifests, reasons
-from workflows.reconcile.delivery import delivered_name
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import OrderSeen, StepInput
+from workflows.reconcile.payloads import OrderSeen, StepInput
 
 CLIENT = manifests.CLIENT
 

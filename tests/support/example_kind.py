@@ -15,13 +15,13 @@ from temporalio import workflow
 from workflows.api.controlplane import ControlPlaneRef
 from workflows.api.kinds import SECRET, Kind
 from workflows.api.meta import Model
-from workflows.reconcile.child import Body, Seen, decide_child, decide_declared
-from workflows.reconcile.delivery import delivered_name, delivered_secret, delivering_marks
-from workflows.reconcile.kind import Beside, Children, ConditionType, Delete, OrderKind, Reference, Registry, Step
-from workflows.reconcile.phases import Serving, Teardown
-from workflows.reconcile.run_state import RunState
-from workflows.reconcile.steps import StepInput
+from workflows.declaration.kind import Beside, Children, ConditionType, Delete, OrderKind, Reference, Registry, Step
+from workflows.delivery.secret import delivered_name, delivered_secret, delivering_marks
+from workflows.keystone.child import Body, Seen, decide_child, decide_declared
+from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Decision, Verdict, false
+from workflows.run.phases import Serving, Teardown
+from workflows.run.state import RunState
 
 RESOURCE = Kind("c5c3.io", "v1alpha1", "examplegroups", "ExampleGroup")
 KORC_GROUP = Kind("openstack.k-orc.cloud", "v1alpha1", "groups", "Group")

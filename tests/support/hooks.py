@@ -9,8 +9,8 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from activities.cluster import Cluster, Object
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
 from workflows.api.kinds import Kind
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import base64
 import json
 
-from activities.cluster import Cluster, Object
-from activities.clusters import connect_target
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import connect_target
 from tests.support.fakes.scripted_openbao import ScriptedOpenBao
 
 TOKEN = "s3cret"

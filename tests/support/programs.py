@@ -17,7 +17,7 @@ from temporalio.client import Client, WorkflowExecutionStatus
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.cluster import Object
+from activities.clients.kube.cluster import Object
 from deploy.local import processes
 from deploy.local import stack as local
 from deploy.local.part import Stack

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from typing import Any
 
-from activities.cluster import Object
+from activities.clients.kube.cluster import Object
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.tenants import (
     CREDENTIAL,

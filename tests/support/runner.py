@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from activities.clusters import Clusters
-from activities.openbao import OpenBao
+from activities.clients.kube.clusters import Clusters
+from activities.clients.openbao.sessions import OpenBao
 from activities.registry import FUNCTIONS
-from activities.runner import StepRunner
-from workflows.reconcile.steps import Removal, RotationRequest, StepInput
+from activities.step.runner import StepRunner
+from workflows.reconcile.payloads import Removal, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY
 

@@ -13,8 +13,8 @@ from typing import Any
 
 from temporalio.exceptions import ApplicationError
 
-from activities.cluster import Cluster, Object
-from activities.clusters import Clusters
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import Clusters
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.korc import KINDS as KORC_KINDS
 from tests.support.fakes.korc_status import KorcStatus
@@ -30,12 +30,12 @@ from workflows.api.kinds import (
     SECRET,
     SECRET_STORE,
 )
+from workflows.declaration.kind import Step
+from workflows.declaration.sequence import run_steps
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.kind import KIND
-from workflows.reconcile.kind import Step
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.sequence import run_steps
-from workflows.reconcile.steps import StepInput, Wait
+from workflows.reconcile.payloads import StepInput, Wait
 from workflows.reconcile.verdict import Outcome, Verdict
 
 CATALOG: Object = {

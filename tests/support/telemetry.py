@@ -12,7 +12,7 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 from opentelemetry.sdk.trace.sampling import ALWAYS_ON
 from prometheus_client import generate_latest
 
-from worker import telemetry
+from worker.runtime.telemetry import providers
 from worker.settings import ConnectionSettings
 
 
@@ -33,7 +33,7 @@ class OwnSpans(InMemorySpanExporter):
 class Told:
     """The telemetry of this process and the spans it ended."""
 
-    telemetry: telemetry.Telemetry
+    providers: providers.Telemetry
     exporter: OwnSpans
 
     def text(self) -> str:
@@ -45,7 +45,7 @@ def _telemetry() -> Told:
     """Providers are set once in a process; pytest's own log handlers are put back."""
     handlers, level = logging.root.handlers[:], logging.root.level
     exporter = OwnSpans()
-    started = telemetry.start(ConnectionSettings(), "tests")
+    started = providers.start(ConnectionSettings(), "tests")
     logging.root.handlers[:] = handlers
     logging.root.setLevel(level)
     started.tracers.sampler = ALWAYS_ON  # as with a collector

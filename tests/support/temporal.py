@@ -11,7 +11,7 @@ import pytest_asyncio
 from temporalio.testing import WorkflowEnvironment
 
 from deploy.local.parts.temporal import ONE_PARTITION
-from workflows.reconcile.search import ALL
+from workflows.run.search import ALL
 
 NO_TASK_DELAY = ("--dynamic-config-value=history.transferProcessorMaxPollRPS=1000",)
 """By default the server reads its tasks twenty times a second, which delays each task by up to 50 ms.

@@ -13,8 +13,8 @@ from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from activities.cluster import Object
-from activities.errors import ClusterError, NotServed
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Object
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.korc import KINDS as KORC_KINDS
 from tests.support.fakes.korc import FakeKorc
@@ -24,7 +24,7 @@ from tests.support.world import TARGET, World, run
 from workflows.api import kinds
 from workflows.api.kinds import SECRET, Kind
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Removal, RotationRequest
+from workflows.reconcile.payloads import Removal, RotationRequest
 from workflows.reconcile.verdict import Verdict
 from workflows.registry import REGISTRY
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from workflows.api.child import KorcObject
 from workflows.api.controlplane import ControlPlane
-from workflows.api.korc import KorcObject
 from workflows.reconcile.order import OrderRef
 
 NOW = datetime(2026, 11, 30, 12, 0, 0, tzinfo=UTC)

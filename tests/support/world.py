@@ -20,10 +20,10 @@ import yaml
 from temporalio.exceptions import ApplicationError
 from temporalio.testing import ActivityEnvironment
 
-from activities.cluster import Cluster, Object
-from activities.clusters import Clusters
-from activities.errors import ClusterError, Conflict, NotServed
-from activities.orders import Orders
+from activities.clients.errors import ClusterError, Conflict, NotServed
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import Clusters
+from activities.orders.shared import Orders
 from deploy.local import kube
 from deploy.local.part import Stack
 from tests import ROOT
@@ -45,12 +45,12 @@ from workflows.api.kinds import (
     SECRET,
     Kind,
 )
+from workflows.declaration.kind import Step
+from workflows.declaration.sequence import run_steps
 from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile import conditions
-from workflows.reconcile.kind import Step
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.sequence import run_steps
-from workflows.reconcile.steps import Admitted, Removal, Report, State, StepInput
+from workflows.reconcile.payloads import Admitted, Removal, Report, State, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 from workflows.registry import REGISTRY
 

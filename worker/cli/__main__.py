@@ -216,7 +216,7 @@ def _completion(shell: str) -> None:
 
 def _version(ctx: Context, _: Parameter, wanted: bool) -> None:
     if wanted and not ctx.resilient_parsing:
-        from worker.release import version
+        from worker.runtime.release import version
 
         click.echo(f"{PROGRAM} {version()}")
         ctx.exit()

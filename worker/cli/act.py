@@ -19,10 +19,11 @@ from temporalio.client import (
 )
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.cluster import Cluster, Object
-from activities.errors import ClusterError, Conflict
-from worker.cli import lookup, runs, show
+from activities.clients.errors import ClusterError, Conflict
+from activities.clients.kube.cluster import Cluster, Object
+from worker.cli import lookup, show
 from worker.cli.errors import NotDone, complain
+from worker.cli.explain import runs
 from worker.cli.orders import age
 from worker.cli.reach import Reach, cause
 from workflows.api.controlplane import PAUSED
@@ -31,7 +32,7 @@ from workflows.api.mariadbdatabase import REFRESH
 from workflows.api.meta import Model
 from workflows.keystoneservice.workflow import Rotated
 from workflows.reconcile.order import RESYNC, OrderRef, plane_of
-from workflows.reconcile.run_state import Described
+from workflows.run.state import Described
 
 Answer = TypeVar("Answer")
 _QUIET_SECONDS = 3.0

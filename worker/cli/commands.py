@@ -10,13 +10,14 @@ from typing import Any
 
 from temporalio.service import RPCError
 
-from worker.cli import act, explain, orders, show, wait, watch
+from worker.cli import act, orders, show, wait, watch
 from worker.cli.arguments import MANAGEMENT, Goal
 from worker.cli.errors import NotDone
+from worker.cli.explain import report
 from worker.cli.reach import Reach, cause, settings
 from worker.settings import BadSettings
 from workflows.api.kinds import MARIADB_DATABASE
-from workflows.reconcile.kind import Registry
+from workflows.declaration.kind import Registry
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
@@ -95,8 +96,8 @@ async def _names(reach: Reach, *, kind: str, namespace: str, cluster: str | None
 
 
 async def _explain(reach: Reach, *, ref: OrderRef, output: str) -> int:
-    found = await explain.explained(reach, ref)
-    show.json(found) if output == "json" else explain.shown(show.console(), found)
+    found = await report.explained(reach, ref)
+    show.json(found) if output == "json" else report.shown(show.console(), found)
     return 0 if found.order and not found.failed else 1
 
 

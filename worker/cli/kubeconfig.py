@@ -10,10 +10,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from activities.kubeconfig import BadKubeconfig, read
+from activities.clients.kube.kubeconfig import BadKubeconfig, read
 
 if TYPE_CHECKING:
-    from activities.cluster import Cluster
+    from activities.clients.kube.cluster import Cluster
 
 _SECTIONS = {"clusters": "cluster", "contexts": "context", "users": "user"}
 _FILES = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
@@ -21,7 +21,10 @@ _FILES = ("certificate-authority", "client-certificate", "client-key", "tokenFil
 
 async def connect(kubeconfig: Path | None, context: str | None) -> Cluster:
     """Connects by `kubeconfig`, else KUBECONFIG or ~/.kube/config, else the pod's ServiceAccount."""
-    from activities.clusters import connect_management, connect_person  # slow, and `namespace` does not need it
+    from activities.clients.kube.clusters import (
+        connect_management,
+        connect_person,  # slow, and `namespace` does not need it
+    )
 
     paths = _paths(kubeconfig)
     if content := merged(paths):

@@ -6,9 +6,9 @@ import asyncio
 import difflib
 from contextlib import suppress
 
-from activities.cluster import Cluster, Object
-from activities.clusters import Unregistered
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import Unregistered
 from worker.cli import orders
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.errors import NotDone

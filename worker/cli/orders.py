@@ -13,14 +13,14 @@ from typing import Any, NamedTuple
 
 from pydantic import Field
 
-from activities.cluster import Cluster, Object
-from activities.clusters import Clusters, Unregistered, namespaces_of
-from activities.errors import ClusterError, NotServed
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import Clusters, Unregistered, namespaces_of
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.reach import cause, forbidden
 from workflows.api.kinds import Kind
 from workflows.api.meta import Condition, Meta, Model, find
-from workflows.reconcile.kind import OrderKind
+from workflows.declaration.kind import OrderKind
 from workflows.reconcile.order import OrderRef, finalizer, plane_of
 
 _NO_STATUS = "no status yet; if it stays so, `c5c3-orders doctor` checks watcher and worker"

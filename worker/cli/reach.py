@@ -21,14 +21,14 @@ from temporalio.client import Client
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError
 
-from activities.clusters import BadKubeconfig, Clusters, Unregistered
-from activities.errors import ClusterError
-from worker import temporal
+from activities.clients.errors import ClusterError
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
 from worker.cli import kubeconfig as kubeconfigs
 from worker.cli.errors import NotDone
 from worker.encryption import CannotOpen, Keyless
+from worker.runtime import temporal
 from worker.settings import WorkerSettings, load
-from workflows.reconcile.kind import Registry
+from workflows.declaration.kind import Registry
 
 _log = logging.getLogger(__name__)
 _EXPECTED = (BadKubeconfig, Unregistered, ClusterError, temporal.TemporalUnusable, RPCError, CannotOpen, NotDone)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import time
 
-from activities.cluster import Object
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Object
 from worker.cli import lookup, orders
 from worker.cli.arguments import Goal
 from worker.cli.errors import NotDone, complain

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
 
-from activities.clusters import Clusters
+from activities.clients.kube.clusters import Clusters
 from worker.cli import orders, show
 from worker.cli.errors import complain, plain
 from worker.cli.orders import Listed, Order, Source, Unread

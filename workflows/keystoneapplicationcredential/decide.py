@@ -1,4 +1,4 @@
-"""The refusals of a KeystoneApplicationCredential, and its input for `workflows.reconcile.credentials`."""
+"""The refusals of a KeystoneApplicationCredential, and its input for `workflows.logins.credentials`."""
 
 from __future__ import annotations
 
@@ -7,21 +7,22 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
 
+from workflows.api.child import KorcObject
 from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
-from workflows.api.korc import KorcObject
 from workflows.api.rotation import CredentialStatus
+from workflows.children.manifests import Manifests, requested
+from workflows.declaration.kind import Keeps, NextRotation, Spec
+from workflows.delivery.backup import Layout
+from workflows.delivery.secret import delivered_name, delivering_marks
+from workflows.keystone import membership
+from workflows.keystone.child import Body, Phase, Seen
 from workflows.keystoneapplicationcredential import reasons
-from workflows.reconcile import clouds, membership, passwords
-from workflows.reconcile.backup import Layout
-from workflows.reconcile.child import Body, Phase, Seen
-from workflows.reconcile.credentials import Reporting, generation_in
-from workflows.reconcile.delivery import delivered_name, delivering_marks
-from workflows.reconcile.generations import Series
-from workflows.reconcile.kind import Keeps, NextRotation, Spec
-from workflows.reconcile.login import Password
-from workflows.reconcile.manifests import Manifests, requested
-from workflows.reconcile.steps import StepInput
+from workflows.logins import clouds, passwords
+from workflows.logins.credentials import Reporting, generation_in
+from workflows.logins.generations import Series
+from workflows.logins.login import Password
+from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, false
 
 LAYOUT = Layout(keys=clouds.CREDENTIAL_KEYS, leaf="application-credential", waiting=reasons.WAITING)

@@ -1,14 +1,11 @@
 """KeystoneApplicationCredential: a login that is rotated with an overlap.
 
-Its steps are functions in `activities/keystoneapplicationcredential.py`.
+Its steps are functions in `activities/kinds/keystoneapplicationcredential.py`.
 """
 
 from workflows.api import kinds
 from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
-from workflows.keystoneapplicationcredential import decide, reasons
-from workflows.reconcile import backup
-from workflows.reconcile.delivery import delivered_name
-from workflows.reconcile.kind import (
+from workflows.declaration.kind import (
     AWAIT_CONSUMERS,
     RELEASE_CLAIMS,
     Beside,
@@ -20,8 +17,11 @@ from workflows.reconcile.kind import (
     Reference,
     Step,
 )
-from workflows.reconcile.membership import REFERENCED_BY_CREDENTIALS as HOLD
-from workflows.reconcile.membership import is_last_role, own_claim
+from workflows.delivery import backup
+from workflows.delivery.secret import delivered_name
+from workflows.keystone.membership import REFERENCED_BY_CREDENTIALS as HOLD
+from workflows.keystone.membership import is_last_role, own_claim
+from workflows.keystoneapplicationcredential import decide, reasons
 
 _RESOURCE = kinds.KEYSTONE_APPLICATION_CREDENTIAL
 _CREDENTIAL = ConditionType(reasons.CREDENTIAL_READY, metric=f"{_RESOURCE.kind}Provision", error=reasons.ERROR)

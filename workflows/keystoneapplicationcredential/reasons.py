@@ -1,6 +1,6 @@
 """KeystoneApplicationCredential's first condition and its reasons.
 
-`workflows.reconcile.membership` has those of the references, and `workflows.reconcile.backup` those of the delivery.
+`workflows.keystone.membership` has those of the references, and `workflows.delivery.backup` those of the delivery.
 """
 
 from __future__ import annotations

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 
 from workflows.api.controlplane import BUILT_IN_SERVICES, ControlPlane
 from workflows.api.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
+from workflows.keystone import korc, probe
+from workflows.keystone.child import Body, Phase, Seen
+from workflows.keystone.states import blocked
 from workflows.keystoneproject import manifests, reasons
-from workflows.reconcile import gated, korc
-from workflows.reconcile.child import Body, Phase, Seen
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.states import blocked
-from workflows.reconcile.steps import StepInput
+from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
 
 _REASONS = {
@@ -61,7 +61,7 @@ def decide(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decis
         )
         message = f"ControlPlane {plane.key} reserves the project name {name!r} for itself; {remedy}"
         return Decision(verdict=false(reasons.PROJECT_READY, reasons.COLLISION, message, REFRESH_SECONDS))
-    state = gated.decide_gated(order, _project(order, name, plane), seen)
+    state = probe.decide_gated(order, _project(order, name, plane), seen)
     if state.ready and live is not None:
         message = f"Project {name!r} exists in domain {plane.admin_domain!r}."
         status = KeystoneProjectStatus(project_id=live.status.id, project_name=name, domain_name=plane.admin_domain)
@@ -70,9 +70,9 @@ def decide(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decis
     return blocked(reasons.PROJECT_READY, plane, state, _REASONS).model_copy(update={"do": state.do})
 
 
-def _project(order: OrderRef, name: str, plane: ControlPlane) -> gated.Gated:
+def _project(order: OrderRef, name: str, plane: ControlPlane) -> probe.Gated:
     """The managed Project behind its probe."""
-    return gated.Gated(
+    return probe.Gated(
         child=manifests.project(order, plane, name),
         probe=manifests.probe(order, plane, name),
         claim=manifests.claim(plane, name),

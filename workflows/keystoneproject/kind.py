@@ -2,9 +2,9 @@
 
 from workflows.api.keystoneproject import KeystoneProjectSpec
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
+from workflows.declaration.kind import RELEASE_CLAIMS, Children, ConditionType, Delete, OrderKind, Step
 from workflows.keystoneproject import manifests, reasons
 from workflows.keystoneproject.decide import decide_step, reads
-from workflows.reconcile.kind import RELEASE_CLAIMS, Children, ConditionType, Delete, OrderKind, Step
 
 _READY = ConditionType(reasons.PROJECT_READY, metric="KeystoneProjectProvision", error=reasons.ERROR)
 _CHILDREN = (Children(KORC_PROJECT),)

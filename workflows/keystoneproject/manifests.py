@@ -12,7 +12,7 @@ from workflows.api.keystoneproject import KeystoneProjectStatus
 from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.steps import OrderSeen
+from workflows.reconcile.payloads import OrderSeen
 
 SEGMENT = "project"
 

@@ -5,17 +5,17 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 
+from workflows.children.manifests import Manifests
+from workflows.keystone import binding, membership
+from workflows.keystone.answers import PROBE
+from workflows.keystone.child import Body, Phase, Seen, decide_child
+from workflows.keystone.removal import decide_removal
+from workflows.keystone.revocation import revocations
+from workflows.keystone.states import blocked, blocking, writes
 from workflows.keystoneroleassignment import manifests, reasons
-from workflows.reconcile import binding, membership
-from workflows.reconcile.answers import PROBE
-from workflows.reconcile.child import Body, Phase, Seen, decide_child
-from workflows.reconcile.manifests import Manifests
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.ownership import includes
-from workflows.reconcile.removal import decide_removal
-from workflows.reconcile.revocation import revocations
-from workflows.reconcile.states import blocked, blocking, writes
-from workflows.reconcile.steps import StepInput
+from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
 
 LONGEST_ROLE = 64

@@ -1,11 +1,11 @@
-"""KeystoneRoleAssignment: one role on a project. Its functions are in `activities/keystoneroleassignment.py`."""
+"""KeystoneRoleAssignment: one role on a project. Its functions are in `activities/kinds/keystoneroleassignment.py`."""
 
 from workflows.api import kinds
 from workflows.api.keystoneroleassignment import KeystoneRoleAssignmentSpec
+from workflows.declaration.kind import RELEASE_CLAIMS, Call, Children, ConditionType, Delete, OrderKind, Reference, Step
+from workflows.keystone.membership import REFERENCED_BY_ASSIGNMENTS as HOLD
+from workflows.keystone.membership import own_claim
 from workflows.keystoneroleassignment import manifests, reasons
-from workflows.reconcile.kind import RELEASE_CLAIMS, Call, Children, ConditionType, Delete, OrderKind, Reference, Step
-from workflows.reconcile.membership import REFERENCED_BY_ASSIGNMENTS as HOLD
-from workflows.reconcile.membership import own_claim
 
 _RESOURCE = kinds.KEYSTONE_ROLE_ASSIGNMENT
 _READY = ConditionType(reasons.ASSIGNMENT_READY, metric="KeystoneRoleAssignmentProvision", error=reasons.ERROR)

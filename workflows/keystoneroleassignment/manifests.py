@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from workflows.reconcile.binding import ASSIGNMENT
-from workflows.reconcile.child import Body
-from workflows.reconcile.manifests import Manifests
-from workflows.reconcile.membership import Membership
+from workflows.children.manifests import Manifests
+from workflows.keystone.binding import ASSIGNMENT
+from workflows.keystone.child import Body
+from workflows.keystone.membership import Membership
 from workflows.reconcile.naming import child_prefix, ownership_labels
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks

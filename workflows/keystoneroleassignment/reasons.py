@@ -1,4 +1,4 @@
-"""KeystoneRoleAssignment's condition and its reasons. `workflows.reconcile.membership` has those of the references."""
+"""KeystoneRoleAssignment's condition and its reasons. `workflows.keystone.membership` has those of the references."""
 
 from __future__ import annotations
 

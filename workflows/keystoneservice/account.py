@@ -8,22 +8,23 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
+from workflows.api.child import KorcObject
 from workflows.api.keystoneservice import Account, AccountStatus
-from workflows.api.korc import KorcObject
 from workflows.api.meta import Model
 from workflows.api.rotation import CredentialStatus
+from workflows.keystone import adoption, korc, probe
+from workflows.keystone.child import Body, ChildState, Phase, Seen, decide_child, key, the
+from workflows.keystone.removal import Removing
+from workflows.keystone.states import applies, blocked, blocking, writes
 from workflows.keystoneservice import delivery, manifests, reasons, rotation
 from workflows.keystoneservice.blocks import held, left_out, replaced
 from workflows.keystoneservice.identity import bound_to, resource_of
 from workflows.keystoneservice.manifests import Registration
 from workflows.keystoneservice.preflight import decide_preflight
 from workflows.keystoneservice.roles import decide_roles
-from workflows.reconcile import gated, korc, login, passwords, resource
-from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child, key, the
-from workflows.reconcile.generations import LOGIN
+from workflows.logins import login, passwords
+from workflows.logins.generations import LOGIN
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.removal import Removing
-from workflows.reconcile.states import applies, blocked, blocking, writes
 from workflows.reconcile.verdict import FROZEN_SECONDS, Act, Decision, Verdict, false
 
 _REASONS = {
@@ -262,7 +263,7 @@ def _decide_project(reg: Registration, account: Account, seen: Seen) -> ChildSta
     if not account.project.create:
         return decide_child(wanted, marks, seen)
     domain = account.effective_domain(reg.plane)
-    gate = gated.Gated(
+    gate = probe.Gated(
         child=wanted,
         probe=manifests.project_probe(reg, account),
         claim=manifests.project_claim(reg, account),
@@ -272,7 +273,7 @@ def _decide_project(reg: Registration, account: Account, seen: Seen) -> ChildSta
         remedy="It is never taken over: set project.create to false to work in it, in an order made anew.",
         recreate=_RECREATE,
     )
-    return gated.decide_gated(reg.order, gate, seen)
+    return probe.decide_gated(reg.order, gate, seen)
 
 
 def _decide_user(reg: Registration, account: Account, wanted: Password, seen: Seen) -> ChildState:
@@ -282,7 +283,7 @@ def _decide_user(reg: Registration, account: Account, wanted: Password, seen: Se
         there = _domain_called(reg, str(fields.get("domainRef")), seen)
         return keystone_name_key(other) == keystone_name_key(name) and there == keystone_name_key(domain)
 
-    gate = gated.Gated(
+    gate = probe.Gated(
         child=manifests.user(reg, account, wanted.generation, wanted.mark),
         probe=manifests.user_probe(reg, account),
         claim=manifests.user_claim(reg, account),
@@ -296,7 +297,7 @@ def _decide_user(reg: Registration, account: Account, wanted: Password, seen: Se
         blind=True,
         exact=True,
     )
-    return gated.decide_gated(reg.order, gate, seen)
+    return probe.decide_gated(reg.order, gate, seen)
 
 
 def _domain_called(reg: Registration, handle: str, seen: Seen) -> str:
@@ -334,8 +335,8 @@ def _status(reg: Registration, account: Account, wanted: Password, live: Account
     expiry = korc.password_expiry(user) if user else None
     status = AccountStatus(
         secret_name=delivery.consumer_name(reg.order),
-        user_id=resource.reported_id("User", user, seen.ids),
-        project_id=resource.reported_id("Project", project, seen.ids),
+        user_id=adoption.reported_id("User", user, seen.ids),
+        project_id=adoption.reported_id("Project", project, seen.ids),
         password_generation=wanted.generation if user else None,
         last_password_rotation=rotated,
         password_expires_at=f"{expiry.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" if expiry else None,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from workflows.keystone.removal import Removing
 from workflows.keystoneservice.gates import undeclared
-from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import Decision, false
 
 

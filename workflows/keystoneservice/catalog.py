@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from workflows.api.keystoneservice import Catalog, CatalogStatus, EndpointStatus
+from workflows.keystone import adoption, probe
+from workflows.keystone.child import Body, ChildState, Phase, Seen, decide_child
+from workflows.keystone.removal import Removing
+from workflows.keystone.states import blocked, blocking, writes
 from workflows.keystoneservice import manifests, reasons
 from workflows.keystoneservice.blocks import held, left_out, replaced
 from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile import gated, resource
-from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child
-from workflows.reconcile.removal import Removing
-from workflows.reconcile.states import blocked, blocking, writes
 from workflows.reconcile.verdict import Decision, Verdict
 
 _REASONS = {
@@ -37,7 +37,7 @@ def decide_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept
     live, marks = seen.of(manifests.service(reg, catalog)), manifests.marks(reg.order, reg.uid)
     ours = live is not None and service.phase is not Phase.REFUSED
     # Clients find a service by its type, so it gets endpoints only after its name has proved free.
-    named = live is not None and not resource.is_interim(live)
+    named = live is not None and not adoption.is_interim(live)
     wanted = catalog.endpoints if named and service.phase not in (Phase.REFUSED, Phase.COLLISION) else ()
     joins = {"serviceID": manifests.service(reg, catalog)}
     endpoints = [decide_child(manifests.endpoint(reg, each), marks, seen, joins) for each in wanted]
@@ -62,7 +62,7 @@ def _decide_service(reg: Registration, catalog: Catalog, seen: Seen) -> ChildSta
     def same(other: str, fields: Body) -> bool:
         return fields.get("type") == catalog.service_type and other == name
 
-    gate = gated.Gated(
+    gate = probe.Gated(
         child=manifests.service(reg, catalog),
         probe=manifests.service_probe(reg, catalog),
         claim=manifests.service_claim(reg, catalog),
@@ -76,7 +76,7 @@ def _decide_service(reg: Registration, catalog: Catalog, seen: Seen) -> ChildSta
         adopt=catalog.adopt,
         same=same,
     )
-    return gated.decide_gated(reg.order, gate, seen)
+    return probe.decide_gated(reg.order, gate, seen)
 
 
 def _status(reg: Registration, catalog: Catalog, seen: Seen, *, ours: bool) -> dict[str, object]:
@@ -86,5 +86,5 @@ def _status(reg: Registration, catalog: Catalog, seen: Seen, *, ours: bool) -> d
     for declared in catalog.endpoints:
         live = seen.of(manifests.endpoint(reg, declared)) if ours else None
         rows.append(EndpointStatus(interface=declared.interface, id=live.status.id if live else ""))
-    status = CatalogStatus(service_id=resource.reported_id("Service", service, seen.ids), endpoints=tuple(rows))
+    status = CatalogStatus(service_id=adoption.reported_id("Service", service, seen.ids), endpoints=tuple(rows))
     return status.model_dump(mode="json", by_alias=True)

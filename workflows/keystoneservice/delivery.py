@@ -11,9 +11,9 @@ import hashlib
 from collections.abc import Sequence
 
 from workflows.api.keystoneservice import Account
+from workflows.delivery.external_secrets import push_spec
 from workflows.keystoneservice.manifests import Body, Registration, metadata, password_prefix, prefix
-from workflows.reconcile import clouds, passwords
-from workflows.reconcile.external_secrets import push_spec
+from workflows.logins import clouds, passwords
 from workflows.reconcile.order import OrderRef
 
 KEYS = ("password", *clouds.CREDENTIAL_KEYS, clouds.CACERT)

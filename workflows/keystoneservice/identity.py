@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from workflows.api.child import KorcObject
 from workflows.api.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus, KeystoneServiceSpec
-from workflows.api.korc import KorcObject
 from workflows.api.meta import Model
+from workflows.keystone.adoption import is_interim
+from workflows.keystone.child import Body, Seen, key
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile.child import Body, Seen, key
-from workflows.reconcile.generations import CREDENTIAL, LOGIN, VALUE
+from workflows.logins.generations import CREDENTIAL, LOGIN, VALUE
 from workflows.reconcile.naming import claim_name, keystone_name_key
-from workflows.reconcile.resource import is_interim
-from workflows.reconcile.steps import StepInput
+from workflows.reconcile.payloads import StepInput
 
 Claims = frozenset[str] | None
 """The `deciding_claims` that the order holds. None before they are read; every candidate counts as replaced then.

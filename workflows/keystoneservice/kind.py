@@ -1,14 +1,10 @@
-"""KeystoneService: a catalog entry and a service account, provisioned side by side.
-
-The steps are functions in `activities/keystoneservice.py` and `activities/keystoneaccount.py`.
-"""
+"""KeystoneService: a catalog entry and a service account. Its functions are in `activities/kinds/keystoneservice/`."""
 
 from functools import partial
 
 from workflows.api import kinds
 from workflows.api.keystoneservice import KeystoneServiceSpec
-from workflows.keystoneservice import delivery, gates, identity, manifests, reasons, rotation, sweep
-from workflows.reconcile.kind import (
+from workflows.declaration.kind import (
     AWAIT_CONSUMERS,
     RELEASE_CLAIMS,
     Beside,
@@ -18,6 +14,7 @@ from workflows.reconcile.kind import (
     OrderKind,
     Step,
 )
+from workflows.keystoneservice import delivery, gates, identity, manifests, reasons, rotation, sweep
 
 _CATALOG = ConditionType(
     reasons.CATALOG_READY,

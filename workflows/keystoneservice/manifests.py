@@ -14,12 +14,12 @@ from typing import Any
 from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneservice import Account, Catalog, Endpoint
 from workflows.api.meta import Model
+from workflows.children.manifests import Manifests
+from workflows.logins.passwords import GENERATION, STEM
 from workflows.reconcile.inherited import Inherited
-from workflows.reconcile.manifests import Manifests
 from workflows.reconcile.naming import claim_name, keystone_name_key
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks, owners
-from workflows.reconcile.passwords import GENERATION, STEM
 
 Body = dict[str, Any]
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from workflows.api.korc import KorcObject
+from workflows.api.child import KorcObject
 from workflows.api.meta import is_true
+from workflows.delivery.external_secrets import preflight, ready_detail
+from workflows.keystone import korc
+from workflows.keystone.child import Body, Seen, annotate, the
 from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile import korc, passwords
-from workflows.reconcile.child import Body, Seen, annotate, the
-from workflows.reconcile.external_secrets import preflight, ready_detail
+from workflows.logins import passwords
 from workflows.reconcile.verdict import Decision, Write, false
 
 _RETRY_SECONDS = 5

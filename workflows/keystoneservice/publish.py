@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from workflows.api.korc import KorcObject
+from workflows.api.child import KorcObject
 from workflows.api.meta import Model, find
+from workflows.delivery.external_secrets import ready_detail, source_deleted
+from workflows.keystone.child import Body, Phase, Seen, annotate, as_declared, state_before_spec, the, write
 from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile.child import Body, Phase, Seen, annotate, as_declared, state_before_spec, the, write
-from workflows.reconcile.external_secrets import ready_detail, source_deleted
 from workflows.reconcile.inherited import Inherited, outdated
 from workflows.reconcile.ownership import includes, refusal
 from workflows.reconcile.verdict import Act, Decision, Verdict, Write, false

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from workflows.api.keystoneservice import Account
+from workflows.keystone.binding import ASSIGNMENT, UNSERVED, decide_binding
+from workflows.keystone.child import Body, ChildState, Phase, Seen, decide_child, key, write
+from workflows.keystone.revocation import revocations
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.identity import resource_of
 from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile.binding import ASSIGNMENT, UNSERVED, decide_binding
-from workflows.reconcile.child import Body, ChildState, Phase, Seen, decide_child, key, write
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.revocation import revocations
 from workflows.reconcile.verdict import Act
 
 

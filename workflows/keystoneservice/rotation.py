@@ -1,4 +1,4 @@
-"""The schedule of an account's password, and the account's input for `workflows.reconcile.credentials`."""
+"""The schedule of an account's password, and the account's input for `workflows.logins.credentials`."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
+from workflows.api.child import KorcObject
 from workflows.api.keystoneservice import Account, AccountStatus
-from workflows.api.korc import KorcObject
+from workflows.declaration.kind import NextRotation, Spec
+from workflows.keystone.child import Phase
 from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile import passwords
-from workflows.reconcile.child import Phase
-from workflows.reconcile.credentials import Reporting
-from workflows.reconcile.generations import Series
-from workflows.reconcile.kind import NextRotation, Spec
+from workflows.logins import passwords
+from workflows.logins.credentials import Reporting
+from workflows.logins.generations import Series
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.steps import StepInput
+from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.times import share
 
 REPORTING = Reporting(

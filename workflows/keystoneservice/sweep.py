@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from workflows.api.keystoneservice import Catalog, KeystoneServiceSpec
+from workflows.children.manifests import Manifests
+from workflows.keystone import korc
+from workflows.keystone.child import Seen
 from workflows.keystoneservice.delivery import backup_name, consumer_name, source_name
 from workflows.keystoneservice.manifests import prefix, role_slug, roles
-from workflows.reconcile import korc
-from workflows.reconcile.child import Seen
-from workflows.reconcile.generations import CREDENTIAL, LOGIN, VALUE
-from workflows.reconcile.manifests import Manifests
+from workflows.logins.generations import CREDENTIAL, LOGIN, VALUE
+from workflows.logins.passwords import STEM
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.passwords import STEM
 
 BESIDE_THE_ORDER = ("PushSecret", "ExternalSecret")
 SECRETS = "Secret"

@@ -7,15 +7,15 @@ from typing import Any
 
 from temporalio import workflow
 
-from workflows.reconcile.rotating import Rotating
+from workflows.run.rotating import Rotating
 
 with workflow.unsafe.imports_passed_through():
+    from workflows.declaration.kind import Step
     from workflows.keystoneservice import gates, reasons
     from workflows.keystoneservice.kind import KIND
-    from workflows.reconcile import steps
-    from workflows.reconcile.kind import Step
-    from workflows.reconcile.run_state import Rotated, RunState
+    from workflows.reconcile import payloads
     from workflows.reconcile.verdict import Outcome, Verdict
+    from workflows.run.state import Rotated, RunState
 
 __all__ = ["KeystoneService", "Rotated"]
 
@@ -30,7 +30,7 @@ class KeystoneService(Rotating):
     async def run(self, run_state: RunState | None = None) -> None:
         await self.reconcile_loop()
 
-    async def execute(self, step: Step, inputs: steps.StepInput) -> Outcome:
+    async def execute(self, step: Step, inputs: payloads.StepInput) -> Outcome:
         """Histories without the patch have no activity for an undeclared block whose children are gone."""
         order = inputs.order
         undeclared = step.condition.undeclared(order.spec)

@@ -6,16 +6,17 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property
 
+from workflows.api.child import KorcObject
 from workflows.api.controlplane import BUILT_IN_SERVICES
 from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
-from workflows.api.korc import KorcObject
+from workflows.children.manifests import Manifests
+from workflows.keystone import adoption, korc, probe
+from workflows.keystone.child import ChildState, Phase, Seen
+from workflows.keystone.states import applies, blocked, blocking
 from workflows.keystoneuser import manifests, reasons, schedule
-from workflows.reconcile import gated, korc, passwords, resource
-from workflows.reconcile.child import ChildState, Phase, Seen
-from workflows.reconcile.manifests import Manifests
+from workflows.logins import passwords
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.states import applies, blocked, blocking
-from workflows.reconcile.steps import StepInput
+from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.times import nearest
 from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
 
@@ -87,7 +88,7 @@ def decide(order: OrderedUser, delays: Delays, seen: Seen) -> Decision:
     live = children.own("User", "user", seen)
     if live is not None and order.due(seen) and (delay := delays(live, seen)) is None:
         wanted += 1
-    user = gated.decide_gated(order.inputs.ref, _user(order, wanted), seen)
+    user = probe.decide_gated(order.inputs.ref, _user(order, wanted), seen)
     applied = passwords.decide_applied(children, wanted, live, seen.now)
     secret = ChildState(phase=Phase.READY)
     if applies(user) or (live is not None and not applied.ready):
@@ -96,7 +97,7 @@ def decide(order: OrderedUser, delays: Delays, seen: Seen) -> Decision:
     if applied.ready or seen.of(children.child("User", "user")) is None:
         do += passwords.superseded(children, wanted, seen)
     status = _status(order, live, seen)
-    if live is not None and passwords.keeps_refusing(children, live, seen) and not resource.declares_disabled(live):
+    if live is not None and passwords.keeps_refusing(children, live, seen) and not adoption.declares_disabled(live):
         decision = _refused(live, status)
     elif blocker := blocking([secret, user, applied]):
         decision = blocked(reasons.USER_READY, children.plane, blocker, _REASONS)
@@ -105,9 +106,9 @@ def decide(order: OrderedUser, delays: Delays, seen: Seen) -> Decision:
     return decision.model_copy(update={"do": do, "fields": status.model_dump(mode="json", by_alias=True)})
 
 
-def _user(order: OrderedUser, generation: int) -> gated.Gated:
+def _user(order: OrderedUser, generation: int) -> probe.Gated:
     children = order.children
-    return gated.Gated(
+    return probe.Gated(
         child=manifests.user(children, order.name, generation),
         probe=manifests.probe(children, order.name),
         claim=manifests.claim(children.plane, order.name),
@@ -124,7 +125,7 @@ def _status(order: OrderedUser, live: KorcObject | None, seen: Seen) -> Keystone
     applied = live is not None and passwords.is_applied(order.children, live, passwords.generation_of(live))
     last = schedule.last_rotation(order.children, order.status, seen)
     return KeystoneUserStatus(
-        user_id=resource.reported_id("User", live, seen.ids) or None,
+        user_id=adoption.reported_id("User", live, seen.ids) or None,
         password_generation=passwords.generation_of(live) if live and applied else order.status.password_generation,
         last_password_rotation=last,
         next_password_rotation=schedule.next_rotation(order.spec, last, live),

@@ -1,11 +1,8 @@
-"""KeystoneUser: a user in the plane's admin domain. Its steps are functions in `activities/keystoneuser.py`."""
+"""KeystoneUser: a user in the plane's admin domain. Its steps are functions in `activities/kinds/keystoneuser.py`."""
 
 from workflows.api import kinds
 from workflows.api.keystoneuser import KeystoneUserSpec
-from workflows.keystoneuser import manifests, reasons, schedule
-from workflows.reconcile import backup
-from workflows.reconcile.delivery import delivered_name
-from workflows.reconcile.kind import (
+from workflows.declaration.kind import (
     AWAIT_CONSUMERS,
     RELEASE_CLAIMS,
     Beside,
@@ -15,6 +12,9 @@ from workflows.reconcile.kind import (
     OrderKind,
     Step,
 )
+from workflows.delivery import backup
+from workflows.delivery.secret import delivered_name
+from workflows.keystoneuser import manifests, reasons, schedule
 
 _USER = ConditionType(reasons.USER_READY, metric="KeystoneUserProvision", error=reasons.ERROR)
 _DELIVERY = ConditionType(backup.DELIVERY_READY, metric="KeystoneUserDelivery", error=backup.DELIVERY_ERROR)

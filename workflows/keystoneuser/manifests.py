@@ -7,15 +7,15 @@ from typing import Any
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneuser import KeystoneUserSpec
+from workflows.children.manifests import Manifests
+from workflows.delivery.backup import Layout
+from workflows.delivery.secret import delivering_marks
 from workflows.keystoneuser import reasons
-from workflows.reconcile import passwords
-from workflows.reconcile.backup import Layout
-from workflows.reconcile.clouds import DOCUMENT
-from workflows.reconcile.delivery import delivering_marks
-from workflows.reconcile.manifests import Manifests
+from workflows.logins import passwords
+from workflows.logins.clouds import DOCUMENT
 from workflows.reconcile.naming import claim_name
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import OrderSeen
+from workflows.reconcile.payloads import OrderSeen
 
 LAYOUT = Layout(keys=(DOCUMENT, "password"), leaf="credentials", waiting=reasons.WAITING)
 

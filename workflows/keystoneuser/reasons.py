@@ -1,8 +1,8 @@
-"""KeystoneUser's first condition and its reasons. `workflows.reconcile.backup` has those of the delivery."""
+"""KeystoneUser's first condition and its reasons. `workflows.delivery.backup` has those of the delivery."""
 
 from __future__ import annotations
 
-from workflows.reconcile import passwords
+from workflows.logins import passwords
 
 USER_READY = "UserReady"
 

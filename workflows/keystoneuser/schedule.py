@@ -11,14 +11,14 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from workflows.api.child import KorcObject
 from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
-from workflows.api.korc import KorcObject
-from workflows.reconcile import passwords
-from workflows.reconcile.backup import Delivery, decide_delivery
-from workflows.reconcile.child import Seen, the
-from workflows.reconcile.external_secrets import preflight
-from workflows.reconcile.kind import NextRotation, Spec
-from workflows.reconcile.manifests import Manifests, requested
+from workflows.children.manifests import Manifests, requested
+from workflows.declaration.kind import NextRotation, Spec
+from workflows.delivery.backup import Delivery, decide_delivery
+from workflows.delivery.external_secrets import preflight
+from workflows.keystone.child import Seen, the
+from workflows.logins import passwords
 from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict, Write
 
 

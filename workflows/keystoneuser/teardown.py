@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from temporalio import workflow
 
-from workflows.reconcile.phases import Teardown
+from workflows.run.phases import Teardown
 
 with workflow.unsafe.imports_passed_through():
     from workflows.keystoneuser.kind import KIND
-    from workflows.reconcile.run_state import RunState
+    from workflows.run.state import RunState
 
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])

@@ -7,11 +7,11 @@ from typing import Any
 
 from temporalio import workflow
 
-from workflows.reconcile.rotating import Rotating
+from workflows.run.rotating import Rotating
 
 with workflow.unsafe.imports_passed_through():
     from workflows.keystoneuser.kind import KIND
-    from workflows.reconcile.run_state import RunState
+    from workflows.run.state import RunState
 
 
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])

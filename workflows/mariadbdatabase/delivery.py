@@ -10,13 +10,13 @@ from typing import Any
 
 from pydantic import Field
 
+from workflows.api.child import KorcObject
 from workflows.api.controlplane import ControlPlane
-from workflows.api.korc import KorcObject
 from workflows.api.mariadbdatabase import MariaDBDatabaseStatus
 from workflows.api.meta import Model
+from workflows.keystone.child import Body, as_declared, the, write
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import Ordered
-from workflows.reconcile.child import Body, as_declared, the, write
 from workflows.reconcile.inherited import outdated
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Act, Decision, Verdict, false

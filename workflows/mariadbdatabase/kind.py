@@ -1,15 +1,14 @@
 """MariaDBDatabase: a schema on the shared MariaDB, and a credential for it that OpenBao issues.
 
-Steps and removal call OpenBao or handle a password, so they are functions: `activities/mariadbdatabase.py`,
-`mariadbdelivery.py` and `mariadbremoval.py`.
+Its functions are in `activities/kinds/mariadbdatabase/`.
 """
 
 from workflows.api import kinds
 from workflows.api.mariadbdatabase import MariaDBDatabaseSpec
+from workflows.declaration.kind import Beside, Call, Children, ConditionType, OrderKind, Step
+from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import delivery, gates, manifests, reasons
-from workflows.reconcile.delivery import delivered_name
-from workflows.reconcile.kind import Beside, Call, Children, ConditionType, OrderKind, Step
-from workflows.reconcile.steps import OPENBAO
+from workflows.reconcile.payloads import OPENBAO
 
 _DATABASE = ConditionType(
     reasons.DATABASE_READY, metric="MariaDBDatabaseProvision", error=reasons.OPENBAO_ERROR, invalid=reasons.NAME_INVALID

@@ -9,18 +9,18 @@ from __future__ import annotations
 import hashlib
 from typing import Any
 
+from workflows.api.child import KorcObject
 from workflows.api.controlplane import ControlPlane
-from workflows.api.korc import KorcObject
 from workflows.api.mariadbdatabase import DELETE, Bao, MariaDBDatabaseSpec
 from workflows.api.meta import Model
+from workflows.delivery.secret import delivered_secret, delivering_marks
 from workflows.mariadbdatabase import schema
 from workflows.mariadbdatabase.schema import Role
-from workflows.reconcile.delivery import delivered_secret, delivering_marks
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.steps import OrderSeen
+from workflows.reconcile.payloads import OrderSeen
 
 SEGMENT = "database"
 

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from workflows.api.korc import KorcObject
+from workflows.api.child import KorcObject
 from workflows.api.mariadbdatabase import REFRESH
 from workflows.api.meta import find, is_true
+from workflows.keystone.child import ChildState, Phase, Seen, annotate, decide_declared, the, write
 from workflows.mariadbdatabase import manifests, reasons, schema
 from workflows.mariadbdatabase.gates import ONBOARDING
 from workflows.mariadbdatabase.manifests import SCHEMA_KEY, Body, Ordered
-from workflows.reconcile.child import ChildState, Phase, Seen, annotate, decide_declared, the, write
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Act, Decision, Verdict, Write, false
 

@@ -10,16 +10,16 @@ from __future__ import annotations
 
 from enum import Enum
 
+from workflows.api.child import KorcObject
 from workflows.api.controlplane import ControlPlane
-from workflows.api.korc import KorcObject
 from workflows.api.mariadbdatabase import RETAIN, MariaDBDatabaseSpec
 from workflows.api.meta import Model, find
+from workflows.keystone.child import Seen
+from workflows.keystone.removal import Removing, decide_removal
 from workflows.mariadbdatabase import manifests
-from workflows.reconcile.child import Seen
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.removal import Removing, decide_removal
-from workflows.reconcile.steps import OrderSeen
+from workflows.reconcile.payloads import OrderSeen
 from workflows.reconcile.verdict import Act, Write
 
 GENERATOR = "VaultDynamicSecret"

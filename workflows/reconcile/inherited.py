@@ -14,7 +14,7 @@ from typing import Any, Self
 from pydantic import Field
 
 from workflows.api.meta import Meta, Model
-from workflows.reconcile.child import Body, fingerprint
+from workflows.keystone.child import Body, fingerprint
 from workflows.reconcile.naming import FIELD_MANAGER
 
 _RESERVED_DOMAINS = (

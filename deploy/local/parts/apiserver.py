@@ -9,11 +9,12 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from deploy.local import pki, programs
+from deploy.local import pki
 from deploy.local.api import ApiError
 from deploy.local.files import write_secret
 from deploy.local.kube import answers, call, kubeconfig
 from deploy.local.part import Part, PartError, Process, Stack, external
+from deploy.local.provide import programs
 
 AUDIT = {
     "apiVersion": "audit.k8s.io/v1",

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from deploy.local import kube, pki, programs
+from deploy.local import kube, pki
 from deploy.local.part import Part, Process, Stack, external
 from deploy.local.parts.apiserver import SETTING
+from deploy.local.provide import programs
 
 FLAGS = (
     "--controllers=garbage-collector-controller,namespace-controller,serviceaccount-controller,"

@@ -15,9 +15,10 @@ from typing import Any
 
 import yaml
 
-from deploy.local import kube, programs
+from deploy.local import kube
 from deploy.local.files import write_secret
 from deploy.local.part import Part, Stack, say
+from deploy.local.provide import programs
 
 # Go modules that the operators are built from, and the folder of CRDs in each.
 SOURCES = (

@@ -5,9 +5,9 @@ It runs without fsync. Data survives kill -9, but after a power cut the instance
 
 from __future__ import annotations
 
-from deploy.local import programs
 from deploy.local.kube import answers
 from deploy.local.part import Part, Process, Stack, external
+from deploy.local.provide import programs
 
 
 class Etcd(Part):

@@ -15,12 +15,12 @@ from pathlib import Path
 
 import pymysql
 
-from deploy.local import venvs
 from deploy.local.authority import LOCAL_NAMES, Pair, authority, issue
 from deploy.local.commands import password, run
 from deploy.local.files import write_secret
 from deploy.local.part import Part, Process, Stack, say
 from deploy.local.parts import mariadb
+from deploy.local.provide import venvs
 
 REGION = "RegionOne"
 _REMEDY = "see the reason above it in the log, or remove the instance's folder to start afresh"

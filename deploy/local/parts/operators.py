@@ -6,11 +6,12 @@ theirs only as Helm templates and are cluster-admin here.
 
 from __future__ import annotations
 
-from deploy.local import kube, programs
+from deploy.local import kube
 from deploy.local.kube import answers
 from deploy.local.part import Part, Process, Stack
 from deploy.local.parts import keystone
 from deploy.local.parts.crds import load
+from deploy.local.provide import programs
 
 
 class Operator(Part):

@@ -98,7 +98,7 @@ class Cluster:
     ) -> Object:
         if self._client is None:
             settings = client.Configuration()
-            settings.client_session_kwargs = {"trust_env": False}  # see activities/clusters.py
+            settings.client_session_kwargs = {"trust_env": False}  # see activities/clients/kube/clusters.py
             load: Any = config.load_kube_config  # not typed
             await load(client_configuration=settings, persist_config=False)
             self._client = client.ApiClient(settings)

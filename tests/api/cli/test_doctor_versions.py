@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import AsyncExitStack
 
-from activities.cluster import Object
+from activities.clients.kube.cluster import Object
 from tests.support.command_line import run
 from tests.support.world import World
 from worker.cli.doctor import versions

@@ -17,15 +17,15 @@ from aiohttp.test_utils import RawTestServer
 from click.testing import CliRunner
 from temporalio.client import Client
 
-from activities.cluster import Object
-from activities.clusters import REGISTRATION_LABEL
+from activities.clients.kube.cluster import Object
+from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube, pki
 from deploy.local.parts import temporal
 from tests import ROOT
 from tests.support.command_line import Output, closed_port
 from tests.support.world import REGISTRATIONS, TARGET, World
-from worker.cli import explain
 from worker.cli.__main__ import main
+from worker.cli.explain import report as explain
 from worker.cli.reach import PeopleSettings, Reach
 from workflows.api.kinds import KEYSTONE_PROJECT, SECRET, Kind
 from workflows.reconcile.order import OrderRef

@@ -8,7 +8,7 @@ from tests.support.world import run
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons
 from workflows.reconcile.order import CHANGED
-from workflows.reconcile.steps import State
+from workflows.reconcile.payloads import State
 
 HOLD = "example.org/hold"
 

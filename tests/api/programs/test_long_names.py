@@ -9,7 +9,7 @@ from tests.support.no_admission_rules import an_order, without_rules
 from tests.support.programs import Product
 from tests.support.waiting import until
 from tests.support.world import TARGET
-from watcher.signals import LONGEST_ID
+from watcher.queue.signals import LONGEST_ID
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.keystoneproject import reasons
 from workflows.reconcile.order import OrderRef

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from activities import projection
-from activities.cluster import Cluster
+from activities.clients.kube.cluster import Cluster
+from activities.projection import projection
 from deploy.local.part import Stack
 from tests.support.hooks import Call, Meddled, lost
 from tests.support.programs import Product, alone
@@ -13,7 +13,7 @@ from tests.support.world import World, made, retried
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import StepInput
+from workflows.reconcile.payloads import StepInput
 
 WRITES = (
     "PUT keystoneprojects", "POST projects", "POST leases", "DELETE projects", "PATCH projects",

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.clusters import Clusters
-from activities.orders import Orders
+from activities.clients.kube.clusters import Clusters
+from activities.orders.shared import Orders
 from tests.support.audit import Audit, naming, writes
 from tests.support.hooks import Call, Meddled
 from tests.support.programs import Product

@@ -9,8 +9,8 @@ from tests.support.programs import Product
 from tests.support.waiting import until
 from tests.support.world import TARGET
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
+from workflows.keystone import membership
 from workflows.keystoneproject import reasons
-from workflows.reconcile import membership
 
 
 async def test_an_order_is_answered_step_by_step_and_becomes_ready(product: Product) -> None:

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities import projection
-from activities.cluster import Object
-from activities.errors import ClusterError, NotServed
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Object
+from activities.projection import projection
 from tests.support.audit import Audit, writes
 from tests.support.fakes import korc_status as words
 from tests.support.fakes.rules import MAIN
@@ -23,9 +23,9 @@ from tests.support.waiting import next_second, until
 from tests.support.world import retried, run
 from workflows.api.kinds import CONTROL_PLANE, KINDS, PUSH_SECRET, SECRET, SECRET_STORE
 from workflows.keystoneservice import delivery, manifests
+from workflows.logins.passwords import GENERATION
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.passwords import GENERATION
-from workflows.reconcile.steps import RotationRequest, StepInput
+from workflows.reconcile.payloads import RotationRequest, StepInput
 
 
 @pytest.fixture(autouse=True)

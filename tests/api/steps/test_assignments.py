@@ -11,7 +11,7 @@ from tests.support.fakes.korc_status import REFUSED
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, Tenant
 from tests.support.waiting import next_second
 from tests.support.world import TARGET
-from workflows.reconcile.steps import Removal
+from workflows.reconcile.payloads import Removal
 
 
 @pytest.mark.row("R02")

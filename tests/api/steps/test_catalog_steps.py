@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities import projection
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.projection import projection
 from tests.support.audit import Audit, writes
 from tests.support.fakes import korc_status as words
 from tests.support.hooks import Call, Meddled

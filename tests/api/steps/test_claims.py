@@ -12,15 +12,15 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from activities import projection
-from activities.clusters import Clusters
+from activities.clients.kube.clusters import Clusters
+from activities.projection import projection
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
 from tests.support.world import REGISTRATIONS, World, retried, run
 from workflows.api.kinds import LEASE
 from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import StepInput
+from workflows.reconcile.payloads import StepInput
 
 pytestmark = pytest.mark.row("P14")
 

@@ -14,10 +14,10 @@ import pytest
 import pytest_asyncio
 from temporalio.exceptions import ApplicationError
 
-from activities import mariadbcontext
-from activities.cluster import Cluster
-from activities.clusters import Clusters
-from activities.errors import ClusterError, NotServed, OpenBaoError, UsersStay
+from activities.clients.errors import ClusterError, NotServed, OpenBaoError, UsersStay
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import Clusters
+from activities.kinds.mariadbdatabase import context
 from tests.support.audit import Audit, writes
 from tests.support.databases import Ordering
 from tests.support.fakes.conditions import set_ready
@@ -40,11 +40,11 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.api.mariadbdatabase import Bao
+from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.kind import KIND
-from workflows.reconcile.delivery import delivered_name
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import OPENBAO, State
+from workflows.reconcile.payloads import OPENBAO, State
 
 
 @pytest_asyncio.fixture
@@ -692,7 +692,7 @@ async def test_a_client_certificate_of_a_former_authority_is_issued_anew_once(
     before = await certificate()
     await fail()
     assert await certificate() == before, "a new one would not help"
-    monkeypatch.setattr(mariadbcontext, "_NEW", timedelta())
+    monkeypatch.setattr(context, "_NEW", timedelta())
     await fail()
     assert await certificate() == ""
 

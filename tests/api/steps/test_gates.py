@@ -9,7 +9,7 @@ from tests.support.world import TARGET, World, run
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, SECRET
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
-from workflows.reconcile.steps import State
+from workflows.reconcile.payloads import State
 
 
 @pytest.mark.row("P06")

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.clusters import Clusters, connect_management
+from activities.clients.kube.clusters import Clusters, connect_management
 from deploy.local import kube, pki
 from deploy.local.part import Stack
 from tests.support.metrics import DURATION, ERRORS, Change
@@ -15,7 +15,7 @@ from tests.support.runner import Runner
 from tests.support.telemetry import Told
 from workflows.api.controlplane import ControlPlane
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import OrderSeen, StepInput
+from workflows.reconcile.payloads import OrderSeen, StepInput
 
 REF = OrderRef(kind="KeystoneProject", cluster="", namespace="team-a", name="measured")
 PLANE = ControlPlane.model_validate({

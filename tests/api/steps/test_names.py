@@ -12,8 +12,8 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from activities.clusters import REGISTRATION_LABEL
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube
 from tests.support.audit import Audit, writes
 from tests.support.no_admission_rules import an_order, without_rules
@@ -22,7 +22,7 @@ from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import State
+from workflows.reconcile.payloads import State
 
 pytestmark = pytest.mark.row("P10")
 

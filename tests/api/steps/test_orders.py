@@ -11,21 +11,21 @@ import pytest
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 from temporalio.testing import ActivityEnvironment
 
-from activities import projection
-from activities.clusters import Clusters
-from activities.errors import ClusterError, Conflict
-from activities.orders import Orders
+from activities.clients.errors import ClusterError, Conflict
+from activities.clients.kube.clusters import Clusters
+from activities.orders.shared import Orders
+from activities.projection import projection
 from tests.support.audit import Audit, writes
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
 from tests.support.waiting import next_second, until
 from tests.support.world import CRD, REGISTRATIONS, TARGET, World, definition, run, run_attempt
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT
+from workflows.declaration.kind import Registry
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
-from workflows.reconcile.kind import Registry
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import State, StepInput, Wait
+from workflows.reconcile.payloads import State, StepInput, Wait
 from workflows.reconcile.verdict import Outcome, Verdict
 
 

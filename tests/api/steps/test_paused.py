@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities import projection
+from activities.projection import projection
 from tests.support.audit import Audit, writes
 from tests.support.services import Registered
 from tests.support.world import TARGET, World, run

@@ -13,25 +13,25 @@ from typing import Any
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities import projection
-from activities.cluster import Object
-from activities.clusters import Clusters
-from activities.errors import ClusterError, Conflict
+from activities.clients.errors import ClusterError, Conflict
+from activities.clients.kube.cluster import Object
+from activities.clients.kube.clusters import Clusters
+from activities.projection import projection
 from tests.support.audit import Audit, writes
 from tests.support.fakes import korc_status as words
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
 from tests.support.waiting import next_second, until
 from tests.support.world import REGISTRATIONS, World, retried, run
+from workflows.api.child import KorcObject
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, Kind
-from workflows.api.korc import KorcObject
+from workflows.keystone.child import Seen, write
+from workflows.keystone.korc import UNLATCHED_AT
+from workflows.keystone.removal import Removing
 from workflows.keystoneproject import manifests, reasons
-from workflows.reconcile.child import Seen, write
-from workflows.reconcile.korc import UNLATCHED_AT
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.removal import Removing
-from workflows.reconcile.steps import TRANSPORT_RETRY_FAILED
+from workflows.reconcile.payloads import TRANSPORT_RETRY_FAILED
 from workflows.reconcile.verdict import Act, Outcome, Verdict
 
 POLICY = Kind("admissionregistration.k8s.io", "v1beta1", "mutatingadmissionpolicies", "MutatingAdmissionPolicy")

@@ -9,10 +9,10 @@ from copy import deepcopy
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities import projection
-from activities.clusters import Clusters
-from activities.errors import ClusterError, NotServed
-from activities.orders import Orders
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.clusters import Clusters
+from activities.orders.shared import Orders
+from activities.projection import projection
 from tests.support.audit import Audit, writes
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
@@ -20,9 +20,9 @@ from tests.support.services import CATALOG, Registered
 from tests.support.world import REGISTRATIONS, run
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, PUSH_SECRET, Kind
 from workflows.keystoneservice.kind import KIND
+from workflows.logins.passwords import GENERATION
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.passwords import GENERATION
-from workflows.reconcile.steps import State
+from workflows.reconcile.payloads import State
 
 
 @pytest.fixture(autouse=True)

@@ -12,9 +12,9 @@ import pytest
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.exceptions import ApplicationError
 
-from activities import projection
-from activities.cluster import Object
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Object
+from activities.projection import projection
 from tests.support.audit import Audit, writes
 from tests.support.hooks import Call, Meddled
 from tests.support.services import ACCOUNT, CATALOG, Registered
@@ -32,8 +32,8 @@ from workflows.api.kinds import (
 )
 from workflows.keystoneservice import delivery, manifests, sweep
 from workflows.keystoneservice.kind import KIND
+from workflows.logins.passwords import GENERATION
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.passwords import GENERATION
 
 
 @pytest.fixture(autouse=True)
@@ -274,8 +274,8 @@ async def test_further_orders_share_the_watches_and_list_nothing_until_deleted(
     registered: Registered, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(projection, "LINGER_SECONDS", 15.0)
-    monkeypatch.setattr("activities.watches._SILENT_SECONDS", 600)
-    monkeypatch.setattr("activities.watches.KEPT_SECONDS", 600)
+    monkeypatch.setattr("activities.clients.kube.watches._SILENT_SECONDS", 600)
+    monkeypatch.setattr("activities.clients.kube.watches.KEPT_SECONDS", 600)
     await registered.plane()
     await registered.removed(await registered.ready())
     namespaces, audit = (registered.world.plane_ns, registered.world.order_ns), Audit(registered.world.stack)

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities import projection
-from activities.clusters import Clusters
-from activities.errors import ClusterError, NotServed
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.clusters import Clusters
+from activities.projection import projection
 from tests.support.audit import Audit, writes
 from tests.support.fakes import korc_status as words
 from tests.support.hooks import Call, Meddled
@@ -21,12 +21,12 @@ from tests.support.runner import Runner
 from tests.support.waiting import next_second, until
 from tests.support.world import REGISTRATIONS, TARGET, World, retried, run
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
+from workflows.keystone import membership
 from workflows.keystoneproject import manifests
 from workflows.keystoneproject.kind import KIND
-from workflows.reconcile import membership
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Removal
+from workflows.reconcile.payloads import Removal
 
 
 @pytest.fixture(autouse=True)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from activities import projection
+from activities.projection import projection
 from tests.api.steps.test_account_steps import nudge, password
 from tests.support.services import Registered
 from workflows.api.kinds import EXTERNAL_SECRET
+from workflows.delivery.external_secrets import PREFLIGHT
 from workflows.keystoneservice import delivery
-from workflows.reconcile.external_secrets import PREFLIGHT
 from workflows.reconcile.order import OrderRef
 
 pytestmark = pytest.mark.row("A12")

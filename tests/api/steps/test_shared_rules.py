@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.cluster import Object
-from activities.clusters import REGISTRATION_LABEL
+from activities.clients.kube.cluster import Object
+from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube
 from tests.support import reference_orders as given
 from tests.support.metrics import DURATION, ERRORS, Change
@@ -15,7 +15,7 @@ from tests.support.telemetry import Told
 from tests.support.tenants import CREDENTIAL, READY, ROLE, USER, Order, Tenant, ago, encoded, labels
 from tests.support.world import TARGET
 from workflows.api.kinds import CONTROL_PLANE, EVENT, KEYSTONE_USER, SECRET
-from workflows.reconcile.steps import Removal
+from workflows.reconcile.payloads import Removal
 
 every_kind = pytest.mark.parametrize("kind", [USER, ROLE, CREDENTIAL])
 CONDITIONS = {

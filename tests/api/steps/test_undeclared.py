@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from activities import projection
-from activities.cluster import Object
+from activities.clients.kube.cluster import Object
+from activities.projection import projection
 from tests.support.services import ACCOUNT, Registered
 from tests.support.world import run
 from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_SERVICE, KORC_ROLE, KORC_USER, PUSH_SECRET, SECRET

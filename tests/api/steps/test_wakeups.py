@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.clusters import REGISTRATION_LABEL
+from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube
 from tests.support import reference_orders as given
 from tests.support.tenants import CREDENTIAL, PROJECT, READY, ROLE, USER, Order, Tenant, encoded
@@ -89,7 +89,7 @@ async def test_each_change_signals_exactly_the_orders_that_depend_on_it(tenant: 
 
 @pytest.mark.row("U29")
 async def test_a_target_cluster_is_served_by_its_current_lists(tenant: Tenant, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("activities.clusters._RECHECK_SECONDS", 0)
+    monkeypatch.setattr("activities.clients.kube.clusters._RECHECK_SECONDS", 0)
     world, signals = tenant.world, Mine(tenant.world.order_ns)
     world.clusters._namespace = world.plane_ns  # the stack's own registration has no lists
     kubeconfig = kube.kubeconfig(world.stack, "target", "operator").read_text()

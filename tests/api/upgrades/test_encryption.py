@@ -23,8 +23,8 @@ from tests.support.upgrades.states import all_come_out, in_every_state, touched
 from tests.support.waiting import until
 from tests.support.world import made
 from worker.encryption import NONE
+from worker.runtime.temporal import data_converter
 from worker.settings import ConnectionSettings
-from worker.temporal import data_converter
 from workflows.keystoneproject import reasons
 from workflows.reconcile.order import RESYNC, OrderRef
 

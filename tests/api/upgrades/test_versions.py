@@ -10,7 +10,7 @@ from tests.support.upgrades.rollout import Rollout
 from tests.support.upgrades.states import all_come_out, in_every_state, one_is_in_a_step, signalling, touched
 from tests.support.waiting import until
 from workflows.reconcile.order import RESYNC
-from workflows.reconcile.run import MANY_SIGNALS
+from workflows.run.loop import MANY_SIGNALS
 
 pytestmark = pytest.mark.timeout(420)
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from activities.cluster import Cluster
-from activities.clusters import connect_management
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import connect_management
 from deploy.local import kube
 from deploy.local.part import Stack
 from tests.support.waiting import until

@@ -25,14 +25,14 @@ from tests.support.watcher.place import (
     watching,
     woken,
 )
-from watcher.workqueue import Rates
+from watcher.queue.workqueue import Rates
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, KINDS, KORC_PROJECT, KORC_USER, PUSH_SECRET, SECRET
 from workflows.keystoneservice import delivery, sweep
 from workflows.keystoneservice.kind import KIND
 from workflows.keystoneservice.manifests import Registration, prefix
+from workflows.logins.passwords import GENERATION
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.passwords import GENERATION
 
 pytestmark = pytest.mark.row("S21")
 RATES = Rates(fold=0.2, fold_child=0.2, hold=0, cold=200, first_pause=0.05, longest_pause=0.5)

@@ -19,8 +19,8 @@ from deploy.local.part import Stack
 from tests.support.waiting import until
 from tests.support.watcher.forwarder import forwarding
 from tests.support.watcher.place import Mine, Place, operator, place_on, quiet, watching
-from watcher.index import Plane
-from watcher.signals import TemporalSignaller
+from watcher.index.orders import Plane
+from watcher.queue.signals import TemporalSignaller
 from workflows.api.kinds import KEYSTONE_PROJECT
 from workflows.reconcile.order import OrderRef
 

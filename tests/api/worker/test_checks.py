@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from activities.cluster import Cluster
-from activities.clusters import connect_management
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import connect_management
 from deploy.local import kube, pki
 from deploy.local.part import Stack
 from worker import checks

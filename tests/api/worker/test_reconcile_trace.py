@@ -20,8 +20,9 @@ from aiohttp.test_utils import TestServer
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 from temporalio.testing import WorkflowEnvironment
 
-from deploy.local import kube, programs, stack
+from deploy.local import kube, stack
 from deploy.local.part import Stack
+from deploy.local.provide import programs
 from tests.support.programs import alone
 from tests.support.worker.program import Program, free_port
 

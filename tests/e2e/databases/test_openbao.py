@@ -12,8 +12,8 @@ import hvac
 import pytest
 import pytest_asyncio
 
-from activities.errors import OpenBaoError
-from activities.openbao import OpenBao, Session
+from activities.clients.errors import OpenBaoError
+from activities.clients.openbao.sessions import OpenBao, Session
 from deploy.local import kube
 from deploy.local.parts import openbao, operator
 from tests.support.stack.databases import CLIENT, LOGIN, LOGOUT, Estate, Witness, estate

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from activities.clusters import REGISTRATION_LABEL
+from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube
 from deploy.local.parts import operator, planes
 from tests.support.stack import leaks

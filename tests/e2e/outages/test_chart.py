@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from activities.clusters import REGISTRATION_LABEL
+from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube
 from tests.support.archives import unpack
 from tests.support.audit import Audit

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from activities.clusters import connect_management
+from activities.clients.kube.clusters import connect_management
 from deploy.local import kube
 from tests.support.stack import browser
 from tests.support.stack.services import (

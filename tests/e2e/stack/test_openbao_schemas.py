@@ -16,9 +16,9 @@ import pymysql
 import pytest
 import pytest_asyncio
 
-from activities.errors import OpenBaoError
-from activities.openbao import Session
-from activities.openbao_connection import OpenBaoConnection, tls
+from activities.clients.errors import OpenBaoError
+from activities.clients.openbao.connection import OpenBaoConnection, tls
+from activities.clients.openbao.sessions import Session
 from deploy.local import stack as stacks
 from deploy.local.authority import issue
 from deploy.local.part import Part, Stack

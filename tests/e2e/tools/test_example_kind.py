@@ -13,17 +13,17 @@ from typing import Any
 
 import pytest_asyncio
 
-from activities.cluster import Cluster, Object
-from activities.clusters import Clusters, connect_management
-from activities.openbao import OpenBao
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import Clusters, connect_management
+from activities.clients.openbao.sessions import OpenBao
 from deploy.local import kube
 from tests.support.example_kind import KORC_GROUP, REGISTRY, RESOURCE, marks
 from tests.support.stack.stage import Stage, unique
 from tests.support.waiting import until
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.signals import TemporalSignaller
-from watcher.workqueue import Rates
+from watcher.queue.signals import TemporalSignaller
+from watcher.queue.workqueue import Rates
 from worker import assembly
 from worker.settings import WorkerSettings
 from workflows.api.kinds import SECRET

@@ -20,7 +20,7 @@ from typing import Any
 
 import yaml
 
-from activities.cluster import Object
+from activities.clients.kube.cluster import Object
 
 HERE = Path(__file__).parent
 WAVES = ("create", "update", "status")

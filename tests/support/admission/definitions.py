@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from activities.cluster import Object
+from activities.clients.kube.cluster import Object
 from deploy.local.parts.crds import load
 from tests import ROOT
 

@@ -14,7 +14,8 @@ from typing import Any
 
 import yaml
 
-from deploy.local import programs, stack
+from deploy.local import stack
+from deploy.local.provide import programs
 from tests import ROOT
 
 Object = dict[str, Any]

@@ -13,8 +13,9 @@ from typing import Any
 import aiohttp
 import yaml
 
-from deploy.local import debian, stack
+from deploy.local import stack
 from deploy.local.commands import run
+from deploy.local.provide import debian
 from tests.support.deploy.telemetry_files import ALERTS
 from tests.support.worker.program import free_port
 

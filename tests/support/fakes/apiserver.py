@@ -17,9 +17,9 @@ from functools import reduce
 from operator import itemgetter
 from typing import Any, cast
 
-from activities.cluster import Cluster, Object, selector
-from activities.errors import ClusterError, Conflict
-from activities.transport import Transport
+from activities.clients.errors import ClusterError, Conflict
+from activities.clients.kube.cluster import Cluster, Object, selector
+from activities.clients.kube.transport import Transport
 from workflows.api.kinds import Kind
 
 Place = tuple[str, str, str]

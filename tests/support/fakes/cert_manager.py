@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from activities.cluster import Cluster
+from activities.clients.kube.cluster import Cluster
 from workflows.api.kinds import CERTIFICATE, SECRET
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from activities.cluster import Cluster, Object
+from activities.clients.kube.cluster import Cluster, Object
 from workflows.api.kinds import Kind
 
 

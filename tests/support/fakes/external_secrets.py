@@ -15,8 +15,8 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from activities.cluster import Cluster, Object
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
 from tests.support.fakes.conditions import condition, now
 from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET, VAULT_DYNAMIC_SECRET, Kind
 

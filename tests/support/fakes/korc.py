@@ -14,8 +14,8 @@ from typing import Any
 
 import yaml
 
-from activities.cluster import Cluster, Object
-from activities.errors import ClusterError, NotServed
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Cluster, Object
 from tests.support.fakes.keystone import FakeKeystone, Refused, Resource, Token, Unreachable
 from tests.support.fakes.korc_status import ABSENT, AMBIGUOUS, NOT_THERE, VANISHED, KorcStatus, conditions
 from tests.support.fakes.rules import BROKEN_ENDS, FOLLOWED_BY, MADE_ANEW, MAIN, V2_6

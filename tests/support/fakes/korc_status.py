@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from activities.cluster import Cluster, Object
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
 from workflows.api.kinds import KORC_PROJECT, KORC_ROLE, KORC_SERVICE, KORC_USER, Kind
 
 ABSENT = "Waiting for OpenStack resource to be created externally"

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from activities.cluster import Cluster, Object
+from activities.clients.kube.cluster import Cluster, Object
 from tests.support.fakes.conditions import set_ready
 from workflows.api.kinds import DATABASE
 

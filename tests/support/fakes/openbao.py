@@ -9,9 +9,9 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any, cast
 
-from activities.errors import OpenBaoError
-from activities.openbao import OpenBao, Session
-from activities.openbao_connection import Body, OpenBaoConnection
+from activities.clients.errors import OpenBaoError
+from activities.clients.openbao.connection import Body, OpenBaoConnection
+from activities.clients.openbao.sessions import OpenBao, Session
 from tests.support.fakes.mariadb import Away, FakeMariaDB, SqlError, order_of
 from workflows.api.mariadbdatabase import Bao
 

@@ -15,9 +15,9 @@ from typing import Any
 
 from aiohttp import web
 
-from activities.cluster import Cluster
-from activities.transport import Transport
-from watcher.sources import sources_of
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.transport import Transport
+from watcher.events.sources import sources_of
 from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, MARIADB, SECRET
 from workflows.registry import REGISTRY
 

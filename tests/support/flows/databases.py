@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from activities.runner import CheckResult, StepRunner
+from activities.step.runner import CheckResult, StepRunner
 from tests.support.flows.world import Dictated, FakeWorld, found, raised
 from workflows.api.kinds import MARIADB_DATABASE
 from workflows.mariadbdatabase import delivery, reasons
 from workflows.mariadbdatabase.kind import KIND
-from workflows.reconcile.steps import Removal, StepInput
+from workflows.reconcile.payloads import Removal, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
 Finding = Verdict | Exception

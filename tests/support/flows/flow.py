@@ -17,10 +17,10 @@ from temporalio.testing import WorkflowEnvironment
 
 from tests.support.flows.world import FakeWorld, Hook
 from tests.support.waiting import until
-from workflows.reconcile import steps
+from workflows.reconcile import payloads
 from workflows.reconcile.order import CHANGED, RESYNC
-from workflows.reconcile.run_state import Described, RunState
-from workflows.reconcile.steps import Wait
+from workflows.reconcile.payloads import Wait
+from workflows.run.state import Described, RunState
 
 _CLOCK = (
     EventType.EVENT_TYPE_WORKFLOW_EXECUTION_TIME_SKIPPING_TRANSITIONED,
@@ -85,7 +85,7 @@ class Flow:
 
         A first run assumes such steps if it finds the finalizer, as it does in a new world.
         """
-        await self.pass_time(seconds=steps.START_TO_CLOSE.total_seconds())
+        await self.pass_time(seconds=payloads.START_TO_CLOSE.total_seconds())
 
     async def awaits_late_writes(self) -> bool:
         """True if a teardown is in its initial wait, before any read."""
@@ -180,15 +180,15 @@ def let_step_time_out(world: FakeWorld, monkeypatch: pytest.MonkeyPatch) -> Hook
 
     The step that stalls calls the returned hook. It restores the timeout, so that no later step has to be fast.
     """
-    usual = steps.START_TO_CLOSE
+    usual = payloads.START_TO_CLOSE
 
     async def shorten() -> None:
         if world.count("admit") == 1:
-            monkeypatch.setattr(steps, "START_TO_CLOSE", timedelta(seconds=1))
+            monkeypatch.setattr(payloads, "START_TO_CLOSE", timedelta(seconds=1))
 
     async def restore() -> None:
-        monkeypatch.setattr(steps, "START_TO_CLOSE", usual)
+        monkeypatch.setattr(payloads, "START_TO_CLOSE", usual)
 
-    monkeypatch.setattr(steps, "RETRY", steps.ONCE)
+    monkeypatch.setattr(payloads, "RETRY", payloads.ONCE)
     world.hold = {**world.hold, "admit": shorten}
     return restore

@@ -24,10 +24,10 @@ from tests.support.flows.world import FakeWorld
 from tests.support.sandbox import sandbox
 from tests.support.temporal import NO_TASK_DELAY, temporal_program
 from worker import assembly
+from worker.runtime.telemetry.tracing import Tracing
 from worker.settings import WorkerSettings
-from worker.tracing import Tracing
-from workflows.reconcile.search import ALL
 from workflows.registry import REGISTRY
+from workflows.run.search import ALL
 
 _DYNAMIC = (
     "frontend.WorkflowTimeSkippingEnabled=true",

@@ -9,13 +9,13 @@ from typing import Any
 
 from temporalio.exceptions import ApplicationError
 
-from activities.errors import at_boundary
-from activities.runner import CheckResult, StepRunner
+from activities.clients.errors import at_boundary
+from activities.step.runner import CheckResult, StepRunner
 from tests.support.flows.world import Dictated, FakeWorld, found
 from workflows.api.kinds import KEYSTONE_SERVICE
 from workflows.keystoneservice import gates, reasons
 from workflows.keystoneservice.kind import KIND
-from workflows.reconcile.steps import Removal, RotationRequest, StepInput
+from workflows.reconcile.payloads import Removal, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
 CATALOG = {"serviceType": "image", "serviceName": "images"}

@@ -6,11 +6,11 @@ from collections.abc import Awaitable, Callable
 from datetime import datetime
 from typing import ClassVar
 
-from activities.runner import CheckResult, StepRunner
+from activities.step.runner import CheckResult, StepRunner
 from tests.support.flows.world import Dictated, FakeWorld, found
-from workflows.reconcile.kind import OrderKind, Step
-from workflows.reconcile.sequence import run_steps
-from workflows.reconcile.steps import Removal, RotationRequest, StepInput
+from workflows.declaration.kind import OrderKind, Step
+from workflows.declaration.sequence import run_steps
+from workflows.reconcile.payloads import Removal, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict, false
 from workflows.registry import REGISTRY
 

@@ -12,16 +12,16 @@ from typing import Any, ClassVar, TypeVar, cast, get_type_hints
 
 from temporalio import activity
 
-from activities.cluster import Cluster, Object
-from activities.clusters import Clusters, Registration
-from activities.errors import ClusterError, Conflict, at_boundary
-from activities.orders import Orders
-from activities.runner import CheckResult, StepRunner
+from activities.clients.errors import ClusterError, Conflict, at_boundary
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import Clusters, Registration
+from activities.orders.shared import Orders
+from activities.step.runner import CheckResult, StepRunner
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, Kind
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Removal, StepInput
+from workflows.reconcile.payloads import Removal, StepInput
 from workflows.reconcile.verdict import Decision, Outcome, Verdict
 from workflows.registry import REGISTRY
 

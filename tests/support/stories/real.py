@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import urlencode
 
-from activities.cluster import Object, _refusal
+from activities.clients.kube.cluster import Object, _refusal
 from deploy.local import kube
 from deploy.local.api import Api
 from deploy.local.part import Stack

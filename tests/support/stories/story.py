@@ -15,8 +15,8 @@ from typing import Any, ClassVar, TypeVar, cast
 from hypothesis import strategies as st
 from temporalio.exceptions import ApplicationError
 
-from activities.cluster import Object
-from activities.clusters import Clusters
+from activities.clients.kube.cluster import Object
+from activities.clients.kube.clusters import Clusters
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.fakes.keystone import INSTALLATION, SOMEBODY
 from tests.support.services import Registered

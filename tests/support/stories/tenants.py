@@ -12,7 +12,7 @@ from contextlib import suppress
 
 import yaml
 
-from activities.cluster import Object
+from activities.clients.kube.cluster import Object
 from tests.support import clock
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.keystone import ADMIN_PASSWORD, INSTALLATION, Refused, Token

@@ -6,9 +6,9 @@ import os
 
 from tests.support.upgrades import releases
 from worker import __main__ as program
+from workflows.declaration.kind import Registry
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.keystoneproject.workflow import KeystoneProject
-from workflows.reconcile.kind import Registry
 from workflows.registry import REGISTRY
 
 CHANGED: dict[str, tuple[type, type]] = {

@@ -8,8 +8,8 @@ from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.keystoneproject.workflow import KeystoneProject
 
 with workflow.unsafe.imports_passed_through():
-    from workflows.reconcile import steps
-    from workflows.reconcile.run_state import RunState
+    from workflows.reconcile import payloads
+    from workflows.run.state import RunState
 
 PATCH = "examine-first"
 
@@ -28,7 +28,7 @@ class Guarded(KeystoneProject):
 
     async def reconcile(self) -> None:
         if workflow.patched(PATCH):
-            await self.step(steps.EXAMINE, self.ref, "examine first")
+            await self.step(payloads.EXAMINE, self.ref, "examine first")
         await super().reconcile()
 
 
@@ -46,7 +46,7 @@ class GuardedTeardown(KeystoneProjectTeardown):
 
     async def reconcile(self) -> None:
         if workflow.patched(PATCH):
-            await self.step(steps.EXAMINE, self.ref, "examine first")
+            await self.step(payloads.EXAMINE, self.ref, "examine first")
         await super().reconcile()
 
 
@@ -63,7 +63,7 @@ class Unguarded(KeystoneProject):
         await super().run(run_state)
 
     async def reconcile(self) -> None:
-        await self.step(steps.EXAMINE, self.ref, "examine first")
+        await self.step(payloads.EXAMINE, self.ref, "examine first")
         await super().reconcile()
 
 
@@ -80,5 +80,5 @@ class UnguardedTeardown(KeystoneProjectTeardown):
         await super().run(run_state)
 
     async def reconcile(self) -> None:
-        await self.step(steps.ADMIT, self.ref, "admit first")
+        await self.step(payloads.ADMIT, self.ref, "admit first")
         await super().reconcile()

@@ -18,7 +18,7 @@ from temporalio.api.enums.v1 import EventType
 from temporalio.api.history.v1 import HistoryEvent
 from temporalio.client import Client
 
-from activities.cluster import Object
+from activities.clients.kube.cluster import Object
 from deploy.local import kube
 from tests.support.programs import Product
 from tests.support.temporal import temporal_program

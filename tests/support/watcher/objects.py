@@ -7,8 +7,8 @@ import time
 from collections.abc import AsyncIterator
 from typing import Any
 
-from watcher.index import Plane
-from watcher.signals import NotTaken
+from watcher.index.orders import Plane
+from watcher.queue.signals import NotTaken
 from workflows.reconcile.order import OrderRef
 
 Object = dict[str, Any]

@@ -11,9 +11,9 @@ from typing import Any, TypeVar
 
 import yaml
 
-from activities.cluster import Cluster
-from activities.clusters import connect_management
-from activities.errors import ClusterError, Conflict
+from activities.clients.errors import ClusterError, Conflict
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import connect_management
 from deploy.local import kube
 from deploy.local.part import Stack
 from tests.support.programs import alone
@@ -21,10 +21,10 @@ from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.index import Plane
-from watcher.signals import Signaller
-from watcher.stream import Pace
-from watcher.workqueue import Rates
+from watcher.index.orders import Plane
+from watcher.informer.stream import Pace
+from watcher.queue.signals import Signaller
+from watcher.queue.workqueue import Rates
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, Kind
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY

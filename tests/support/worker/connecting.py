@@ -13,8 +13,8 @@ from deploy.local import authority
 from deploy.local.authority import LOCAL_NAMES, Pair
 from tests.support.waiting import until
 from tests.support.worker.front import Front
+from worker.runtime.temporal import connect
 from worker.settings import ConnectionSettings
-from worker.temporal import connect
 
 KEY = "s3cret-of-the-api"
 

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from temporalio import workflow
 
-from workflows.reconcile import run
+from workflows.run import loop
 
 with workflow.unsafe.imports_passed_through():
     from workflows.keystoneproject.kind import KIND
-    from workflows.reconcile import steps
-    from workflows.reconcile.run_state import RunState
+    from workflows.reconcile import payloads
     from workflows.reconcile.verdict import Outcome
+    from workflows.run.state import RunState
 
 
 @workflow.defn(name="KeystoneProject", failure_exception_types=[workflow.NondeterminismError])
-class ChangedKeystoneProject(run.Run):
+class ChangedKeystoneProject(loop.Run):
     """Examines before it admits."""
 
     kind = KIND
@@ -29,8 +29,8 @@ class ChangedKeystoneProject(run.Run):
         await self.reconcile_loop()
 
     async def reconcile(self) -> None:
-        await self.step(steps.EXAMINE, self.ref, "examine first")
-        admitted = await self.step(steps.ADMIT, self.ref, "then admit")
+        await self.step(payloads.EXAMINE, self.ref, "examine first")
+        admitted = await self.step(payloads.ADMIT, self.ref, "then admit")
         self.order = admitted.order
-        inputs = steps.StepInput(ref=self.ref, order=self.order, plane=admitted.plane)
-        await self.report(await self.step(steps.Activity("provision_project", Outcome), inputs, "then provision"))
+        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admitted.plane)
+        await self.report(await self.step(payloads.Activity("provision_project", Outcome), inputs, "then provision"))

@@ -20,7 +20,7 @@ from temporalio.client import WorkflowUpdateFailedError
 from temporalio.common import RetryPolicy
 from temporalio.testing import WorkflowEnvironment
 
-from activities.errors import ClusterError, Conflict, Moved, OpenBaoError
+from activities.clients.errors import ClusterError, Conflict, Moved, OpenBaoError
 from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.databases import delivered as database_delivered
 from tests.support.flows.databases import there as database_there
@@ -33,15 +33,16 @@ from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.upgrades.releases import UnguardedTeardown
 from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
+from workflows.keystone import membership
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.keystoneservice import reasons as service_reasons
 from workflows.mariadbdatabase import reasons as database_reasons
-from workflows.reconcile import membership, steps
-from workflows.reconcile.run import MANY_SIGNALS
-from workflows.reconcile.run_state import RunState
-from workflows.reconcile.steps import Removal
+from workflows.reconcile import payloads
+from workflows.reconcile.payloads import Removal
 from workflows.reconcile.verdict import Verdict, false
+from workflows.run.loop import MANY_SIGNALS
+from workflows.run.state import RunState
 
 FOLDER = Path(__file__).parent / "histories"
 
@@ -144,9 +145,9 @@ async def is_deleted_after_a_late_step(flow: Flow) -> None:
     """Its last step timed out, so its teardown begins with a wait."""
     world = flow.world
     world.hold = {"provision_project": (stop := Stop())}
-    limits = steps.START_TO_CLOSE, steps.STEP_DEADLINE, steps.RETRY
-    steps.START_TO_CLOSE, steps.STEP_DEADLINE = timedelta(seconds=3), timedelta(seconds=1)
-    steps.RETRY = RetryPolicy(maximum_attempts=1)
+    limits = payloads.START_TO_CLOSE, payloads.STEP_DEADLINE, payloads.RETRY
+    payloads.START_TO_CLOSE, payloads.STEP_DEADLINE = timedelta(seconds=3), timedelta(seconds=1)
+    payloads.RETRY = RetryPolicy(maximum_attempts=1)
     try:
         await flow.send_signal()
         await stop.reached()
@@ -155,7 +156,7 @@ async def is_deleted_after_a_late_step(flow: Flow) -> None:
         await flow.ended()
     finally:
         stop.go_on()
-        steps.START_TO_CLOSE, steps.STEP_DEADLINE, steps.RETRY = limits
+        payloads.START_TO_CLOSE, payloads.STEP_DEADLINE, payloads.RETRY = limits
 
 
 async def is_replaced_in_teardown(flow: Flow) -> None:
@@ -181,14 +182,14 @@ async def comes_back_in_teardown(flow: Flow) -> None:
     async with serving(flow.env, world, workflows=(KeystoneProject, UnguardedTeardown)) as other:
         await other.send_signal(run_state=RunState())
         await other.settled()
-    limit, steps.START_TO_CLOSE = steps.START_TO_CLOSE, timedelta(seconds=3)
+    limit, payloads.START_TO_CLOSE = payloads.START_TO_CLOSE, timedelta(seconds=3)
     try:
         async with serving(flow.env, world, after=other) as back:
             world.remove = Removal()
             await back.send_signal()
             await back.ended()
     finally:
-        steps.START_TO_CLOSE = limit
+        payloads.START_TO_CLOSE = limit
 
 
 def _service(flow: Flow) -> ServiceWorld:

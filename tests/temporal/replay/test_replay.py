@@ -26,10 +26,10 @@ from tests.support.sandbox import sandbox
 from tests.support.waiting import until
 from tests.temporal.replay import record
 from tests.temporal.replay.changed import ChangedKeystoneProject
-from worker.tracing import Tracing
+from worker.runtime.telemetry.tracing import Tracing
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
-from workflows.reconcile.run import MANY_SIGNALS
 from workflows.registry import REGISTRY
+from workflows.run.loop import MANY_SIGNALS
 
 CHANGED = (ChangedKeystoneProject, KeystoneProjectTeardown)
 STORED = sorted(record.FOLDER.glob("*.json"))

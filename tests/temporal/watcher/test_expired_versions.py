@@ -12,9 +12,9 @@ from tests.support.waiting import until
 from tests.support.watcher.objects import order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.signals import TemporalSignaller
-from watcher.stream import Pace
-from watcher.workqueue import Rates
+from watcher.informer.stream import Pace
+from watcher.queue.signals import TemporalSignaller
+from watcher.queue.workqueue import Rates
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 

@@ -17,9 +17,9 @@ from temporalio.testing import WorkflowEnvironment
 from tests.support.flows.server import serving
 from tests.support.flows.world import FakeWorld
 from tests.support.waiting import until
-from watcher.signals import NotTaken, TemporalSignaller
-from workflows.reconcile import search
+from watcher.queue.signals import NotTaken, TemporalSignaller
 from workflows.reconcile.order import OrderRef
+from workflows.run import search
 
 PLANE = ("openstack", "cp")
 QUEUE = "nobody-polls-this"

@@ -22,9 +22,10 @@ from tests.support.worker.connecting import KEY, ca, client, first_hint, front, 
 from tests.support.worker.front import Front, picky
 from tests.support.worker.slow_worker import touch
 from tests.support.worker.toy import Toy
-from worker import assembly, temporal
+from worker import assembly
+from worker.runtime import temporal
+from worker.runtime.temporal import TemporalUnusable, connect
 from worker.settings import ConnectionSettings, WorkerSettings
-from worker.temporal import TemporalUnusable, connect
 
 __all__ = ["ca", "client", "front", "other"]  # fixtures
 

@@ -22,8 +22,8 @@ from tests.support.temporal import temporal_program
 from tests.support.worker.toy import Toy
 from tests.temporal.worker.test_temporal import settings_for
 from worker import assembly, health
+from worker.runtime.temporal import connect
 from worker.settings import WorkerSettings
-from worker.temporal import connect
 
 
 @activity.defn

@@ -14,12 +14,12 @@ import pytest
 from temporalio.testing import WorkflowEnvironment
 from yarl import URL
 
-from activities import proxies
-from activities.errors import ClusterError
+from activities.clients import proxies
+from activities.clients.errors import ClusterError
 from tests.support.fakes.scripted_openbao import serving
 from tests.support.kubeconfigs import config, logs_in, target
+from worker.runtime.temporal import TemporalUnusable, connect
 from worker.settings import ConnectionSettings
-from worker.temporal import TemporalUnusable, connect
 
 LOGIN = base64.b64encode(b"me:hidden@word").decode()
 

@@ -19,11 +19,11 @@ from tests.support.telemetry import Told
 from tests.support.waiting import until
 from tests.temporal.worker.test_temporal import settings_for
 from worker import assembly
+from worker.runtime.temporal import connect
 from worker.settings import WorkerSettings
-from worker.temporal import connect
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import Admitted, OrderSeen, Report, State, Wait
+from workflows.reconcile.payloads import Admitted, OrderSeen, Report, State, Wait
 from workflows.reconcile.verdict import Outcome, Verdict
 
 ORDER = OrderSeen(uid="u", generation=1, resource_version="1", plane_key="openstack/cp")

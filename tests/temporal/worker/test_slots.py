@@ -19,17 +19,17 @@ from temporalio.common import Priority
 from temporalio.runtime import Runtime, TelemetryConfig
 from temporalio.testing import WorkflowEnvironment
 
-from activities import slots
-from activities.errors import ClusterError, OpenBaoError
-from activities.openbao import OpenBao
-from activities.window import Window
+from activities.clients import slots
+from activities.clients.errors import ClusterError, OpenBaoError
+from activities.clients.openbao.sessions import OpenBao
+from activities.step.window import Window
 from tests.support.fakes.scripted_apiserver import client, mute
 from tests.support.fakes.scripted_openbao import LOGIN, serving
 from worker import assembly
-from worker.core_metrics import CoreMetrics
+from worker.runtime.telemetry.core_metrics import CoreMetrics
 from worker.settings import WorkerSettings
 from workflows.api.kinds import KEYSTONE_PROJECT
-from workflows.reconcile.steps import FINISHING
+from workflows.reconcile.payloads import FINISHING
 
 SLOTS, SHARE, ORDERS = 8, 2, 12
 
@@ -181,7 +181,7 @@ async def test_only_admissions_and_finishing_activities_pass_a_full_window(tempo
 
 
 async def test_the_window_follows_the_speed_of_the_controller(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("activities.window.time", SimpleNamespace(monotonic=lambda: 0.0))
+    monkeypatch.setattr("activities.step.window.time", SimpleNamespace(monotonic=lambda: 0.0))
     window, sizes = Window(16, lambda _: None), []
     for seconds_per_step in (0.1, 1.25, 10, 0.75):
         for _ in range(5):

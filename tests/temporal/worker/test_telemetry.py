@@ -31,10 +31,10 @@ from tests.support.stack.collector import collector as collector_of_tests
 from tests.support.telemetry import Told
 from tests.support.worker.program import free_port
 from tests.temporal.worker.test_temporal import settings_for
-from worker import spans, telemetry
-from worker.core_metrics import CoreMetrics
-from worker.release import version
-from worker.temporal import connect
+from worker.runtime.release import version
+from worker.runtime.telemetry import providers, spans
+from worker.runtime.telemetry.core_metrics import CoreMetrics
+from worker.runtime.temporal import connect
 
 
 @pytest.fixture
@@ -46,7 +46,7 @@ def lines() -> io.StringIO:
 def log(lines: io.StringIO) -> logging.Logger:
     """A logger that writes as the programs do, into `lines`."""
     logger = logging.getLogger(f"test.{uuid.uuid4().hex}")
-    logger.addHandler(telemetry.json_handler(lines))
+    logger.addHandler(providers.json_handler(lines))
     logger.propagate = False
     logger.setLevel("INFO")
     return logger
@@ -185,7 +185,7 @@ async def collector() -> AsyncIterator[tuple[str, list[ExportTraceServiceRequest
 
 async def test_spans_reach_a_collector(collector: tuple[str, list[ExportTraceServiceRequest]]) -> None:
     address, sent = collector
-    provider = telemetry.tracer_provider(address, Resource.create({"service.name": "c5c3-test"}))
+    provider = providers.tracer_provider(address, Resource.create({"service.name": "c5c3-test"}))
     with provider.get_tracer("test").start_as_current_span("ring"):
         pass
     await asyncio.to_thread(provider.shutdown)
@@ -202,10 +202,10 @@ def one_retry(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_without_a_collector_spans_have_ids_and_cost_nothing_more(one_retry) -> None:
-    with telemetry.tracer_provider(None, Resource.create({})).get_tracer("test").start_as_current_span("ring") as span:
+    with providers.tracer_provider(None, Resource.create({})).get_tracer("test").start_as_current_span("ring") as span:
         assert span.get_span_context().is_valid
         assert not span.is_recording()
-        mine = telemetry.tracer_provider("http://127.0.0.1:9", Resource.create({}))
+        mine = providers.tracer_provider("http://127.0.0.1:9", Resource.create({}))
         with mine.get_tracer("test").start_as_current_span("step") as step:
             assert step.is_recording(), "whatever the other program has"
             assert step.get_span_context().trace_id == span.get_span_context().trace_id
@@ -216,7 +216,7 @@ def test_a_silent_collector_holds_nobody_up(caplog, monkeypatch) -> None:
     """A span ends without waiting for its export, and a shutdown gives the export up."""
     monkeypatch.setattr(spans, "_SECONDS", 0.2)
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        provider = telemetry.tracer_provider(f"http://127.0.0.1:{silent.getsockname()[1]}", Resource.create({}))
+        provider = providers.tracer_provider(f"http://127.0.0.1:{silent.getsockname()[1]}", Resource.create({}))
         with provider.get_tracer("test").start_as_current_span("ring"):
             pass
         provider.shutdown()
@@ -228,7 +228,7 @@ def test_a_silent_collector_holds_nobody_up(caplog, monkeypatch) -> None:
 def test_a_collector_that_is_not_there_costs_one_line(caplog, one_retry) -> None:
     """And one when it is back: nothing in between, however many batches were lost."""
     port = free_port()
-    provider = telemetry.tracer_provider(f"http://127.0.0.1:{port}", Resource.create({}))
+    provider = providers.tracer_provider(f"http://127.0.0.1:{port}", Resource.create({}))
 
     def batch() -> None:
         with provider.get_tracer("test").start_as_current_span("ring"):

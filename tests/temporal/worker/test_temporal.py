@@ -12,8 +12,8 @@ from temporalio.testing import WorkflowEnvironment
 
 from tests.support.temporal import temporal_program
 from tests.support.worker.connecting import first_hint
+from worker.runtime.temporal import TemporalUnusable, check_search_attributes, connect
 from worker.settings import ConnectionSettings
-from worker.temporal import TemporalUnusable, check_search_attributes, connect
 
 
 def settings_for(env: WorkflowEnvironment, namespace: str = "default") -> ConnectionSettings:

@@ -22,10 +22,11 @@ from temporalio.testing import ActivityEnvironment, WorkflowEnvironment
 from tests.support.telemetry import Told
 from tests.support.worker.toy import Sleepy, Toy
 from tests.temporal.worker.test_temporal import settings_for
-from worker import assembly, tracing
+from worker import assembly
+from worker.runtime.telemetry import tracing
+from worker.runtime.telemetry.tracing_workflow import HEADER
+from worker.runtime.temporal import connect
 from worker.settings import WorkerSettings
-from worker.temporal import connect
-from worker.tracing_workflow import HEADER
 
 _watcher = trace.get_tracer("watcher")
 

@@ -12,7 +12,7 @@ import pytest_asyncio
 from prometheus_client.parser import text_string_to_metric_families
 from temporalio.testing import WorkflowEnvironment
 
-from activities.errors import ClusterError, OpenBaoError
+from activities.clients.errors import ClusterError, OpenBaoError
 from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.server import clock_server, serving
 from tests.support.flows.world import FakeWorld, waiting

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld
 from worker.cli.orders import order_of
 from workflows.api.kinds import KEYSTONE_PROJECT
+from workflows.keystone import membership
 from workflows.keystoneproject import reasons
-from workflows.reconcile import membership, search
-from workflows.reconcile.run_state import RunState
-from workflows.reconcile.steps import Removal
+from workflows.reconcile.payloads import Removal
 from workflows.reconcile.verdict import false
+from workflows.run import search
+from workflows.run.state import RunState
 
 HELD = false(reasons.PROJECT_READY, membership.REFERENCED_BY_ASSIGNMENTS, "Deletion waits: 'grant'", 180)
 CAUSES: dict[str, Removal | Exception] = {

@@ -6,13 +6,13 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.errors import ClusterError, OpenBaoError
+from activities.clients.errors import ClusterError, OpenBaoError
 from tests.support.flows.databases import DatabaseWorld, delivered, there, waits
 from tests.support.flows.server import Serve
 from tests.support.waiting import until
 from workflows.mariadbdatabase import reasons
-from workflows.reconcile import steps
-from workflows.reconcile.steps import Removal
+from workflows.reconcile import payloads
+from workflows.reconcile.payloads import Removal
 
 
 @pytest.mark.row("M27")
@@ -100,7 +100,7 @@ async def test_an_error_that_no_condition_is_for_is_in_ready_and_the_conditions_
 @pytest.mark.row("M29")
 @pytest.mark.parametrize("openbao", [True, False])
 async def test_the_roles_name_is_in_status_although_the_step_failed_after_it(serve, openbao, monkeypatch) -> None:
-    monkeypatch.setattr(steps, "RETRY", steps.ONCE)
+    monkeypatch.setattr(payloads, "RETRY", payloads.ONCE)
     world = DatabaseWorld("named")
     error = OpenBaoError("no answer") if openbao else ClusterError("applying Database", 403, "Forbidden", "no right")
     error.known = {"roleName": "order.openstack.named"}

@@ -7,16 +7,17 @@ import re
 import pytest
 from temporalio.api.enums.v1 import EventType
 
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
-from workflows.reconcile import search, steps
-from workflows.reconcile.steps import StepInput
+from workflows.reconcile import payloads
+from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Decision, Outcome, Verdict
+from workflows.run import search
 
 
 async def test_a_new_order_runs_its_step_as_an_activity(serve: Serve) -> None:
@@ -216,7 +217,7 @@ async def test_an_error_reads_as_its_condition_and_goes(serve: Serve) -> None:
 
 async def test_a_refused_clearing_reads_as_its_own_reason(serve: Serve) -> None:
     world = FakeWorld("unlatch-refused")
-    world.find = ClusterError("clearing", 403, steps.TRANSPORT_RETRY_FAILED, "no right to patch projects/status")
+    world.find = ClusterError("clearing", 403, payloads.TRANSPORT_RETRY_FAILED, "no right to patch projects/status")
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.settled()

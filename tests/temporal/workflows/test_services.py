@@ -11,7 +11,7 @@ from temporalio.api.enums.v1 import EventType
 from temporalio.client import WorkflowUpdateFailedError
 from temporalio.exceptions import ApplicationError
 
-from activities.errors import ClusterError, Conflict, Moved
+from activities.clients.errors import ClusterError, Conflict, Moved
 from tests.support.flows.flow import Flow, let_step_time_out
 from tests.support.flows.server import Serve
 from tests.support.flows.services import ServiceWorld, provisioned, waits
@@ -20,9 +20,9 @@ from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.keystoneservice import reasons
 from workflows.keystoneservice.workflow import Rotated
-from workflows.reconcile import steps
-from workflows.reconcile.run import MANY_SIGNALS
-from workflows.reconcile.run_state import RunState
+from workflows.reconcile import payloads
+from workflows.run.loop import MANY_SIGNALS
+from workflows.run.state import RunState
 
 FORBIDDEN = ClusterError("applying User", 403, "Forbidden", "no right")
 HELD = waits(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT)
@@ -348,7 +348,7 @@ async def test_an_order_without_our_finalizer_is_left_alone(serve: Serve) -> Non
 @pytest.mark.row("T14")
 async def test_a_step_that_timed_out_outlives_no_teardown(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     """The teardown waits until it cannot write any more, though the other block's step is long done."""
-    monkeypatch.setattr(steps, "STEP_DEADLINE", timedelta(minutes=10))
+    monkeypatch.setattr(payloads, "STEP_DEADLINE", timedelta(minutes=10))
     world, stop = ServiceWorld("late-step"), Stop()
     restore_timeout = let_step_time_out(world, monkeypatch)
 

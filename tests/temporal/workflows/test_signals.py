@@ -8,14 +8,14 @@ import pytest
 from temporalio.api.enums.v1 import EventType, WorkflowTaskFailedCause
 from temporalio.api.history.v1 import HistoryEvent
 
-from activities.errors import ClusterError, Conflict
+from activities.clients.errors import ClusterError, Conflict
 from tests.support.flows.flow import Flow
 from tests.support.flows.gate import Gate, carries_on, ends
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.waiting import until
-from workflows.reconcile.run import LONG_HISTORY, MANY_SIGNALS
-from workflows.reconcile.run_state import RunState
+from workflows.run.loop import LONG_HISTORY, MANY_SIGNALS
+from workflows.run.state import RunState
 
 STORM = 1500
 

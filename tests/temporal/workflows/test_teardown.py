@@ -11,10 +11,10 @@ from types import SimpleNamespace
 import pytest
 from temporalio.api.enums.v1 import EventType
 
-from activities import guard as pens
-from activities.cluster import Cluster
-from activities.errors import ClusterError, StepExpired
-from activities.guard import WriteGuard
+from activities.clients.errors import ClusterError, StepExpired
+from activities.clients.kube.cluster import Cluster
+from activities.projection import guard as pens
+from activities.projection.guard import WriteGuard
 from tests.support.flows.flow import Flow, let_step_time_out
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, Hook, Stop
@@ -22,13 +22,15 @@ from tests.support.upgrades.releases import UnguardedTeardown
 from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import KEYSTONE_PROJECT
+from workflows.keystone import membership
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
 from workflows.keystoneproject.workflow import KeystoneProject
-from workflows.reconcile import membership, search, steps
-from workflows.reconcile.run_state import RunState
-from workflows.reconcile.steps import Removal, StepInput
+from workflows.reconcile import payloads
+from workflows.reconcile.payloads import Removal, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
+from workflows.run import search
+from workflows.run.state import RunState
 
 LEFT = "Project openstack/x to be gone"
 
@@ -273,8 +275,8 @@ MARGIN = 200.0
 @pytest.fixture
 def long_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Stretches a step's limits, so that the real time between two skips cannot reach them."""
-    monkeypatch.setattr(steps, "START_TO_CLOSE", timedelta(seconds=START_TO_CLOSE))
-    monkeypatch.setattr(steps, "STEP_DEADLINE", timedelta(seconds=DEADLINE))
+    monkeypatch.setattr(payloads, "START_TO_CLOSE", timedelta(seconds=START_TO_CLOSE))
+    monkeypatch.setattr(payloads, "STEP_DEADLINE", timedelta(seconds=DEADLINE))
     monkeypatch.setattr(pens, "STEP_DEADLINE", timedelta(seconds=DEADLINE))
 
 

@@ -11,7 +11,7 @@ from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld, TenantWorld, UserWorld
 from tests.support.waiting import until
-from workflows.reconcile.run_state import Rotated
+from workflows.run.state import Rotated
 
 both = pytest.mark.parametrize("made", [UserWorld, CredentialWorld])
 

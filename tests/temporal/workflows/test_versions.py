@@ -29,10 +29,10 @@ from tests.support.upgrades.releases import Guarded, GuardedTeardown, Unguarded,
 from tests.support.waiting import until
 from worker import assembly, versions
 from worker.encryption import NONE
+from worker.runtime.temporal import data_converter
 from worker.settings import WorkerSettings
-from worker.temporal import data_converter
-from workflows.reconcile.run import MANY_SIGNALS
 from workflows.registry import REGISTRY
+from workflows.run.loop import MANY_SIGNALS
 
 FIRST = REGISTRY.workflows
 GUARDED = (Guarded, GuardedTeardown)

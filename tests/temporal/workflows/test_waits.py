@@ -8,18 +8,18 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.errors import ClusterError, Conflict
+from activities.clients.errors import ClusterError, Conflict
 from tests.support import things
 from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
 from tests.support.waiting import until
 from workflows.api.kinds import CONTROL_PLANE
+from workflows.keystone.child import Seen
 from workflows.keystoneproject.decide import decide
-from workflows.reconcile import steps
-from workflows.reconcile.child import Seen
-from workflows.reconcile.run_state import RunState
+from workflows.reconcile import payloads
 from workflows.reconcile.verdict import Decision
+from workflows.run.state import RunState
 
 PLANES = CONTROL_PLANE.plural
 FORBIDDEN = ClusterError("applying Project", 403, "Forbidden", "no right to patch projects")
@@ -171,7 +171,7 @@ async def test_an_old_error_is_tried_once_every_half_hour_until_the_order_is_edi
 ) -> None:
     world = FakeWorld("old-error")
     world.find = ClusterError("applying Project", 500, "InternalError", "a webhook is down")
-    monkeypatch.setattr(steps, "RETRY", replace(steps.RETRY, maximum_attempts=2))
+    monkeypatch.setattr(payloads, "RETRY", replace(payloads.RETRY, maximum_attempts=2))
     async with serve(world) as flow:
         await flow.send_signal(run_state=RunState(troubles=9, stuck_since=datetime.now(UTC) - timedelta(days=1)))
         assert await interval(flow) == pytest.approx(1800, abs=1)

@@ -15,8 +15,8 @@ import time
 from pathlib import Path
 from typing import Any
 
-from activities.clusters import connect_management, connect_target
-from activities.openbao import OpenBao
+from activities.clients.kube.clusters import connect_management, connect_target
+from activities.clients.openbao.sessions import OpenBao
 from tests.support.fakes.scripted_openbao import NAME
 from worker.cli import kubeconfig
 from workflows.api.mariadbdatabase import Bao

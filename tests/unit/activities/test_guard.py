@@ -14,17 +14,17 @@ from unittest.mock import AsyncMock
 import pytest
 from temporalio.testing import ActivityEnvironment
 
-from activities.cluster import Cluster
-from activities.clusters import Clusters
-from activities.errors import Moved
-from activities.guard import WriteGuard
-from activities.openbao import OpenBao
+from activities.clients.errors import Moved
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import Clusters
+from activities.clients.openbao.sessions import OpenBao
+from activities.projection.guard import WriteGuard
 from tests.support import clock
 from tests.support.runner import Runner
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, Kind
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import STEP_DEADLINE, OrderSeen, StepInput
+from workflows.reconcile.payloads import STEP_DEADLINE, OrderSeen, StepInput
 
 SLOW = 0.3
 
@@ -95,7 +95,7 @@ async def test_a_guard_is_lent_when_the_step_begins_however_long_it_reads_first(
         left.append(WriteGuard(*given, **how).left)
         raise Lent
 
-    monkeypatch.setattr("activities.runner.WriteGuard", guard)
+    monkeypatch.setattr("activities.step.runner.WriteGuard", guard)
     with pytest.raises(Lent):
         await ActivityEnvironment().run(step, inputs(kind))
     assert left[0] < STEP_DEADLINE.total_seconds() - SLOW / 2

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
-from activities.errors import ClusterError, Moved, at_boundary
-from activities.instrument import instrument
+from activities.clients.errors import ClusterError, Moved, at_boundary
+from activities.step.instrument import instrument
 from tests.support.metrics import DURATION, ERRORS, Change, read
 from tests.support.telemetry import Told
 from workflows.registry import REGISTRY

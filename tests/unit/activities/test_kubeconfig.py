@@ -12,9 +12,10 @@ import pytest
 import yaml
 from cryptography.hazmat.primitives import serialization
 
-from activities import kubeconfig, transport
-from activities.cluster import Cluster, Object
-from activities.clusters import (
+from activities.clients.errors import ClusterError
+from activities.clients.kube import kubeconfig, transport
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import (
     BadKubeconfig,
     connect_management,
     connect_person,
@@ -23,7 +24,6 @@ from activities.clusters import (
     namespaces_of,
     placed_namespaces_of,
 )
-from activities.errors import ClusterError
 from deploy.local.authority import authority
 from tests.support.encodings import SAVED
 from tests.support.fakes import scripted_apiserver as scripted

@@ -21,9 +21,9 @@ import pytest
 from opentelemetry import trace
 from prometheus_client.parser import text_string_to_metric_families
 
-from activities.errors import OpenBaoError, UsersStay
-from activities.openbao import OpenBao
-from activities.openbao_connection import tls
+from activities.clients.errors import OpenBaoError, UsersStay
+from activities.clients.openbao.connection import tls
+from activities.clients.openbao.sessions import OpenBao
 from deploy.local.authority import authority
 from tests.support.encodings import SAVED
 from tests.support.fakes.scripted_openbao import (

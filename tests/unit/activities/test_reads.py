@@ -10,9 +10,9 @@ from datetime import timedelta
 import pytest
 from temporalio.testing import ActivityEnvironment
 
-from activities import reads
-from activities.cluster import Object
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube import reads
+from activities.clients.kube.cluster import Object
 from tests.support.fakes.apiserver import FakeApiServer
 from workflows.api.kinds import CONTROL_PLANE, Kind
 

@@ -7,15 +7,15 @@ from typing import Any, cast
 
 import pytest
 
-from activities.cluster import Cluster, Object
-from activities.clusters import Clusters, Registration, Unregistered
-from activities.errors import ClusterError
-from activities.registered import AnotherName, Registered
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import Clusters, Registration, Unregistered
+from activities.orders.cluster_names import AnotherName, Registered
 from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, Kind
 from workflows.keystoneproject import manifests
 from workflows.reconcile.naming import claim_name, ownership_labels
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import OrderSeen
+from workflows.reconcile.payloads import OrderSeen
 from workflows.registry import REGISTRY
 
 CLAIM = claim_name("openstack/cp", "Project", "Default", "reporting")

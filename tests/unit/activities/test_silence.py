@@ -11,9 +11,9 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 from temporalio.exceptions import ApplicationError
 
-from activities import cluster as requests
-from activities.clusters import connect_management
-from activities.errors import ClusterError, at_boundary
+from activities.clients.errors import ClusterError, at_boundary
+from activities.clients.kube import cluster as requests
+from activities.clients.kube.clusters import connect_management
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import client, mute
 from workflows.api.kinds import KEYSTONE_PROJECT

@@ -8,9 +8,9 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from activities import watches
-from activities.errors import ClusterError
-from activities.watches import Event, Watches
+from activities.clients.errors import ClusterError
+from activities.clients.kube import watches
+from activities.clients.kube.watches import Event, Watches
 from tests.support import clock
 from workflows.api.kinds import KORC_PROJECT, KORC_USER, Kind
 

@@ -18,13 +18,14 @@ from rich.console import Console
 from temporalio.client import WorkflowHistory
 from temporalio.contrib.pydantic import pydantic_data_converter
 
-from activities.cluster import Object
-from activities.clusters import BadKubeconfig
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Object
+from activities.clients.kube.clusters import BadKubeconfig
 from tests import ROOT
-from worker.cli import FILES, children, explain, kubeconfig, orders, remedies, runs, show
+from worker.cli import FILES, kubeconfig, orders, show
 from worker.cli.__main__ import main
 from worker.cli.doctor.rights import Right, needed_at_home, needed_on_target
+from worker.cli.explain import children, remedies, report, runs
 from worker.cli.reach import Reach, settings
 from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
 from workflows.reconcile.naming import order_named, ownership_labels
@@ -196,16 +197,16 @@ def test_every_file_in_a_remedy_exists() -> None:
 )
 def test_rotations_are_shown_under_any_of_their_names(status: Object) -> None:
     out = io.StringIO()
-    found = explain.Explained(workflow_id="id", order=order(), credential=explain.credential_of(status))
-    explain.shown(Console(file=out, width=200), found)
+    found = report.Explained(workflow_id="id", order=order(), credential=report.credential_of(status))
+    report.shown(Console(file=out, width=200), found)
     assert re.search(r"generation 3, last rotation 2026-01-01T12.* next rotation 2999\S+ \(in \d+d", out.getvalue())
-    assert explain.credential_of({"projectID": "1"}) is None
+    assert report.credential_of({"projectID": "1"}) is None
 
 
 def test_a_service_shows_its_application_credential_and_not_its_password() -> None:
     live = {"credentialID": "c", "credentialGeneration": 5}
-    found = explain.credential_of({"account": {"passwordGeneration": 1, "applicationCredential": live}})
-    assert found == explain.credential_of(live)
+    found = report.credential_of({"account": {"passwordGeneration": 1, "applicationCredential": live}})
+    assert found == report.credential_of(live)
 
 
 async def passes(name: str) -> list[runs.Reconciliation]:

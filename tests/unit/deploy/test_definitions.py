@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from activities.cluster import Object
+from activities.clients.kube.cluster import Object
 from deploy.local.parts.crds import load
 from tests.support.admission.corpus import Case, all_cases
 from tests.support.admission.definitions import DEPLOY, definitions

@@ -6,7 +6,7 @@ import json
 import re
 
 from tests.support.deploy.telemetry_files import DASHBOARD, RUNBOOK, alerts, dashboard, documented, named_in
-from watcher.statistics import reasons_of
+from watcher.index.statistics import reasons_of
 from workflows.registry import REGISTRY
 
 ENTRIES = re.findall(r"^## (\w+)$", RUNBOOK.read_text(), re.MULTILINE)

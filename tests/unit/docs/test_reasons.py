@@ -17,12 +17,15 @@ from types import ModuleType
 
 from tests import ROOT
 from tests.support.pages import rows
-from worker.cli.remedies import remedy
-from workflows.reconcile import backup, clouds, conditions, gates, korc, membership, steps
-from workflows.reconcile.consumers import SECRET_IN_USE
-from workflows.reconcile.kind import AWAIT_CONSUMERS
-from workflows.reconcile.run import DELETING
+from worker.cli.explain.remedies import remedy
+from workflows.declaration.kind import AWAIT_CONSUMERS
+from workflows.delivery import backup
+from workflows.keystone import korc, membership
+from workflows.keystone.consumers import SECRET_IN_USE
+from workflows.logins import clouds
+from workflows.reconcile import conditions, gates, payloads
 from workflows.registry import REGISTRY
+from workflows.run.loop import DELETING
 
 KINDS = {kind.name.lower(): kind.name for kind in REGISTRY}
 NEVER = {("KeystoneService", "ClusterNameTooLong"), ("KeystoneRoleAssignment", "TransportErrorRetryFailed")}
@@ -101,7 +104,7 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
     kind = REGISTRY[name]
     own = constants(kind.reasons)
     types = {key: value for key, value in own.items() if value in kind.condition_types}
-    of_korc = {steps.TRANSPORT_RETRY_FAILED, *(reason for _, reason in korc._CLASSES)}
+    of_korc = {payloads.TRANSPORT_RETRY_FAILED, *(reason for _, reason in korc._CLASSES)}
     known = {f"reasons.{key}": {value} for key, value in own.items() if key not in types} | {
         "blocked": of_korc,
         "Reporting": of_korc,

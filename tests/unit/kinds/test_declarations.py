@@ -7,13 +7,13 @@ from dataclasses import replace
 import pytest
 
 from tests.support.example_kind import DELIVER, DELIVERY_READY, KIND, PROVISION
-from watcher.references import References
+from watcher.index.references import References
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, SECRET
 from workflows.api.meta import Meta
-from workflows.reconcile.kind import Beside, Children, Reference, Step
+from workflows.declaration.kind import Beside, Children, Reference, Step
+from workflows.declaration.sequence import run_steps
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.sequence import run_steps
-from workflows.reconcile.steps import OrderSeen, StepInput
+from workflows.reconcile.payloads import OrderSeen, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict, false
 
 

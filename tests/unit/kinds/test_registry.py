@@ -10,7 +10,7 @@ from activities.registry import FUNCTIONS
 from deploy.local.parts.crds import load
 from tests import ROOT
 from workflows.api.kinds import Kind
-from workflows.reconcile.kind import Beside, Call, OrderKind
+from workflows.declaration.kind import Beside, Call, OrderKind
 from workflows.registry import REGISTRY
 
 each_kind = pytest.mark.parametrize("kind", list(REGISTRY), ids=lambda kind: kind.name)

@@ -12,9 +12,10 @@ from pathlib import Path
 import psutil
 import pytest
 
-from deploy.local import environment, golang, programs, published
+from deploy.local import environment
 from deploy.local.part import PartError
-from deploy.local.programs import Program
+from deploy.local.provide import golang, programs, published
+from deploy.local.provide.programs import Program
 from tests import ROOT
 
 RUN = "asyncio.run(p.provide(pathlib.Path(HOME), 'etcd'))"

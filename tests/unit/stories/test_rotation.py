@@ -4,14 +4,14 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
 from tests.support.fakes.keystone import SOMEBODY, Refused
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.tenants import prefix
 from tests.support.world import run
 from workflows.api.kinds import SECRET
-from workflows.reconcile.steps import RotationRequest
+from workflows.reconcile.payloads import RotationRequest
 
 KINDS = ("credential", "service")
 

@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.watcher.objects import Object, child, order, part, plane, ready, says, secret, service
 from watcher import changes
-from workflows.reconcile.passwords import GENERATION
+from workflows.logins.passwords import GENERATION
 
 FACTS: dict[str, Callable[[Object], object]] = {
     "order": changes.order,

@@ -7,15 +7,15 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from activities.cluster import Cluster
+from activities.clients.kube.cluster import Cluster
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import ScriptedApiServer, serving
 from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, secret
 from tests.support.watcher.running import running
-from watcher.checkpoint import FINGERPRINTS, NAME
 from watcher.engine import Engine
-from watcher.workqueue import Rates
+from watcher.queue.checkpoint import FINGERPRINTS, NAME
+from watcher.queue.workqueue import Rates
 from workflows.registry import REGISTRY
 
 NAMES = "abcdefghijkl"

@@ -11,7 +11,7 @@ from tests.support.fakes.scripted_apiserver import serving
 from tests.support.watcher.objects import Object, order, part, ready, says, secret
 from tests.unit.watcher.test_handler import House
 from tests.unit.watcher.test_planes import whole
-from watcher.probes import Probes
+from watcher.queue.probes import Probes
 from workflows.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_PROJECT,

@@ -21,11 +21,11 @@ from tests.support.watcher.objects import Object, Recorder, child, order, part, 
 from tests.support.watcher.running import running
 from watcher import engine
 from watcher.engine import Engine
+from watcher.events.sources import sources_of
 from watcher.health import Health
-from watcher.signals import NotTaken
-from watcher.sources import sources_of
-from watcher.stream import Pace
-from watcher.workqueue import Rates
+from watcher.informer.stream import Pace
+from watcher.queue.signals import NotTaken
+from watcher.queue.workqueue import Rates
 from workflows.api.kinds import Kind
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY

@@ -7,9 +7,9 @@ from collections.abc import Hashable, Iterable, Sequence
 import pytest
 
 from tests.support.watcher.objects import Object, child, naming, order, plane, ready, ref, says
-from watcher.handler import EventHandler
-from watcher.index import Index
-from watcher.sources import sources_of
+from watcher.events.handler import EventHandler
+from watcher.events.sources import sources_of
+from watcher.index.orders import Index
 from workflows.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_APPLICATION_CREDENTIAL,

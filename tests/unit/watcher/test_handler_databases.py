@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.watcher.objects import Object, order, plane, says
 from tests.unit.watcher.test_handler import House
-from watcher.sources import sources_of
+from watcher.events.sources import sources_of
 from workflows.api.kinds import (
     CLUSTER_SECRET_STORE,
     CONTROL_PLANE,

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.watcher.objects import Object, child, order, owned, part, plane, ready, ref, says, secret, service
 from tests.unit.watcher.test_handler import DELETING, House
-from watcher.sources import sources_of
+from watcher.events.sources import sources_of
 from workflows.api.kinds import (
     CONTROL_PLANE,
     EXTERNAL_SECRET,
@@ -26,7 +26,7 @@ from workflows.api.kinds import (
 from workflows.keystoneservice import delivery
 from workflows.keystoneservice.kind import KIND
 from workflows.keystoneservice.manifests import prefix, role_slug
-from workflows.reconcile.passwords import GENERATION
+from workflows.logins.passwords import GENERATION
 from workflows.registry import REGISTRY
 
 KORC = (

@@ -7,8 +7,8 @@ import copy
 import itertools
 from typing import Any, cast
 
-from activities.cluster import Cluster
-from activities.errors import ClusterError, Conflict
+from activities.clients.errors import ClusterError, Conflict
+from activities.clients.kube.cluster import Cluster
 from tests.support import clock
 from tests.support.waiting import until
 from watcher.leader import Leader

@@ -14,7 +14,7 @@ from tests import ROOT
 from tests.support.telemetry import Told
 from tests.support.watcher.objects import Object, child, order, ref
 from tests.unit.watcher.test_handler import FINALIZER, House
-from watcher.statistics import NOT_OBSERVED, OTHER, OrderStatistics, reasons_of
+from watcher.index.statistics import NOT_OBSERVED, OTHER, OrderStatistics, reasons_of
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
@@ -27,7 +27,7 @@ NOW = datetime(2026, 1, 1, tzinfo=UTC)
 def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     """The clock of the statistics. It stands still unless a test sets `elapsed`."""
     clock = SimpleNamespace(elapsed=0.0, time=lambda: NOW.timestamp() + clock.elapsed, monotonic=lambda: clock.elapsed)
-    monkeypatch.setattr("watcher.statistics.time", clock)
+    monkeypatch.setattr("watcher.index.statistics.time", clock)
     return clock
 
 

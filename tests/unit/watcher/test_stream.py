@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 import pytest
 from aiohttp import web
 
-from activities.cluster import Cluster
+from activities.clients.kube.cluster import Cluster
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import (
     ScriptedApiServer,
@@ -25,7 +25,7 @@ from tests.support.fakes.scripted_apiserver import (
 )
 from tests.support.waiting import until
 from tests.support.watcher.objects import Object, order
-from watcher.stream import Pace, Stream
+from watcher.informer.stream import Pace, Stream
 from workflows.api.kinds import KEYSTONE_PROJECT, SECRET
 
 QUICK = Pace(silence=0.5, lived_long=0.3, watch=30, first_pause=0.05, longest_pause=0.2, unserved_pause=0.3)

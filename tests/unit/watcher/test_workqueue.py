@@ -12,9 +12,9 @@ import pytest
 from tests.support import clock
 from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, ref
-from watcher.index import Index
-from watcher.signals import NotTaken
-from watcher.workqueue import Rates, WorkQueue
+from watcher.index.orders import Index
+from watcher.queue.signals import NotTaken
+from watcher.queue.workqueue import Rates, WorkQueue
 from workflows.registry import REGISTRY
 
 DOWN = NotTaken("Temporal answered UNAVAILABLE", everybody=True)

@@ -6,11 +6,11 @@ from typing import Any
 
 from temporalio import activity, workflow
 
-from activities.cluster import Cluster
-from activities.clusters import Clusters
-from activities.openbao import OpenBao
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import Clusters
+from activities.clients.openbao.sessions import OpenBao
 from worker import assembly
-from workflows.reconcile import steps
+from workflows.reconcile import payloads
 from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY
 
@@ -18,10 +18,10 @@ from workflows.registry import REGISTRY
 def test_every_step_that_workflows_name_is_there_with_the_same_types() -> None:
     """Temporal finds a step by name only, so nothing else would detect a missing step or a wrong signature."""
     wanted: dict[str, type] = {
-        each.name: each.result for each in vars(steps).values() if isinstance(each, steps.Activity)
+        each.name: each.result for each in vars(payloads).values() if isinstance(each, payloads.Activity)
     }
     for kind in REGISTRY:
-        wanted |= {step.name: Outcome for step in kind.steps} | {kind.removal: steps.Removal}
+        wanted |= {step.name: Outcome for step in kind.steps} | {kind.removal: payloads.Removal}
         wanted |= {kind.rotation: type(None)} if kind.rotation else {}
     there = map(activity._Definition.must_from_callable, assembly.activities_over(_nowhere(), OpenBao(), REGISTRY))
     assert {str(each.name): each.ret_type for each in there} == wanted

@@ -13,8 +13,8 @@ from temporalio.converter import DataConverter
 from temporalio.exceptions import ApplicationError
 
 from worker.encryption import NONE, CannotOpen, Sealed
+from worker.runtime.temporal import data_converter
 from worker.settings import BadSettings, ConnectionSettings, load
-from worker.temporal import data_converter
 
 PLAIN = Payload(metadata={"encoding": b"json/plain"}, data=b'{"project": "reporting"}')
 

@@ -18,7 +18,7 @@ from watcher import uninstall
 from watcher.settings import WatcherSettings
 from worker import __main__ as worker
 from worker.encryption import read_keys
-from worker.release import version
+from worker.runtime.release import version
 from worker.settings import WATCHER_ONLY, BadSettings, ConnectionSettings, WorkerSettings, load
 
 

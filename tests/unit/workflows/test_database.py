@@ -7,17 +7,17 @@ from typing import Any
 
 import pytest
 
+from workflows.api.child import KorcObject
 from workflows.api.controlplane import ControlPlane
-from workflows.api.korc import KorcObject
 from workflows.api.mariadbdatabase import Bao, MariaDBDatabaseSpec, Vault
+from workflows.delivery.secret import delivered_name
+from workflows.keystone.child import Seen, fingerprint, key
+from workflows.keystone.removal import Removing
 from workflows.mariadbdatabase import delivery, gates, manifests, provision, reasons, removal, schema
 from workflows.mariadbdatabase.kind import KIND
 from workflows.mariadbdatabase.manifests import Ordered
 from workflows.reconcile import gates as shared
-from workflows.reconcile.child import Seen, fingerprint, key
-from workflows.reconcile.delivery import delivered_name
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import Act, Decision, Verdict
 
 Object = dict[str, Any]

@@ -21,12 +21,12 @@ from tests.support.things import (
     plane,
     stopped,
 )
-from workflows.api.korc import KorcObject
+from workflows.api.child import KorcObject
+from workflows.keystone.child import Seen
+from workflows.keystone.korc import UNLATCHED_AT
+from workflows.keystone.removal import Removing, decide_removal
 from workflows.keystoneproject import manifests
 from workflows.keystoneproject.decide import decide
-from workflows.reconcile.child import Seen
-from workflows.reconcile.korc import UNLATCHED_AT
-from workflows.reconcile.removal import Removing, decide_removal
 from workflows.reconcile.verdict import Act, Decision
 
 URL = "https://keystone.example.com/v3"

@@ -14,13 +14,13 @@ from tests.support.tenants import CREDENTIAL
 from tests.support.things import ABSENT, NOW, condition, conflict, stopped
 from tests.unit.workflows.services.registrations import Live
 from tests.unit.workflows.test_tenants import HOUR, children, inputs, membership
-from workflows.api.korc import KorcObject
+from workflows.api.child import KorcObject
 from workflows.api.rotation import CredentialStatus, Schedule
+from workflows.keystone import korc
+from workflows.keystone.child import Body, Seen, fingerprint, key
 from workflows.keystoneapplicationcredential import decide
-from workflows.reconcile import korc
-from workflows.reconcile.child import Body, Seen, fingerprint, key
-from workflows.reconcile.credentials import decide_credentials
-from workflows.reconcile.login import Login
+from workflows.logins.credentials import decide_credentials
+from workflows.logins.login import Login
 from workflows.reconcile.verdict import Act, Decision, Write
 
 pytestmark = pytest.mark.row("AC09")

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from activities.orders import _seen
+from activities.orders.shared import _seen
 from workflows.api.mariadbdatabase import REFRESH
 from workflows.reconcile.inherited import Inherited
-from workflows.reconcile.steps import OrderSeen
+from workflows.reconcile.payloads import OrderSeen
 
 
 def seen(**metadata: dict[str, str]) -> OrderSeen:

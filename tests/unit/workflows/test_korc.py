@@ -21,7 +21,7 @@ from tests.support.things import (
     plane,
     stopped,
 )
-from workflows.reconcile.korc import (
+from workflows.keystone.korc import (
     UNLATCHED_AT,
     UNLATCHES,
     Probe,

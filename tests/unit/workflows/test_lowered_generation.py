@@ -12,7 +12,7 @@ from tests.unit.workflows.test_generations import Story
 from tests.unit.workflows.test_tenants import MINIMAL, children
 from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.keystoneuser import schedule
-from workflows.reconcile import passwords
+from workflows.logins import passwords
 
 
 @pytest.mark.parametrize("when", ["during the rotation", "after it", "with the status lost"])

@@ -10,17 +10,17 @@ import pytest
 from tests.support.registration import P, account, catalog
 from tests.support.things import ABSENT, AVAILABLE, NOW, SUCCESS, korc, order, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, Live, does
+from workflows.api.child import KorcObject
 from workflows.api.keystoneservice import AccountStatus
-from workflows.api.korc import KorcObject
+from workflows.keystone.adoption import KEYSTONE_ID
+from workflows.keystone.child import Body, Seen, key
+from workflows.keystone.removal import decide_removal
 from workflows.keystoneproject import manifests as project_children
 from workflows.keystoneproject.decide import decide
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.account import decide_account
 from workflows.keystoneservice.catalog import decide_catalog
-from workflows.reconcile.child import Body, Seen, key
-from workflows.reconcile.passwords import GENERATION, MAYBE_RECORDED
-from workflows.reconcile.removal import decide_removal
-from workflows.reconcile.resource import KEYSTONE_ID
+from workflows.logins.passwords import GENERATION, MAYBE_RECORDED
 from workflows.reconcile.verdict import Act, Decision
 
 ORDER, PLANE = order(), plane()

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support import clock
 from workflows.reconcile.concurrency import side_by_side
-from workflows.reconcile.run import Moved, Trouble
+from workflows.run.loop import Moved, Trouble
 
 
 async def answering(value: str, log: list[str], *, after: float = 0) -> str:

@@ -15,25 +15,26 @@ from tests.support import reference_orders as given
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, labels, prefix
 from tests.support.things import NOW, plane
 from tests.unit.workflows.services.registrations import DONE, Live
+from workflows.api.child import KorcObject
 from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.keystoneproject import KeystoneProjectStatus
 from workflows.api.keystoneservice import Account, AccountStatus, Catalog
 from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
-from workflows.api.korc import KorcObject
 from workflows.api.rotation import Schedule
+from workflows.children.manifests import Manifests
+from workflows.delivery import backup
+from workflows.keystone.child import Body, Seen, key
+from workflows.keystone.membership import Membership
 from workflows.keystoneapplicationcredential import decide as credential
 from workflows.keystoneroleassignment import manifests as assignment
 from workflows.keystoneroleassignment.decide import not_allowed
 from workflows.keystoneservice import rotation, sweep
 from workflows.keystoneuser import manifests as user
 from workflows.keystoneuser.decide import OrderedUser, decide
-from workflows.reconcile import backup, clouds, passwords
-from workflows.reconcile.child import Body, Seen, key
-from workflows.reconcile.manifests import Manifests
-from workflows.reconcile.membership import Membership
+from workflows.logins import clouds, passwords
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.steps import OrderSeen, StepInput
+from workflows.reconcile.payloads import OrderSeen, StepInput
 from workflows.reconcile.verdict import Act
 from workflows.registry import REGISTRY
 

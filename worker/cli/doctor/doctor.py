@@ -9,7 +9,7 @@ from rich.console import Console
 from temporalio.client import Client
 from temporalio.service import RPCError
 
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
 from worker.cli import orders, show
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor import leftovers, management, planes, rights, targets, temporal, versions
@@ -17,7 +17,7 @@ from worker.cli.doctor.check import ASK, Check, Diagnosis, State, asked, fail, o
 from worker.cli.errors import plain
 from worker.cli.orders import Listed
 from worker.cli.reach import Reach, cause
-from worker.temporal import TemporalUnusable
+from worker.runtime.temporal import TemporalUnusable
 
 
 async def examined(reach: Reach, account: str, stuck_after: float) -> Diagnosis:

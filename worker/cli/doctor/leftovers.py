@@ -11,17 +11,17 @@ from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
-from activities.cluster import Cluster, Object
-from activities.clusters import Clusters, Unregistered
-from activities.errors import ClusterError, NotServed
-from worker.cli.children import resources
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import Clusters, Unregistered
 from worker.cli.doctor.check import ASK, Check, fail, in_batches, ok, warn
 from worker.cli.doctor.planes import planes_of
+from worker.cli.explain.children import resources
 from worker.cli.orders import Order, age
 from worker.cli.reach import forbidden
+from workflows.api.child import GROUP
 from workflows.api.kinds import LEASE, Kind
-from workflows.api.korc import GROUP
-from workflows.reconcile.kind import Beside, OrderKind, Registry
+from workflows.declaration.kind import Beside, OrderKind, Registry
 from workflows.reconcile.naming import order_named, ownership_labels
 from workflows.reconcile.order import OrderRef
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import asyncio
 
-from activities.cluster import Cluster
-from activities.errors import ClusterError, NotServed
+from activities.clients.errors import ClusterError, NotServed
+from activities.clients.kube.cluster import Cluster
 from worker.checks import REFERENCE_LEASE, renewal
 from worker.cli import FILES
 from worker.cli.doctor.check import ASK, Check, asked, fail, in_batches, ok, warn
@@ -19,7 +19,7 @@ from workflows.api.kinds import (
     SECRET_STORE,
     Kind,
 )
-from workflows.reconcile.kind import Registry
+from workflows.declaration.kind import Registry
 from workflows.reconcile.naming import WATCHER_LEASE
 
 AREA = "management"

@@ -12,14 +12,15 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
-from activities.cluster import Cluster, Object
-from activities.clusters import Clusters
-from activities.errors import OpenBaoError
-from activities.mariadbcontext import bao_of
+from activities.clients.errors import OpenBaoError
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import Clusters
+from activities.kinds.mariadbdatabase.context import bao_of
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import ASK, Check, asked, fail, ok, warn
 from worker.cli.orders import conditions_of
 from worker.cli.reach import cause, forbidden
+from workflows.api.child import KorcObject
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
     CERTIFICATE,
@@ -31,10 +32,9 @@ from workflows.api.kinds import (
     STORE_KINDS,
     Kind,
 )
-from workflows.api.korc import KorcObject
 from workflows.api.meta import find
+from workflows.keystone import korc
 from workflows.mariadbdatabase.manifests import CLIENT
-from workflows.reconcile import korc
 
 AREA = "planes"
 _SECONDS = 5.0

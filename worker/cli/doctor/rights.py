@@ -14,8 +14,8 @@ from typing import Any
 
 import yaml
 
-from activities.cluster import Cluster, Object
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import FILES
 from worker.cli.doctor.check import Check, fail, in_batches, ok, warn
 from workflows.api.kinds import Kind

@@ -9,15 +9,15 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 
-from activities.clusters import BadKubeconfig, Clusters, Unregistered
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
 from worker.cli import orders
 from worker.cli.doctor import management, rights, versions
 from worker.cli.doctor.check import Check, asked, fail, ok
 from worker.cli.doctor.planes import planes_of
 from worker.cli.orders import Listed, Order
 from workflows.api.controlplane import ControlPlane
-from workflows.reconcile.kind import Registry
+from workflows.declaration.kind import Registry
 
 AREA = "targets"
 _WIDEN = "add it to the list under the key namespaces of the Secret {}: changes of Databases there are not watched"

@@ -14,14 +14,14 @@ from temporalio.api.taskqueue.v1 import PollerInfo
 from temporalio.client import Client, WorkflowQueryFailedError
 from temporalio.service import RPCError, RPCStatusCode
 
-from worker import temporal
-from worker.cli import runs
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor.check import Check, fail, ok, warn
+from worker.cli.explain import runs
 from worker.cli.orders import TARGETS, Listed, age
 from worker.cli.reach import PeopleSettings
 from worker.encryption import CannotOpen
-from worker.temporal import TemporalUnusable
+from worker.runtime import temporal
+from worker.runtime.temporal import TemporalUnusable
 from workflows.reconcile.order import OrderRef
 
 AREA = "temporal"

@@ -15,8 +15,8 @@ from temporalio.api.workflowservice.v1 import GetSystemInfoRequest
 from temporalio.client import Client
 from temporalio.service import RPCError
 
-from activities.cluster import Cluster, Object
-from activities.errors import ClusterError
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.doctor.check import Check, ok, warn
 from workflows.api.kinds import Kind
 

@@ -6,12 +6,12 @@ from typing import Any
 
 from tests.support.registration import registration
 from tests.support.things import NOW, SUCCESS, condition, korc
+from workflows.api.child import KorcObject
 from workflows.api.controlplane import ControlPlane
-from workflows.api.korc import KorcObject
+from workflows.keystone.child import Body, ChildState, Phase, Seen, key
+from workflows.keystone.removal import Removing
 from workflows.keystoneservice.delivery import consumer_name
 from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile.child import Body, ChildState, Phase, Seen, key
-from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import Act, Decision, Write
 
 DONE = (condition("Available", "True", "Success", "OpenStack resource is available", since=NOW), SUCCESS)

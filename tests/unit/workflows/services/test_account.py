@@ -10,14 +10,14 @@ import pytest
 from tests.support.registration import P, account, eight_hex
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, SWEEPING, Live, does
+from workflows.api.child import KorcObject
 from workflows.api.keystoneservice import Account, AccountStatus
-from workflows.api.korc import KorcObject
+from workflows.keystone.child import key
+from workflows.keystone.korc import UNLATCHED_AT, just_fetched
+from workflows.keystone.removal import Removing
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.account import decide_account, refusal
-from workflows.reconcile.child import key
-from workflows.reconcile.korc import UNLATCHED_AT, just_fetched
-from workflows.reconcile.passwords import GENERATION, MAYBE_RECORDED, generation_of
-from workflows.reconcile.removal import Removing
+from workflows.logins.passwords import GENERATION, MAYBE_RECORDED, generation_of
 from workflows.reconcile.verdict import Act, Decision
 
 URL = "https://keystone.example.com/v3"

@@ -11,9 +11,9 @@ from tests.support.registration import P, catalog
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from workflows.api.keystoneservice import Catalog
+from workflows.keystone.removal import Removing
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.catalog import decide_catalog
-from workflows.reconcile.removal import Removing
 from workflows.reconcile.verdict import Act, Decision
 
 URL = "https://keystone.example.com/v3"

@@ -10,10 +10,10 @@ import yaml
 
 from tests.support.registration import LABELS, P, account, order, registration
 from tests.support.things import plane
+from workflows.api.child import KorcObject
 from workflows.api.controlplane import ControlPlane
-from workflows.api.korc import KorcObject
 from workflows.keystoneservice import delivery
-from workflows.reconcile.passwords import generation_of
+from workflows.logins.passwords import generation_of
 
 PASSWORD = "aZ09_-aZ09_-aZ09_-aZ09_-aZ09_-aZ09_-aZ09_-a"
 KEY = "openstack/keystone/team-a/images/service-accounts/credentials"

@@ -11,11 +11,11 @@ from tests.support.things import plane
 from tests.unit.workflows.services.registrations import DONE, Live, does
 from workflows.api.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
 from workflows.api.meta import Model
+from workflows.keystone.removal import Removing, decide_removal
 from workflows.keystoneservice import delivery, identity, manifests, sweep
 from workflows.keystoneservice.account import decide_account
 from workflows.keystoneservice.catalog import decide_catalog
 from workflows.keystoneservice.identity import Claims, Replaced
-from workflows.reconcile.removal import Removing, decide_removal
 from workflows.reconcile.verdict import Act, Decision
 
 ENTRY = catalog(endpoints=[{"interface": "public", "url": "https://a"}])

@@ -10,10 +10,10 @@ import pytest
 from tests.support.registration import P, account
 from tests.support.things import NOW, condition
 from tests.unit.workflows.services.registrations import Live, does
-from workflows.api.korc import KorcObject
+from workflows.api.child import KorcObject
+from workflows.keystone.child import fingerprint
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.publish import Content, decide_publish
-from workflows.reconcile.child import fingerprint
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.verdict import Act, Decision
 

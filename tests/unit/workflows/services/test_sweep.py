@@ -10,12 +10,12 @@ import pytest
 from tests.support.registration import FULL, P, everything, spec
 from tests.support.things import ABSENT, AVAILABLE, NOW, REFUSED, condition, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, Live, does
+from workflows.api.child import GROUP
 from workflows.api.keystoneservice import Account, Catalog
-from workflows.api.korc import GROUP
+from workflows.keystone.child import key
+from workflows.keystone.removal import Removing, decide_pushed, decide_removal, dependents_first, held_pushes
 from workflows.keystoneservice import delivery, manifests, sweep
 from workflows.keystoneservice.kind import KIND
-from workflows.reconcile.child import key
-from workflows.reconcile.removal import Removing, decide_pushed, decide_removal, dependents_first, held_pushes
 from workflows.reconcile.verdict import Act
 
 KINDS = tuple(

@@ -1,0 +1,1 @@
+"""The client of a Kubernetes API server, and the clusters that it connects to."""

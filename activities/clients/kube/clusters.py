@@ -1,0 +1,196 @@
+"""Clients for the management cluster and for the target clusters that kubeconfig Secrets register.
+
+A registration may have two lists: `namespaces`, where services are placed, and `assignedNamespaces`, those of tenants.
+Orders are served in both. Only a registration without lists covers the whole cluster. An invalid list is refused.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import time
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from activities.clients import saved
+from activities.clients.kube import kubeconfig as kubeconfigs
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.kubeconfig import BadKubeconfig as BadKubeconfig
+from activities.clients.kube.transport import Transport
+from workflows.api.kinds import SECRET
+from workflows.reconcile.payloads import POLL_START_TO_CLOSE
+
+REGISTRATION_LABEL = {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}
+"""Label of a registration Secret. The Secret is named after the cluster and has the key `kubeconfig`."""
+
+_PLACED, _ASSIGNED = "namespaces", "assignedNamespaces"
+
+_RECHECK_SECONDS = 30.0
+_LEFT_SECONDS = POLL_START_TO_CLOSE.total_seconds()
+"""How long a replaced client stays open for the steps that still use it."""
+
+
+class Unregistered(Exception):
+    """No registration Secret names this target cluster."""
+
+
+async def connect_management(kubeconfig: Path | None) -> Cluster:
+    """Connects to the management cluster with a kubeconfig file, or else with the pod's ServiceAccount."""
+
+    async def log_in() -> Transport:
+        if kubeconfig is None:
+            return kubeconfigs.of_pod()
+        content = await asyncio.to_thread(kubeconfigs.read, kubeconfig)
+        return await kubeconfigs.trusted(content, f"the kubeconfig {kubeconfig}", kubeconfig.parent)
+
+    return Cluster("", await log_in(), log_in)
+
+
+async def connect_person(kubeconfig: dict[str, Any], context: str | None) -> Cluster:
+    """Connects with a user's own kubeconfig. Any login method is allowed, and paths must be absolute."""
+    log_in = partial(kubeconfigs.trusted, kubeconfig, "the kubeconfig", Path(), context)
+    return Cluster("", await log_in(), log_in)
+
+
+async def connect_target(name: str, kubeconfig: bytes) -> Cluster:
+    """A target cluster, from the bytes under `kubeconfig` of its registration Secret."""
+    return Cluster(name, kubeconfigs.registered(name, kubeconfig))
+
+
+def kubeconfig_of(secret: Object) -> bytes:
+    """The kubeconfig of a registration Secret. Raises `BadKubeconfig` if it is missing or a list is invalid."""
+    namespaces_of(secret)
+    data = secret.get("data") or {}
+    try:
+        return saved.from_base64(data["kubeconfig"] or "")
+    except (KeyError, saved.Unreadable):
+        raise _refused(secret, f"it has no readable key 'kubeconfig' (its keys: {', '.join(data) or 'none'})") from None
+
+
+class Registration(NamedTuple):
+    """The metadata of a registration Secret. Registrations sort by age, oldest first."""
+
+    created: str
+    name: str
+    version: str = ""
+
+    @classmethod
+    def of(cls, secret: Object) -> Registration:
+        meta = secret["metadata"]
+        return cls(str(meta.get("creationTimestamp") or ""), meta["name"], str(meta.get("resourceVersion") or ""))
+
+
+def namespaces_of(secret: Object) -> list[str] | None:
+    """The namespaces of both lists, in which orders are served; None for all. Raises `BadKubeconfig`."""
+    placed, assigned = placed_namespaces_of(secret), _listed(secret, _ASSIGNED) or []
+    if placed is None:
+        if assigned:
+            raise _refused(secret, f"{_ASSIGNED} without {_PLACED}; add that key, or remove this one to serve all")
+        return None
+    if both := sorted(set(placed) & set(assigned)):
+        raise _refused(secret, f"{both[0]!r} is under both {_PLACED} and {_ASSIGNED}; remove it from one list")
+    return sorted(placed + assigned)
+
+
+def placed_namespaces_of(secret: Object) -> list[str] | None:
+    """The namespaces in which a plane's services may be placed; None for all. Raises `BadKubeconfig`."""
+    return _listed(secret, _PLACED)
+
+
+def _listed(secret: Object, key: str) -> list[str] | None:
+    """The entries under a key, separated by commas or line ends. None if the key is absent."""
+    data = secret.get("data") or {}
+    if key not in data:
+        for other in data:  # a mistyped key must not mean the whole cluster
+            if re.sub(r"[-_]|s?(\.txt)?$", "", other.lower()) + "s" == key.lower():
+                raise _refused(secret, f"its key {other!r} has no effect; rename it to {key}")
+        return None
+    try:
+        lines = [line.strip() for line in saved.text(saved.from_base64(data[key] or "")).splitlines()]
+    except saved.Unreadable as error:
+        raise _refused(secret, f"{key} {error}") from None
+    entries = [entry.strip() for line in lines if line for entry in line.removesuffix(",").split(",")]
+    if not entries:
+        raise _refused(secret, f"{key} key present but empty; list the namespaces, or remove the key")
+    for entry in entries:
+        if not saved.NAMESPACE.fullmatch(entry):
+            raise _refused(secret, f"{key} entry {entry[:70]!r} is not a namespace name; write them as team-a,team-b")
+    return sorted(set(entries))
+
+
+def _refused(secret: Object, reason: str) -> BadKubeconfig:
+    return BadKubeconfig(f"the Secret that registers cluster {secret['metadata']['name']} is invalid: {reason}")
+
+
+class Clusters:
+    """The clusters by name; a target's client is made on first use and again when its Secret changed."""
+
+    def __init__(self, management: Cluster, namespace: str) -> None:
+        self.management = management
+        self._namespace = namespace
+        self._known: dict[str, tuple[str, float, Cluster]] = {}
+        self._lock = asyncio.Lock()
+        self._left: set[asyncio.Task[None]] = set()
+
+    async def get(self, name: str) -> Cluster:
+        """Raises `Unregistered`, `BadKubeconfig`, or `ClusterError` if the Secret cannot be read."""
+        if not name:
+            return self.management
+        async with self._lock:
+            version, checked, cluster = self._known.get(name, ("", 0.0, self.management))
+            if version and time.monotonic() - checked < _RECHECK_SECONDS:
+                return cluster
+            try:
+                secret = await self.registration(name)
+            except Unregistered:
+                self._leave(name)
+                raise
+            if version != (now := secret["metadata"]["resourceVersion"]):
+                cluster = await connect_target(name, kubeconfig_of(secret))
+                self._leave(name)
+            self._known[name] = (now, time.monotonic(), cluster)
+            return cluster
+
+    def _leave(self, name: str) -> None:
+        """Forgets the cluster's client, and closes it once no step can still be using it."""
+
+        async def close(cluster: Cluster) -> None:
+            try:
+                await asyncio.sleep(_LEFT_SECONDS)
+            finally:
+                await cluster.close()
+
+        if known := self._known.pop(name, None):
+            task = asyncio.create_task(close(known[2]))
+            self._left.add(task)
+            task.add_done_callback(self._left.discard)
+
+    async def registration(self, name: str) -> Object:
+        """The Secret that registers a target cluster. Raises `Unregistered` or `ClusterError`."""
+        secret = await self.management.get(SECRET, self._namespace, name)
+        if secret is None or not _registers(secret):
+            raise Unregistered(f"no Secret {self._namespace}/{name} registers a cluster of this name")
+        return secret
+
+    async def registrations(self) -> list[Registration]:
+        """All registrations of target clusters, the oldest first."""
+        found = await self.management.list(SECRET, self._namespace, labels=REGISTRATION_LABEL, metadata_only=True)
+        return sorted(Registration.of(each) for each in found["items"])
+
+    async def registered(self) -> list[str]:
+        """The names of all target clusters."""
+        return sorted(each.name for each in await self.registrations())
+
+    async def close(self) -> None:
+        for name in list(self._known):
+            self._leave(name)
+        await asyncio.sleep(0)  # a task that has not begun would not close anything
+        for task in list(self._left):
+            task.cancel()
+        await asyncio.gather(*self._left, return_exceptions=True)
+        await self.management.close()
+
+
+def _registers(secret: Object) -> bool:
+    return REGISTRATION_LABEL.items() <= (secret["metadata"].get("labels") or {}).items()

@@ -1,0 +1,263 @@
+"""Turns a kubeconfig into a transport.
+
+Only the chosen context counts, and unknown fields are ignored. A registration's kubeconfig must embed its credentials.
+Fields that run a program, read a local file or contact another server are refused there, because the Secret's author
+must not gain access to this machine. The official client runs login plugins, and is imported only for them.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import re
+import ssl
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any, TypeVar
+from urllib.parse import quote
+
+import yaml
+from yarl import URL
+
+from activities.clients import proxies, saved
+from activities.clients.keyfile import nameless
+from activities.clients.kube.transport import Transport
+
+Fields = dict[str, Any]
+T = TypeVar("T")
+
+SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+
+_EXTERNAL = (
+    "exec", "auth-provider", "tokenFile", "client-certificate", "client-key", "certificate-authority", "proxy-url",
+)  # fmt: skip
+
+
+class BadKubeconfig(Exception):
+    """An unusable kubeconfig or registration. The message gives the reason and never quotes a credential."""
+
+
+class _Unusable(ValueError):
+    """The reason for a `BadKubeconfig`."""
+
+
+def read(file: Path) -> Fields:
+    """Like `parse`, for a file."""
+    try:
+        return parse(file.read_bytes(), f"the kubeconfig {file}")
+    except OSError as error:
+        raise BadKubeconfig(f"the kubeconfig {file} cannot be read: {error.strerror}") from None
+
+
+def parse(content: bytes, what: str) -> Fields:
+    """The kubeconfig, whose sections are checked to be lists of named entries. An empty file has no fields."""
+    with _reported(f"{what} cannot be read"):
+        found = _document(saved.text(content, "replace"))
+        if not isinstance(found, dict):
+            encoded = isinstance(found, str) and found.startswith(("YXBpVmVyc2lvb", "eyJhcGlWZXJzaW9u"))  # apiVersion
+            raise _Unusable("it is still base64; decode it" if encoded else "it has no clusters, users and contexts")
+        for key in ("cluster", "user", "context"):
+            entries = found.get(f"{key}s") or []
+            if not isinstance(entries, list) or not all(
+                isinstance(each, dict) and "name" in each and isinstance(each.get(key) or {}, dict) for each in entries
+            ):
+                raise _Unusable(f"'{key}s' is not a list of entries with 'name' and '{key}'")
+        return found
+
+
+async def trusted(content: Fields, what: str, folder: Path, context: str | None = None) -> Transport:
+    """For the kubeconfig of the operator or of a person. Relative paths start at `folder`."""
+    with _reported(f"{what} cannot be used"):
+        cluster, user = _chosen(content, context)
+        if user.get("exec") or user.get("auth-provider"):
+            user = {**user, **await _from_plugin(user, folder)}
+        return _transport(cluster, user, folder)
+
+
+def registered(name: str, kubeconfig: bytes) -> Transport:
+    """For a target cluster's kubeconfig. A single context need not be marked as current."""
+    what = f"the kubeconfig of cluster {name}"
+    content = parse(kubeconfig, what)
+    with _reported(f"{what} cannot be used"):
+        contexts = list(_entries(content, "context"))
+        if not contexts:
+            _refuse_external(what, *_entries(content, "user").values())
+        only = contexts[0] if len(contexts) == 1 else None
+        cluster, user = _chosen(content, _string(content, "current-context") or only)
+        _refuse_external(what, cluster, user)
+        return _transport(cluster, user, Path())
+
+
+def of_pod() -> Transport:
+    """For the pod's ServiceAccount."""
+    host, port = (os.environ.get(f"KUBERNETES_SERVICE_{part}") for part in ("HOST", "PORT"))
+    if not host or not port:
+        raise BadKubeconfig("not running in a pod and no kubeconfig given: set C5C3_KUBECONFIG to one")
+    cluster = {"server": f"https://{f'[{host}]' if ':' in host else host}:{port}", "certificate-authority": "ca.crt"}
+    with _reported("C5C3_KUBECONFIG is not set, and the pod's ServiceAccount cannot be used"):
+        return _transport(cluster, {"tokenFile": "token"}, SERVICE_ACCOUNT)
+
+
+@contextmanager
+def _reported(failure: str) -> Iterator[None]:
+    try:
+        yield
+    except (_Unusable, proxies.BadProxy) as error:
+        raise BadKubeconfig(f"{failure}: {error}") from None
+
+
+def _document(text: str) -> object:
+    with suppress(ValueError, RecursionError):
+        return json.loads(text)  # JSON may be indented with tabs, which YAML forbids
+    text = "\n".join(line.rstrip() for line in text.split("\n"))  # PyYAML refuses trailing tabs
+    try:
+        return next((each for each in yaml.safe_load_all(text) if each), {})
+    except Exception as error:  # PyYAML raises built-in errors for malformed dates and tagged values
+        mark = getattr(error, "problem_mark", None)
+        where = f" (line {mark.line + 1}, column {mark.column + 1})" if mark else ""
+        raise _Unusable(f"it is not valid YAML{where}") from None
+
+
+def _string(fields: Fields, key: str) -> str:
+    value = fields.get(key)
+    if isinstance(value, dict | list):
+        raise _Unusable(f"{key} is not a string")
+    return "" if value is None else str(value)
+
+
+def _entries(content: Fields, key: str) -> dict[str, Fields]:
+    return {_string(each, "name"): each.get(key) or {} for each in reversed(content.get(f"{key}s") or [])}
+
+
+def _chosen(content: Fields, context: str | None) -> tuple[Fields, Fields]:
+    """The cluster and the user of this context, by default of the current context."""
+
+    def named(key: str, name: str) -> Fields:
+        entries = _entries(content, key)
+        if name in entries:
+            return entries[name]
+        missing = f"it has no {key} {name!r}" if name else f"it names no current {key}"
+        raise _Unusable(f"{missing} (its {key}s: {', '.join(sorted(entries)) or 'none'})")
+
+    if not any(content.values()):
+        raise _Unusable("it is empty")
+    chosen = named("context", context or _string(content, "current-context"))
+    user = _string(chosen, "user")
+    return named("cluster", _string(chosen, "cluster")), named("user", user) if user and content.get("users") else {}
+
+
+def _refuse_external(what: str, *entries: Fields) -> None:
+    if used := [key for key in _EXTERNAL if any(each.get(key) for each in entries)]:
+        raise BadKubeconfig(
+            f"{what} uses {', '.join(used)}: only credentials inside it are accepted"
+            " (certificate-authority-data, client-certificate-data, client-key-data, password, token, username)"
+        )
+
+
+def _transport(cluster: Fields, user: Fields, folder: Path) -> Transport:
+    server, proxy = _server(_string(cluster, "server").strip()), _string(cluster, "proxy-url").strip()
+    secure = server.scheme == "https"
+    return Transport(
+        str(server).rstrip("/"),
+        tls=_tls(cluster, user, folder) if secure else None,
+        server_name=(secure and _string(cluster, "tls-server-name").strip()) or None,
+        proxy=proxies.parse("proxy-url", proxy) if proxy else proxies.for_server(server),
+        headers=_impersonation(user),
+        authorization=_authorization(user, folder),
+        reload=(lambda: _authorization(user, folder)) if user.get("tokenFile") else None,
+    )
+
+
+def _server(value: str) -> URL:
+    if "@" in value:
+        raise _Unusable("server contains a login, which belongs under 'users'")
+    with suppress(ValueError):
+        url = URL(value if "://" in value else f"https://{value}")
+        if url.scheme in ("http", "https") and re.fullmatch(r"([\w:-]{1,63}(\.|$))+", url.host or ""):
+            return url.with_query(None).with_fragment(None)
+    raise _Unusable(f"server {value!r} is not an address such as https://HOST:6443")
+
+
+def _credential(fields: Fields, inline: str, file: str, folder: Path, parser: Callable[[bytes | str], T]) -> T | None:
+    """The credential in the field `inline`, or else in the file that the field `file` names."""
+    value, path = _string(fields, inline), folder / _string(fields, file)
+    try:
+        if value:
+            return parser(saved.from_base64(value) if inline.endswith("-data") and "-----" not in value else value)
+        return parser(path.read_bytes()) if fields.get(file) else None
+    except saved.Unreadable as error:
+        raise _Unusable(f"{inline if value else f'{file} {path}'} {error}") from None
+    except OSError as error:
+        raise _Unusable(f"{file} {path} cannot be read ({error.strerror})") from None
+
+
+def _authorization(user: Fields, folder: Path) -> str:
+    if token := _credential(user, "token", "tokenFile", folder, saved.token):
+        return f"Bearer {token.removeprefix('Bearer ')}"
+    name, password = (_string(user, key).rstrip("\r\n") for key in ("username", "password"))
+    return "Basic " + base64.b64encode(f"{name}:{password}".encode(errors="replace")).decode() if name else ""
+
+
+def _impersonation(user: Fields) -> list[tuple[str, str]]:
+    extra = user.get("as-user-extra") or {}
+    if not isinstance(extra, dict):
+        raise _Unusable("as-user-extra is not a mapping")
+    given = {"User": user.get("as"), "Uid": user.get("as-uid"), "Group": user.get("as-groups")}
+    given |= {f"Extra-{quote(str(key), safe='', errors='replace')}": values for key, values in extra.items()}
+    return [
+        (f"Impersonate-{header}", _string({"as": each}, "as").strip())
+        for header, values in given.items()
+        for each in (values if isinstance(values, list) else [values])
+        if each
+    ]
+
+
+def _tls(cluster: Fields, user: Fields, folder: Path) -> ssl.SSLContext:
+    authority, certificate, key = (
+        _credential(fields, f"{name}-data", name, folder, saved.pem)
+        for fields, name in ((cluster, "certificate-authority"), (user, "client-certificate"), (user, "client-key"))
+    )
+    # Not `create_default_context`: from Python 3.13 on it refuses older authorities that kubectl accepts.
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    try:
+        if _string(cluster, "insecure-skip-tls-verify").lower() == "true":
+            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        elif authority:
+            context.load_verify_locations(cadata=authority.decode())
+        else:
+            context.load_default_certs()
+    except ssl.SSLError:
+        raise _Unusable("certificate-authority holds no certificate") from None
+    if certificate:
+        try:
+            with nameless(certificate + (key or b"")) as file:
+                context.load_cert_chain(file)
+        except ssl.SSLError:
+            raise _Unusable("client-certificate and client-key are not a certificate and its key") from None
+    return context
+
+
+async def _from_plugin(user: Fields, folder: Path) -> Fields:
+    """The credentials that the user's `exec` or `auth-provider` returns, as fields of a user."""
+    from kubernetes.aio.client import Configuration
+    from kubernetes.aio.config import ConfigException, exec_provider, kube_config
+
+    name = "exec" if user.get("exec") else "auth-provider"
+    try:
+        if plugin := user.get("exec"):
+            name = os.path.join(folder, plugin["command"]) if os.sep in plugin["command"] else plugin["command"]
+            status = await exec_provider.ExecProvider(kube_config.ConfigNode("exec", {**plugin, "command": name})).run()
+            if "token" in status:
+                return {"token": status["token"]}
+            return {f"client-{each.lower()}-data": status[f"client{each}Data"] for each in ("Certificate", "Key")}
+        entries = {"user": user, "cluster": {}, "context": {"user": "only", "cluster": "only"}}
+        content = {f"{key}s": [{"name": "only", key: fields}] for key, fields in entries.items()}
+        configuration = Configuration()
+        await kube_config.KubeConfigLoader(content, "only").load_and_set(configuration)
+        return {"token": configuration.api_key["BearerToken"]}
+    except Exception as error:  # other texts may quote the plugin's output
+        cause = str(error) if isinstance(error, ConfigException | OSError) else "it returned no credentials"
+        raise _Unusable(f"the login by {name} failed ({cause})") from None

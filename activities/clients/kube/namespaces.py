@@ -1,0 +1,37 @@
+"""Reads namespaces: the uid for owner references, and the deletion state."""
+
+from __future__ import annotations
+
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Cluster, Object
+from workflows.api.kinds import NAMESPACE
+
+_MOST = 10_000
+
+
+async def read(cluster: Cluster, name: str) -> Object | None:
+    """The namespace, or None if it is absent or forbidden, as on a cluster registered with older RBAC rules."""
+    try:
+        return await cluster.get(NAMESPACE, None, name)
+    except ClusterError as error:
+        if error.status == 403:
+            return None
+        raise
+
+
+class Namespaces:
+    """The uids of orders' namespaces. An order never moves, so each is read once."""
+
+    def __init__(self) -> None:
+        self._uids: dict[str, str] = {}
+
+    async def uid(self, cluster: Cluster, name: str, order: str) -> str:
+        """The namespace's uid, cached under the order's uid. Empty if the namespace cannot be read."""
+        if order not in self._uids:
+            found = await read(cluster, name)
+            if found is None:
+                return ""
+            if len(self._uids) >= _MOST:
+                self._uids.clear()
+            self._uids[order] = str(found["metadata"]["uid"])
+        return self._uids[order]

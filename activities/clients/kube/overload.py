@@ -1,0 +1,54 @@
+"""Obeys an API server's `Retry-After`: no request or watch of the client begins before that time.
+
+A short pause is waited out. During a longer pause requests fail without being sent, so that they occupy no slot of the
+worker, and the error carries the remaining time. A pause that is caused by the server's cache of one kind applies only
+to that kind, because one broken definition must not stop the others.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import time
+from email.utils import mktime_tz, parsedate_tz
+
+from activities.clients.errors import ClusterError, Overloaded
+from workflows.api.kinds import Kind
+
+PATIENCE_SECONDS = 4.0
+"""How long one request waits for pauses in all."""
+
+_LONGEST_SECONDS = 300.0
+_CACHE_NOT_READY = "storage is (re)initializing"
+
+
+class Pauses:
+    """The pauses that one API server has requested."""
+
+    def __init__(self) -> None:
+        self._until: dict[Kind | None, float] = {}
+
+    def record(self, kind: Kind, error: ClusterError, retry_after: str) -> bool:
+        """Starts the pause that came with the error, in seconds or as a date. False without a pause."""
+        seconds = _seconds(retry_after)
+        if not (seconds > 0 and error.passing):
+            return False
+        scope = None if error.status in (429, 503) and _CACHE_NOT_READY not in str(error) else kind
+        self._until[scope] = max(self._until.get(scope, 0.0), time.monotonic() + min(seconds, _LONGEST_SECONDS))
+        return True
+
+    async def wait(self, kind: Kind, doing: str, began: float) -> None:
+        """Returns when a request may be sent. Raises `Overloaded` if that is too long after `began`."""
+        while (until := max(self._until.get(None, 0.0), self._until.get(kind, 0.0))) > (now := time.monotonic()):
+            seconds = (until - now) * random.uniform(1, 1.1)  # so that the requests do not all return at once
+            if until > began + PATIENCE_SECONDS:
+                raise Overloaded(doing, seconds)
+            await asyncio.sleep(seconds)
+
+
+def _seconds(value: str) -> float:
+    try:
+        date = parsedate_tz(value)
+        return mktime_tz(date) - time.time() if date else float(value)
+    except (ValueError, OverflowError):
+        return 0.0

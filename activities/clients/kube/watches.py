@@ -1,0 +1,163 @@
+"""Watches shared by all steps that wait for the same kind in the same namespace.
+
+A watch needs its own connection. Opening it costs as much as three requests, while a step waits a second or less.
+It starts at a version, so the API server sends only changes, however many objects exist. Secrets arrive as metadata.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import AsyncGenerator, Callable
+from contextlib import suppress
+from contextvars import Context
+from math import inf
+from typing import Any, Protocol
+
+from activities.clients.errors import ClusterError
+from workflows.api.kinds import SECRET, Kind
+
+Event = dict[str, Any]
+"""A watch event: `{type, object}`."""
+
+KEPT_SECONDS = 30.0
+"""How long an unused watch stays open for the next subscriber."""
+
+_MOST_UNUSED = 64
+_LASTS_SECONDS = 600
+_SILENT_SECONDS = 5.0
+"""A watch in use is reopened after this much silence. Its connection may be dead, and steps wait little longer."""
+_PAUSE_SECONDS = 0.2
+_REMEMBERED = 128
+
+_log = logging.getLogger(__name__)
+
+
+class Watch(Protocol):
+    """The signature of `Cluster.watch`."""
+
+    def __call__(
+        self, kind: Kind, namespace: str | None, resource_version: str, *, seconds: int, metadata_only: bool
+    ) -> AsyncGenerator[Event]: ...
+
+
+class Watches:
+    """The shared watches on one cluster."""
+
+    def __init__(self, watch: Watch) -> None:
+        self._watch = watch
+        self._open: dict[_Shared, asyncio.Task[None]] = {}
+
+    def subscribe(
+        self, kind: Kind, namespace: str, since: str, listener: Callable[[Event], None]
+    ) -> Callable[[], None]:
+        """Calls the listener with every event after version `since`. Returns a function that unsubscribes."""
+        place, version = (kind, namespace), int(since)
+        shared = next((each for each in self._open if each.place == place and each.since <= version), None)
+        if shared is None:
+            shared = _Shared(place, version)
+            # The watch outlives its first subscriber, so it must not inherit that step's trace or log context.
+            self._open[shared] = asyncio.get_running_loop().create_task(self._follow(shared), context=Context())
+        shared.add(version, listener)
+
+        def leave() -> None:
+            shared.remove(listener)
+            for each in [each for each in self._open if not each.listeners][:-_MOST_UNUSED]:
+                self._open.pop(each).cancel()
+
+        return leave
+
+    def position(self, kind: Kind, namespace: str) -> str:
+        """A past version from which a subscription needs no request. Empty if no watch is open."""
+        return next((str(each.at) for each in self._open if each.place == (kind, namespace)), "")
+
+    async def close(self) -> None:
+        for task in self._open.values():
+            task.cancel()
+        await asyncio.gather(*self._open.values(), return_exceptions=True)
+
+    async def _follow(self, shared: _Shared) -> None:
+        """Resumes a watch in use at its last version, or with all existing objects if that version is too old."""
+        version = str(shared.since)
+        try:
+            while True:
+                try:
+                    with suppress(TimeoutError):
+                        await shared.receive(self._watch, version)
+                    version = str(shared.at)
+                except ClusterError as error:
+                    _log.debug("a shared watch failed: %s", error)
+                    version = "" if error.status == 410 else str(shared.at)
+                if not shared.listeners:
+                    return
+                await asyncio.sleep(_PAUSE_SECONDS)
+        finally:
+            self._open.pop(shared, None)
+
+
+class _Shared:
+    """One open watch, with its listeners and a buffer of recent events for late subscribers.
+
+    since  the buffer has all events after this version
+    at     the latest version received
+    """
+
+    def __init__(self, place: tuple[Kind, str], since: int) -> None:
+        self.place = place
+        self.since = self.at = since
+        self.listeners: dict[Callable[[Event], None], int] = {}
+        self._recent: deque[tuple[int, Event]] = deque()
+        self._timeout: asyncio.Timeout | None = None
+
+    def add(self, since: int, listener: Callable[[Event], None]) -> None:
+        self.listeners[listener] = since
+        if len(self.listeners) == 1:
+            self._restart_timeout()
+        for version, event in self._recent:
+            if version > since:
+                _deliver(event, listener)
+
+    def remove(self, listener: Callable[[Event], None]) -> None:
+        self.listeners.pop(listener, None)
+        if not self.listeners:
+            self._restart_timeout()
+
+    async def receive(self, watch: Watch, version: str) -> None:
+        """Publishes the events of one request. Raises `TimeoutError` if the watch is silent or unused for too long."""
+        events = watch(*self.place, version, seconds=_LASTS_SECONDS, metadata_only=self.place[0] == SECRET)
+        try:
+            async with asyncio.timeout(None) as self._timeout:
+                self._restart_timeout()
+                async for event in events:
+                    at = int(event["object"]["metadata"]["resourceVersion"])
+                    self.at = max(self.at, at)
+                    if self.listeners:
+                        self._restart_timeout()
+                    if event["type"] != "BOOKMARK":
+                        self._publish(at, event)
+        finally:
+            self._timeout = None
+
+    def _restart_timeout(self) -> None:
+        """Moves the deadline only if it is off by more than a fifth, because a new timer for each event is costly."""
+        if self._timeout is not None and not self._timeout.expired():
+            seconds = _SILENT_SECONDS if self.listeners else KEPT_SECONDS
+            deadline = asyncio.get_running_loop().time() + seconds
+            if abs(deadline - (self._timeout.when() or -inf)) > seconds / 5:
+                self._timeout.reschedule(deadline)
+
+    def _publish(self, version: int, event: Event) -> None:
+        self._recent.append((version, event))
+        if len(self._recent) > _REMEMBERED:
+            self.since = max(self.since, self._recent.popleft()[0])
+        for listener, since in list(self.listeners.items()):
+            if version > since:
+                _deliver(event, listener)
+
+
+def _deliver(event: Event, listener: Callable[[Event], None]) -> None:
+    try:
+        listener(event)
+    except Exception as error:
+        _log.warning("a watch event could not be handled: %s", error)

@@ -1,0 +1,313 @@
+"""One connection to OpenBao: its token, its requests and its error messages.
+
+Credentials are passed explicitly. Environment variables, dotfiles and proxies are ignored. The client key is in an
+anonymous in-memory file only while OpenSSL reads it.
+"""
+
+from __future__ import annotations
+
+import base64
+import http.client
+import json
+import logging
+import re
+import ssl
+import time
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import urlsplit
+
+import hvac.adapters
+import requests
+import requests.adapters
+import urllib3
+from opentelemetry import trace
+
+from activities.clients import saved
+from activities.clients.errors import OpenBaoError
+from activities.clients.keyfile import nameless
+from activities.step.instrument import openbao_request
+from workflows.api.mariadbdatabase import Bao
+from workflows.mariadbdatabase.gates import ONBOARDING
+from workflows.mariadbdatabase.manifests import creds_path
+
+ROLE = "c5c3-operator"
+_CONNECT_SECONDS = 5.0
+_BODY_LIMIT = 1 << 20
+_NO_ROUTE = "no handler for route"
+_ASK_THERE = (307, 308)
+"""The redirects that preserve the method. Others may turn a write into a read, so they are not followed."""
+_BOOTSTRAP = (
+    "Access to OpenBao is granted by setup-auth.sh, setup-policies.sh and setup-database-tenant.sh (here: python -m"
+    " deploy.openbao): "
+)
+
+_NO_REVIEW = (
+    "Every login also fails while the API server does not review tokens for OpenBao, for example after its reviewer's"
+    " token has expired (python -m deploy.openbao setup-auth --reviewer-token-file). "
+)
+_OLD_POLICY = (
+    "Policy c5c3-operator in OpenBao does not let the product ask the MariaDB whose a schema is: run `python -m"
+    " deploy.openbao setup-policies` once more. "
+)
+
+_NOT_ALLOWED = "not an allowed role"
+_OLD_ONBOARDING = f"This database was onboarded before there were orders: run {ONBOARDING} once more. "
+
+_SQL_ERROR = re.compile(r"\bError (\d+)(?: \([0-9A-Z]{5}\))?: ")
+"""The prefix of a database error in OpenBao's response, with or without the SQL state."""
+
+_OTHER_AUTHORITY = frozenset({2, 7, 18, 19, 20, 21})
+"""OpenSSL's codes (X509_V_ERR_…) for a chain that does not end at a known authority, or is not signed by it. A wrong
+name or date has others."""
+
+_log = logging.getLogger(__name__)
+_tracer = trace.get_tracer("c5c3.openbao")
+
+Body = dict[str, Any]
+
+
+class OpenBaoConnection:
+    """One connection and its token. Blocking; used by one thread at a time."""
+
+    def __init__(self, bao: Bao, context: ssl.SSLContext, jwt: str, seconds: float, until: float) -> None:
+        if not bao.server.startswith("https://"):
+            raise OpenBaoError(f"the store's OpenBao server {bao.server!r} is not https://", passing=False)
+        self._session = _Session()
+        self._session.trust_env = False
+        self._session.adapters.clear()
+        self._session.mount("https://", _Pinned(context))
+        # The raw adapter, because hvac's client takes tokens, addresses and certificates from the environment.
+        self._adapter = hvac.adapters.RawAdapter(
+            base_uri=bao.server,
+            token="",
+            verify=True,
+            session=self._session,
+            allow_redirects=False,
+            ignore_exceptions=True,
+        )
+        self._bao = bao
+        self._jwt = jwt
+        self._seconds = self._default_seconds = seconds
+        self._until = until
+
+    def login(self, mount: str) -> None:
+        try:
+            answer = self.ask("POST", f"auth/{mount}/login", {"role": ROLE, "jwt": self._jwt}) or {}
+        except OpenBaoError as error:
+            if error.status != 403:
+                raise
+            role = f"OpenBao's role {ROLE} must accept the worker's token{_claims(self._jwt)}. "
+            raise OpenBaoError(f"{role}{_NO_REVIEW}{error}", error.status, passing=True) from None
+        token = (answer.get("auth") or {}).get("client_token")
+        if not isinstance(token, str) or not token:
+            raise OpenBaoError(f"OpenBao answered POST auth/{mount}/login without a token", passing=False)
+        self._adapter.token = token
+
+    def ask(
+        self, method: str, path: str, body: Body | None = None, *, absent: bool = False, seconds: float | None = None
+    ) -> Body | None:
+        """Sends a request and returns the body. With `absent`, a 404 returns None unless the path has no handler."""
+        self._seconds = seconds or self._default_seconds
+        name = f"{method} {path.split('/')[0]}"
+        with (
+            _tracer.start_as_current_span(name, attributes={"openbao.path": path}) as span,
+            openbao_request(method) as answered,
+        ):
+            try:
+                status, data = self._answer(method, path, body)
+            except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
+                cause = _innermost(error)
+                text = f"OpenBao gave no answer to {method} {path}: {_plainly(cause)}"
+                raise OpenBaoError(self._clean(text), untrusted=_untrusted(cause)) from None
+            span.set_attribute("http.response.status_code", status)
+            answered(status)
+        if 200 <= status < 300:
+            return _parsed(data) or {}
+        words = self._clean(_words(data))
+        if absent and status == 404 and _NO_ROUTE not in words:
+            return None
+        hint = _hint(status, path, words)
+        refused = _SQL_ERROR.search(words)
+        raise OpenBaoError(
+            f"{hint}OpenBao answered {status} to {method} {path}: {words}",
+            status,
+            sql=int(refused[1]) if refused else 0,
+            closed=_NOT_ALLOWED in words,
+        )
+
+    def _answer(self, method: str, path: str, body: Body | None) -> tuple[int, bytes]:
+        """Returns status and body. Follows one redirect from a standby node to the active node."""
+        at_login = path.startswith("auth/") and self._bao.auth_namespace is not None
+        self._adapter.namespace = (self._bao.auth_namespace if at_login else self._bao.namespace) or None
+        status, data = 0, b""
+        for _ in range(2):
+            left = min(self._seconds, self._until - time.monotonic())
+            if left <= 0:
+                raise OpenBaoError(f"there was no time left to ask OpenBao for {method} {path}")
+            until = time.monotonic() + left
+            response = self._adapter.request(
+                method, f"/v1/{path}", json=body, stream=True, timeout=(min(left, _CONNECT_SECONDS), left)
+            )
+            status, data = response.status_code, _body(response, until)
+            there = _server(response.headers.get("Location", "")) if status in _ASK_THERE else ""
+            if not there:
+                break
+            self._adapter.base_uri = there
+        return status, data
+
+    def close(self) -> None:
+        """Revokes the token. A failure is only logged, because the token expires within minutes."""
+        try:
+            if self._adapter.token:
+                self._until = max(self._until, time.monotonic() + _CONNECT_SECONDS)
+                self.ask("POST", "auth/token/revoke-self", {})
+        except OpenBaoError as error:
+            _log.warning("the login could not be revoked: %s", error)
+        finally:
+            self._adapter.token = ""
+            self._session.close()
+
+    def _clean(self, text: str) -> str:
+        """Redacts our tokens from a text that may echo the request."""
+        for secret in (self._jwt, self._adapter.token):
+            text = text.replace(secret, "…") if secret else text
+        return text
+
+
+class _Session(requests.Session):
+    """Ignores redirects. Otherwise requests reads a redirect's whole body, even when it does not follow it."""
+
+    def get_redirect_target(self, resp: Any) -> None:
+        return None
+
+
+class _Pinned(requests.adapters.HTTPAdapter):
+    """Uses exactly one TLS context, so that neither requests nor the environment can add an authority."""
+
+    def __init__(self, context: ssl.SSLContext) -> None:
+        self._context = context
+        super().__init__(max_retries=0)
+
+    def init_poolmanager(self, *args: Any, **kwargs: Any) -> None:
+        super().init_poolmanager(*args, ssl_context=self._context, **kwargs)
+
+    def build_connection_pool_key_attributes(self, request: Any, verify: Any, cert: Any = None) -> Any:
+        host, _ = super().build_connection_pool_key_attributes(request, True, None)
+        return host, {}
+
+    def cert_verify(self, conn: Any, url: Any, verify: Any, cert: Any) -> None:
+        """Does nothing, because the TLS context controls verification."""
+
+
+def tls(pair: Mapping[str, bytes]) -> ssl.SSLContext:
+    """A context for TLS 1.2 or newer that trusts only `ca.crt` and presents the client certificate."""
+    lacking = [key for key in ("ca.crt", "tls.crt", "tls.key") if not pair.get(key)]
+    if lacking:
+        raise OpenBaoError(f"the client certificate for OpenBao is incomplete: no {', '.join(lacking)}", passing=False)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # a company's issuer is an intermediate, without its root
+    try:
+        context.load_verify_locations(cadata=_pem(pair, "ca.crt").decode())
+        with nameless(_pem(pair, "tls.crt") + _pem(pair, "tls.key")) as file:
+            context.load_cert_chain(file)
+    except (ssl.SSLError, ValueError) as error:
+        reason = getattr(error, "reason", None) or type(error).__name__
+        raise OpenBaoError(f"the client certificate for OpenBao cannot be used: {reason}", passing=False) from None
+    return context
+
+
+def _pem(pair: Mapping[str, bytes], key: str) -> bytes:
+    try:
+        return saved.pem(pair[key])
+    except saved.Unreadable as error:
+        raise OpenBaoError(f"the client certificate for OpenBao cannot be used: {key} {error}", passing=False) from None
+
+
+def _claims(jwt: str) -> str:
+    """The token's subject and audience, to which a role is bound. Neither is secret."""
+    try:
+        claims = json.loads(base64.urlsafe_b64decode(jwt.split(".")[1] + "=="))
+        audience = claims.get("aud") or "none"
+        return f" (subject {claims['sub']}, audience {audience if isinstance(audience, str) else ', '.join(audience)})"
+    except (ValueError, LookupError, TypeError, AttributeError):
+        return ""
+
+
+def _hint(status: int, path: str, words: str) -> str:
+    """The remedy for this response, addressed to OpenBao's operator."""
+    if path.startswith(creds_path("")):
+        return _OLD_POLICY if status == 403 else _OLD_ONBOARDING if _NOT_ALLOWED in words else ""
+    # A missing permission gives 403. A missing auth role or mount fails the login with 400 or 404.
+    return _BOOTSTRAP if status == 403 or (status in (400, 404) and path.startswith("auth/")) else ""
+
+
+def _server(url: str) -> str:
+    """The URL's origin, or empty if the URL is invalid or not https."""
+    try:
+        parts = urlsplit(url)
+    except ValueError:
+        return ""
+    return f"https://{parts.netloc}" if parts.scheme == "https" and parts.netloc else ""
+
+
+def _body(response: requests.Response, until: float) -> bytes:
+    """Reads the body within a deadline. A socket timeout alone would never end a trickling response."""
+    data = b""
+    while chunk := response.raw.read1(_BODY_LIMIT, decode_content=True):
+        data += chunk
+        if len(data) > _BODY_LIMIT:
+            response.close()
+            raise OSError("the answer is longer than 1 MiB")
+        if time.monotonic() > until:
+            response.close()
+            raise TimeoutError("the answer did not end in time")
+    response.raw.release_conn()
+    return data
+
+
+def _parsed(data: bytes) -> Body | None:
+    try:
+        found = json.loads(data) if data else None
+    except ValueError:
+        return None
+    return found if isinstance(found, dict) else None
+
+
+def _words(data: bytes) -> str:
+    """The response's `errors`, or else its whole body."""
+    errors = (_parsed(data) or {}).get("errors")
+    if isinstance(errors, list) and errors:
+        return "; ".join(" ".join(str(error).split()) for error in errors)
+    return data.decode(errors="replace").strip() or "(an empty answer)"
+
+
+def _innermost(error: BaseException) -> BaseException:
+    """The root cause inside nested errors."""
+    inner: Any = error
+    while True:
+        nested = getattr(inner, "reason", None)
+        if not isinstance(nested, BaseException):
+            nested = next((arg for arg in getattr(inner, "args", ()) if isinstance(arg, BaseException)), None)
+        if nested is None or nested is inner:
+            return inner  # type: ignore[no-any-return]
+        inner = nested
+
+
+def _untrusted(cause: BaseException) -> bool:
+    """True if either side does not trust the authority of the other's certificate."""
+    if isinstance(cause, ssl.SSLCertVerificationError):
+        return cause.verify_code in _OTHER_AUTHORITY
+    return getattr(cause, "reason", None) == "TLSV1_ALERT_UNKNOWN_CA"
+
+
+def _plainly(inner: BaseException) -> str:
+    """Describes the cause, without Python object addresses."""
+    text = re.sub(r"<[^>]* object at 0x[0-9a-f]+>: ?|\w+\(host='[^']*', port=\d+\): ?", "", str(inner))
+    named = f"{type(inner).__name__}: {text}" if text else type(inner).__name__
+    refused = isinstance(inner, ssl.SSLError | ConnectionError | http.client.RemoteDisconnected)
+    if refused and not isinstance(inner, ssl.SSLCertVerificationError | ConnectionRefusedError):
+        # The server checks our certificate only after we start sending, so its TLS alert may be lost.
+        named += " (a client certificate that has expired, or is of another authority, is refused like this)"
+    return named

@@ -1,0 +1,139 @@
+"""OpenBao's database roles and their leases. Each session logs in once and always revokes its token at the end.
+
+hvac blocks, so sessions use a dedicated thread pool.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+from collections.abc import AsyncIterator, Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeVar
+
+from activities.clients import saved, slots
+from activities.clients.errors import OpenBaoError, UsersStay
+from workflows.api.mariadbdatabase import Bao
+from workflows.mariadbdatabase.manifests import ENGINE, creds_path
+from workflows.mariadbdatabase.schema import TAKEN
+
+if TYPE_CHECKING:
+    from activities.clients.openbao.connection import Body, OpenBaoConnection
+
+TOKEN_FILE = Path("/var/run/secrets/kubernetes.io/serviceaccount/token")
+"""Where a pod finds its ServiceAccount's token. The kubelet replaces it, so it is read for each login."""
+
+_SECONDS = 30.0
+_THREADS = 16
+
+Answer = TypeVar("Answer")
+
+
+class OpenBao:
+    """Opens sessions. `seconds` is the longest that OpenBao may take to answer."""
+
+    def __init__(self, token_file: Path = TOKEN_FILE, *, seconds: float = _SECONDS) -> None:
+        self._token_file = token_file
+        self._seconds = seconds
+        self._pool = ThreadPoolExecutor(_THREADS, thread_name_prefix="openbao")
+
+    @asynccontextmanager
+    async def session(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> AsyncIterator[Session]:
+        """Opens a logged-in session. `pair` is a TLS Secret's data, and `until` the monotonic deadline of requests."""
+        busy = OpenBaoError(f"OpenBao gave no answer in time, and other orders already wait for it ({bao.server})")
+        async with slots.using(bao.server, busy):
+            opening = _in_thread(self._pool, lambda: self._open(bao, dict(pair), until))
+            try:
+                connection = await asyncio.shield(opening)
+            except asyncio.CancelledError:
+                opening.add_done_callback(self._abandon)
+                raise
+            try:
+                yield Session(connection, self._pool)
+            finally:
+                await asyncio.shield(_in_thread(self._pool, connection.close))
+
+    def _open(self, bao: Bao, pair: Mapping[str, bytes], until: float) -> OpenBaoConnection:
+        # hvac is slow to import.
+        from activities.clients.openbao.connection import OpenBaoConnection, tls
+
+        try:
+            jwt = saved.token(self._token_file.read_bytes())
+        except (OSError, saved.Unreadable) as error:
+            cause = f"cannot be read: {error.strerror}" if isinstance(error, OSError) else error
+            raise OpenBaoError(f"the ServiceAccount token {self._token_file} {cause}", passing=False) from None
+        connection = OpenBaoConnection(bao, tls(pair), jwt, self._seconds, until)
+        try:
+            connection.login(bao.mount)
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    def _abandon(self, opening: asyncio.Future[OpenBaoConnection]) -> None:
+        """Revokes a login that succeeded after its caller was cancelled."""
+        if not opening.cancelled() and opening.exception() is None:
+            self._pool.submit(opening.result().close)
+
+
+def _in_thread(pool: ThreadPoolExecutor, work: Callable[[], Answer]) -> asyncio.Future[Answer]:
+    """Runs `work` in a thread with the caller's context, so that spans and log lines belong to the step."""
+    return asyncio.get_running_loop().run_in_executor(pool, contextvars.copy_context().run, work)
+
+
+class Session:
+    """Operations on the roles of orders and on their leases."""
+
+    def __init__(self, connection: OpenBaoConnection, pool: ThreadPoolExecutor) -> None:
+        self._connection = connection
+        self._pool = pool
+
+    async def read_role(self, name: str) -> Body | None:
+        """The role as it is stored, or None."""
+        found = await self._run(lambda: self._connection.ask("GET", _role(name), absent=True))
+        return None if found is None else dict(found.get("data") or {})
+
+    async def write_role(self, name: str, role: Body) -> None:
+        await self._run(lambda: self._connection.ask("POST", _role(name), role))
+
+    async def revoke(self, name: str) -> None:
+        """Revokes the role's leases synchronously, so that its users are gone before the role is deleted."""
+        path = f"sys/leases/revoke-prefix/{creds_path(name)}"
+        try:
+            await self._run(lambda: self._connection.ask("POST", path, {"sync": True}, absent=True))
+        except OpenBaoError as error:
+            if error.status != 400:
+                raise
+            raise UsersStay(str(error), error.status, passing=True) from None
+
+    async def delete_role(self, name: str) -> None:
+        """Deletes the role if it exists."""
+        await self._run(lambda: self._connection.ask("DELETE", _role(name), absent=True))
+
+    async def run(self, name: str, role: Body, seconds: float | None = None) -> bool:
+        """Runs the statements of this role, which make no user, once. False if they report `TAKEN`."""
+        await self.write_role(name, role)
+        try:
+            await self._run(lambda: self._connection.ask("GET", creds_path(name), seconds=seconds))
+        except OpenBaoError as error:
+            with suppress(OpenBaoError):  # the first error is the one to report
+                await self.delete_role(name)
+            if error.sql == TAKEN:
+                return False
+            raise
+        await self.delete_role(name)
+        return True
+
+    async def _run(self, ask: Callable[[], Answer]) -> Answer:
+        asking = _in_thread(self._pool, ask)
+        try:
+            return await asyncio.shield(asking)
+        finally:
+            # Wait even when cancelled, so that the token is not revoked while a request uses it.
+            await asyncio.wait([asking])
+
+
+def _role(name: str) -> str:
+    return f"{ENGINE}/roles/{name}"

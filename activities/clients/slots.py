@@ -1,0 +1,156 @@
+"""Limits the worker slots that one backend can occupy, so that its outage does not delay other orders.
+
+Each OpenBao and each target cluster is used by a quarter of the slots at most. Further activities queue while the
+backend responds. Once it is slow they fail at once and Temporal retries them, because a queued activity occupies a slot
+too. One quick response ends that state.
+
+Waiting for a controller, such as K-ORC, only saves a reconciliation. It is unlimited until several waits in a row have
+timed out. After that, activities beyond the limit return without waiting.
+
+`activities.step.window` limits the steps whose backends do respond.
+
+The limits apply inside activities only. The watcher and the command line share the clients and have no slots.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager, nullcontext
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+
+SLOW_SECONDS = 2.0
+
+
+@dataclass(eq=False)
+class Running:
+    """A running activity.
+
+    weight      its share of the window; 0 if it only reads
+    last_event  when it last received an event from a controller
+    peers       the highest load of the window during its run
+    stalled_by  for each backend that it has used, a test for whether that backend stalls it now
+    """
+
+    weight: int = 0
+    last_event: float = 0.0
+    peers: int = 1
+    stalled_by: set[Callable[[Running], bool]] = field(default_factory=set)
+
+    @property
+    def load(self) -> int:
+        return 0 if any(stalls(self) for stalls in self.stalled_by) else self.weight
+
+
+class _Backend:
+    """The activities that use one backend. Concurrent requests of one activity count as one slot."""
+
+    def __init__(self, limit: int) -> None:
+        self.limit = limit
+        self.users = Counter[object]()
+        self.slow_in_a_row = 0
+        self.silent_since = 0.0
+        self.released = asyncio.Event()
+
+    @property
+    def slow(self) -> bool:
+        return self.slow_in_a_row >= self.limit
+
+    def stalls(self, user: object) -> bool:
+        """True if the activity waits for this backend, and the backend currently responds to no activity."""
+        return user in self.users and (self.slow or time.monotonic() - self.silent_since > SLOW_SECONDS)
+
+    def has_room(self, user: object) -> bool:
+        return user in self.users or len(self.users) < self.limit
+
+    @contextmanager
+    def used_by(self, user: Running) -> Iterator[None]:
+        if not self.users:
+            self.silent_since = time.monotonic()
+        self.users[user] += 1
+        user.stalled_by.add(self.stalls)
+        try:
+            yield
+            self.silent_since = time.monotonic()
+        finally:
+            self.users -= Counter([user])
+            self.released.set()
+            self.released = asyncio.Event()
+
+    def record(self, *, slow: bool) -> None:
+        self.slow_in_a_row = self.slow_in_a_row + 1 if slow else 0
+
+
+_activity: ContextVar[tuple[defaultdict[str, _Backend], Running]] = ContextVar("activity")
+
+
+class Backends:
+    """The backends of a worker with this many slots."""
+
+    def __init__(self, slots: int) -> None:
+        self._backends = defaultdict[str, _Backend](lambda: _Backend(max(1, slots // 4)))
+
+    def enter(self) -> Running:
+        """Applies the limits to the current task, which runs one activity."""
+        running = Running()
+        _activity.set((self._backends, running))
+        return running
+
+
+def writing(*, removal: bool = False) -> None:
+    """Marks the current activity as a step that writes. A removal counts twice, because it undoes several steps."""
+    if current := _activity.get(None):
+        current[1].weight = 2 if removal else 1
+
+
+def _lookup(name: str) -> tuple[_Backend, Running]:
+    current = _activity.get(None)
+    return (current[0][name], current[1]) if current else (_Backend(1), Running())
+
+
+def using(name: str, busy: Exception) -> AbstractAsyncContextManager[None]:
+    """Occupies a slot of the backend. Raises `busy` if it is slow and has none left. An empty name has no limit."""
+    return _occupying(name, busy) if name else nullcontext()
+
+
+@asynccontextmanager
+async def _occupying(name: str, busy: Exception) -> AsyncIterator[None]:
+    backend, user = _lookup(name)
+    while not backend.has_room(user):
+        if backend.slow:
+            raise busy
+        try:
+            async with asyncio.timeout(SLOW_SECONDS):
+                await backend.released.wait()
+        except TimeoutError:
+            backend.slow_in_a_row = backend.limit
+    begun = time.monotonic()
+    with backend.used_by(user):
+        try:
+            yield
+        finally:
+            backend.record(slow=time.monotonic() - begun > SLOW_SECONDS)
+
+
+async def wait_for(controller: str, event: asyncio.Event, seconds: float) -> bool:
+    """Waits for an event that the controller causes. False on a timeout, or if it is slow and has no slot left."""
+    backend, user = _lookup(controller)
+    if backend.slow and not backend.has_room(user):
+        return False
+    try:
+        with backend.used_by(user):
+            async with asyncio.timeout(seconds):
+                await event.wait()
+    except TimeoutError:
+        backend.record(slow=True)
+        return False
+    user.last_event = time.monotonic()
+    return True
+
+
+def completed(controller: str) -> None:
+    """Records that the controller finished the work that an activity waited for."""
+    _lookup(controller)[0].record(slow=False)

@@ -1,0 +1,1 @@
+"""Reads and writes the values of Secrets, which decisions never receive."""

@@ -1,0 +1,1 @@
+"""The functions that implement each kind's declaration."""

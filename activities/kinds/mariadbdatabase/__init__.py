@@ -1,0 +1,1 @@
+"""The steps and the removal of a MariaDBDatabase."""

@@ -1,0 +1,161 @@
+"""Delivers the Secret beside a MariaDBDatabase. Values are compared by fingerprint and written in one apply."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from base64 import b64encode
+from contextlib import suppress
+
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import FIELD_MANAGER, Object
+from activities.clients.kube.clusters import BadKubeconfig, Unregistered
+from activities.kinds.mariadbdatabase.context import DatabaseContext, child, unavailable, values
+from activities.projection.guard import WriteGuard
+from activities.projection.projection import apply_onto
+from activities.step.context import StepContext
+from workflows.api.child import KorcObject
+from workflows.api.kinds import EXTERNAL_SECRET, MARIADB, SECRET
+from workflows.delivery.secret import delivered_name
+from workflows.keystone.child import Seen, fingerprint, the
+from workflows.mariadbdatabase import delivery, manifests, reasons
+from workflows.reconcile.verdict import Decision
+
+_log = logging.getLogger(__name__)
+
+_STATUS_SECONDS = 3.0
+"""How long to wait for External Secrets to update `refreshTime` after it has written the Secret."""
+
+
+async def deliver_database(shared: StepContext) -> Decision:
+    """Writes the credential and the database's address into the Secret beside the order."""
+    ctx = DatabaseContext.of(shared)
+    known = next(iter(ctx.earlier), None)
+    try:
+        to = delivery.address(ctx.want, await _server(ctx, known))
+        if isinstance(to, Decision):
+            return to
+        state, data = await _read(ctx, to, known)
+    except (Unregistered, BadKubeconfig) as error:
+        return unavailable(reasons.DELIVERY_READY, ctx.plane, error)
+    decision = delivery.decide_delivery(ctx.want, to, state)
+    if not decision.do or ctx.guard is None:
+        return decision
+    return delivery.decide_delivery(ctx.want, to, await _write(ctx, ctx.guard, state, data))
+
+
+async def _read(
+    ctx: DatabaseContext, to: delivery.Address, known: Seen | None
+) -> tuple[delivery.DeliveryState, dict[str, bytes]]:
+    """The fingerprints for the decision, and the values for the write."""
+    ca_raw, where = await _ca(ctx)
+    live, (credential, refreshed, login) = await asyncio.gather(
+        ctx.home.get(SECRET, ctx.inputs.ref.namespace, delivered_name(ctx.inputs.ref)),
+        _credential(ctx, known),
+    )
+    place = {"host": to.host, "port": str(to.port), "database": ctx.want.schema_name}
+    data = {key: value.encode() for key, value in place.items()} | login
+    ca = None
+    if where is not None:
+        bundle = values(ca_raw).get(delivery.CA, b"")
+        ca = delivery.Ca(where=where, value=fingerprint(bundle))
+        data[delivery.CA] = bundle
+    wanted = {key: fingerprint(value) for key, value in data.items()}
+    if credential is not None:
+        wanted |= {key: credential.data.get(key, "") for key in ("username", "password")}
+    state = delivery.DeliveryState(
+        credential=credential, refreshed=refreshed, ca=ca, live=child(live), ours=_ours(live), wanted=wanted
+    )
+    return state, data
+
+
+async def _write(
+    ctx: DatabaseContext, guard: WriteGuard, state: delivery.DeliveryState, data: dict[str, bytes]
+) -> delivery.DeliveryState:
+    want, live = ctx.want, state.live
+    await guard.check()
+    encoded = {key: b64encode(value).decode() for key, value in data.items()}
+    uid = live.metadata.uid if live else None
+    after = await apply_onto(ctx.home, SECRET, {**manifests.delivered(want), "data": encoded}, uid)
+    _log.info("credential delivered", extra={**ctx.log, "child": f"Secret {delivered_name(want.order)}"})
+    state = state.model_copy(update={"live": child(after), "ours": _ours(after)})
+    if _another_user(live, state):
+        state = state.model_copy(update={"refreshed": await _refreshed(ctx, guard, state.refreshed)})
+        # Logged once per change of user, so that the log shows the cadence of refreshes.
+        username = data["username"].decode(errors="replace")
+        more = {**ctx.log, "username": username, "refreshTime": state.refreshed}
+        _log.info("delivered a refreshed database credential", extra=more)
+    return state
+
+
+async def _refreshed(ctx: DatabaseContext, guard: WriteGuard, read: str) -> str:
+    """The credential's fetch time. External Secrets reports it shortly after the write that triggered this step."""
+    name, namespace = manifests.credentials_name(ctx.inputs.ref), ctx.plane.namespace
+    until = time.monotonic() + min(_STATUS_SECONDS, guard.left)
+    with suppress(ClusterError):  # the delivery has already succeeded
+        while read == ctx.inputs.order.status.get("credentialsRefreshedAt") and time.monotonic() < until:
+            await asyncio.sleep(_STATUS_SECONDS / 10)
+            read = _refresh_time(await ctx.management.get(EXTERNAL_SECRET, namespace, name)) or read
+    return read
+
+
+async def _credential(ctx: DatabaseContext, known: Seen | None) -> tuple[KorcObject | None, str, dict[str, bytes]]:
+    """The Secret that External Secrets wrote, its refresh time, and its values unless it comes from `known`."""
+    want = ctx.want
+    if known is not None:
+        external = known.of(manifests.external_secret(want))
+        return known.of(manifests.credentials(want)), external.status.refresh_time if external else "", {}
+    secret, fetched = await asyncio.gather(
+        ctx.management.get(SECRET, want.plane.namespace, manifests.credentials_name(want.order)),
+        ctx.management.get(EXTERNAL_SECRET, want.plane.namespace, manifests.credentials_name(want.order)),
+    )
+    login = {key: value for key, value in values(secret).items() if key in ("username", "password")}
+    return child(secret), _refresh_time(fetched), login
+
+
+async def _server(ctx: DatabaseContext, known: Seen | None) -> KorcObject | None:
+    """The MariaDB, for an order that is on its cluster and reaches it by its Service."""
+    if ctx.inputs.ref.cluster != ctx.plane.keystone_cluster:
+        return None
+    body = manifests.mariadb(ctx.want)
+    if known is not None:
+        return known.of(body)
+    keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
+    meta = body["metadata"]
+    live = await keystone.get(MARIADB, meta["namespace"], meta["name"])
+    if live is None:
+        raise ClusterError(f"reading {the(body)}", 404, "NotFound", "so its address is unknown")
+    return child(live)
+
+
+async def _ca(ctx: DatabaseContext) -> tuple[Object | None, str | None]:
+    """The Secret with the database's CA, and its expected location. Both are None without TLS."""
+    name, namespace = delivery.ca_secret(ctx.plane), ctx.plane.keystone_namespace
+    if name is None:
+        return None, None
+    if not name:
+        return None, f"no Secret (caBundleSecretRef of ControlPlane {ctx.plane.key} names none)"
+    keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
+    return await keystone.get(SECRET, namespace, name), f"Secret {namespace}/{name}"
+
+
+def _refresh_time(external: Object | None) -> str:
+    return str(((external or {}).get("status") or {}).get("refreshTime") or "")
+
+
+def _another_user(before: KorcObject | None, state: delivery.DeliveryState) -> bool:
+    """True if the delivered user replaces an earlier one."""
+    old = before.data.get("username") if before else ""
+    return bool(old) and old != state.wanted["username"]
+
+
+def _ours(secret: Object | None) -> frozenset[str]:
+    """The keys that our applies own, according to `managedFields`."""
+    fields = ((secret or {}).get("metadata") or {}).get("managedFields") or []
+    ours = [
+        (each.get("fieldsV1") or {}).get("f:data") or {}
+        for each in fields
+        if each.get("manager") == FIELD_MANAGER and each.get("operation") == "Apply"
+    ]
+    return frozenset(name.removeprefix("f:") for data in ours for name in data if name.startswith("f:"))

@@ -1,0 +1,205 @@
+"""The provisioning step of a MariaDBDatabase.
+
+`workflows.mariadbdatabase` makes its two decisions. The OpenBao role is written between them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import suppress
+from dataclasses import replace
+
+from activities.clients.errors import ClusterError, OpenBaoError, with_status
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import BadKubeconfig, Unregistered
+from activities.clients.openbao.sessions import Session
+from activities.kinds.mariadbdatabase.context import (
+    DatabaseContext,
+    bao_of,
+    claim_of,
+    complete,
+    trusted,
+    unavailable,
+    until,
+    values,
+)
+from activities.kinds.mariadbdatabase.delivery import deliver_database
+from activities.projection.projection import Projection
+from activities.step.context import StepContext
+from workflows.api.kinds import DATABASE, SECRET
+from workflows.keystone.child import Seen, fingerprint
+from workflows.mariadbdatabase import manifests, provision, reasons
+from workflows.mariadbdatabase.manifests import CLIENT_KEYS, SCHEMA_HASH
+from workflows.mariadbdatabase.schema import Role, checking, claiming, recreated, same_role
+from workflows.reconcile.verdict import Decision
+
+_log = logging.getLogger(__name__)
+
+
+_CHECK_SECONDS = 1.5
+"""Time limit for looking up a user. A MariaDB that hangs must not make OpenBao count as slow."""
+
+
+async def provision_database(shared: StepContext) -> Decision:
+    """Creates schema, OpenBao role and credential, up to the Secret that External Secrets writes."""
+    ctx = DatabaseContext.of(shared)
+    await _keep_delivered(ctx)
+    try:
+        keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
+    except (Unregistered, BadKubeconfig) as error:
+        return unavailable(reasons.DATABASE_READY, ctx.plane, error)
+    async with ctx.projection({"MariaDB": keystone, "Database": keystone}) as projection:
+        await _read_server(ctx, projection, keystone)
+        decision = provision.decide_name(ctx.want, projection.seen) or await _provision(ctx, projection)
+    _log_collision(ctx, decision, projection.seen)
+    ctx.earlier.append(projection.seen)
+    return decision
+
+
+async def _keep_delivered(ctx: DatabaseContext) -> None:
+    """Delivers a refreshed credential before anything else can fail, because the old one expires within a day."""
+    if ctx.guard is not None and ctx.inputs.order.status.get("secretName"):
+        with suppress(ClusterError):
+            await deliver_database(ctx)
+
+
+# -- schema and credential ------------------------------------------------------------------------------------
+
+
+async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: Cluster) -> None:
+    """Reads the MariaDB and the order's Database. Before that is created, reads those that may have its schema."""
+    place, name = ctx.plane.keystone_namespace, manifests.database(ctx.want)["metadata"]["name"]
+    # The worker has no right to get a Database. A list by name costs the same.
+    found, _ = await asyncio.gather(
+        keystone.list(DATABASE, place, name=name), projection.get(manifests.mariadb(ctx.want))
+    )
+    for live in found["items"]:
+        projection.take("Database", live)
+    if found["items"] or ctx.guard is None:
+        return
+    same, unlabelled = await asyncio.gather(
+        keystone.list(DATABASE, place, labels=manifests.schema_label(ctx.schema_name)),
+        keystone.list(DATABASE, place, labels={f"!{SCHEMA_HASH}": None}),
+    )
+    for live in (*same["items"], *unlabelled["items"]):
+        if ((live.get("spec") or {}).get("name") or live["metadata"]["name"]) == ctx.schema_name:
+            projection.take("Database", live)
+
+
+async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
+    """The two decisions, with OpenBao between them."""
+    ctx, client, user = await _read(ctx, projection)
+    want, order, revoked = ctx.want, ctx.inputs.order, ""
+    ground = await projection.drive(lambda seen: provision.decide_ground(want, seen))
+    if not ground.verdict.status:
+        return ground
+    if ctx.guard is not None or order.was_ready:  # a waiting order would log in at every poll
+        if not all(client.get(key) for key in CLIENT_KEYS):  # it was issued while this step waited
+            client = values(await ctx.management.get(SECRET, want.plane.namespace, manifests.CLIENT))
+        async with trusted(ctx), ctx.openbao.session(ctx.bao, client, until(ctx.guard)) as bao:
+            stored = await bao.read_role(want.role_name)
+            if refusal := await _claim_schema(ctx, projection.seen, bao) or await _write_role(ctx, bao, stored):
+                return refusal
+            revoked = await _revoked(ctx, projection.seen, bao, user)
+    elif order.status.get("roleName") != want.role_name:
+        return provision.role_due(want)
+    if revoked:
+        projection.follow_secret(ctx.plane.namespace, manifests.credentials_name(want.order))
+    with with_status(roleName=want.role_name):
+        return await projection.drive(lambda seen: provision.decide_credential(want, seen, revoked))
+
+
+async def _read(ctx: DatabaseContext, projection: Projection) -> tuple[DatabaseContext, dict[str, bytes], bytes]:
+    """Reads the children beside the plane. Returns a context with `bao` set, the client certificate and the user."""
+    namespace, want = ctx.plane.namespace, ctx.want
+    client = manifests.client_secret(namespace)["metadata"]
+    raw, credential, bao, _ = await asyncio.gather(
+        ctx.management.get(SECRET, namespace, client["name"]),
+        ctx.management.get(SECRET, namespace, manifests.credentials_name(want.order)),
+        bao_of(ctx.management, ctx.plane.store_ref, namespace),
+        projection.get(
+            manifests.certificate(namespace),
+            manifests.generator(want),
+            manifests.external_secret(want),
+        ),
+    )
+    projection.take("Secret", raw)
+    projection.take("Secret", credential)
+    user = values(credential).get("username", b"")
+    if not provision.fetched(want, projection.seen):
+        await projection.get(manifests.service_account(namespace))
+    if not complete(raw):
+        projection.follow_secret(namespace, client["name"])
+    if not provision.issued(want, projection.seen):
+        projection.follow_secret(namespace, manifests.credentials_name(want.order))
+    return replace(ctx, bao=bao), values(raw), user
+
+
+async def _claim_schema(ctx: DatabaseContext, seen: Seen, bao: Session) -> Decision | None:
+    """Claims the schema on the server before a Database is created, because mariadb-operator would adopt any.
+
+    An order with a Database and no role in its status may come from a backup that is older than the schema's owner.
+    """
+    want, place = ctx.want, ctx.plane.keystone_namespace
+    created = seen.of(manifests.database(want)) is not None
+    if ctx.guard is None or (created and not want.new):
+        return None
+    claim = await claim_of(ctx, manifests.claim(want))
+    if claim is not None and claim.holder != want.order.workflow_id:
+        return provision.taken(want)
+    unclaimed = want.uid if want.new and not created else ""
+    if not (key := claim.key if claim else unclaimed):
+        return None
+    await ctx.guard.check()
+    try:
+        ours = await bao.run(want.asking_role_name, claiming(want.schema_name, key, place))
+        if created and not ours:
+            ours = await bao.run(want.asking_role_name, recreated(want.schema_name, place))
+    except OpenBaoError as error:
+        if not error.closed:
+            raise
+        return provision.closed(str(error))
+    return provision.there_already(want, key) if want.new and not ours else None
+
+
+async def _write_role(ctx: DatabaseContext, bao: Session, stored: Role | None) -> Decision | None:
+    """Writes the role if it differs, and reads it back. A read-only check returns that the write is due."""
+    want = ctx.want
+    if stored is not None and same_role(stored, want.role):
+        return None
+    if ctx.guard is None:
+        return provision.role_due(want)
+    await ctx.guard.check()
+    with with_status(roleName=want.role_name):  # the write may have succeeded although its response was lost
+        await bao.write_role(want.role_name, want.role)
+        if not same_role(await bao.read_role(want.role_name) or {}, want.role):
+            text = f"OpenBao stores database role {want.role_name} otherwise than it was written"
+            raise OpenBaoError(f"{text}: remove what changes it there", passing=False)
+    _log.info("role written", extra={**ctx.log, "role": want.role_name, "repaired": stored is not None})
+    return None
+
+
+async def _revoked(ctx: DatabaseContext, seen: Seen, bao: Session, user: bytes) -> str:
+    """The fingerprint of the delivered user if the server reports that it has no access, otherwise empty.
+
+    A new credential is not checked before its delivery is reported, so a wrong result cannot cause a fetch loop.
+    """
+    order = ctx.inputs.order
+    if order.paused or not user or order.status.get("credentialsRefreshedAt") != provision.refresh_time(ctx.want, seen):
+        return ""
+    name = manifests.checking_role_name(ctx.inputs.ref, ctx.plane.namespace)
+    try:
+        granted = await bao.run(name, checking(user, ctx.plane.keystone_namespace), _CHECK_SECONDS)
+    except OpenBaoError as error:
+        _log.info("the delivered user could not be checked: %s", error, extra=ctx.log)
+        return ""
+    return "" if granted else fingerprint(user)
+
+
+def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Seen) -> None:
+    """Logs the schema's owner for the plane's operator. The order's owner must not see it."""
+    if ctx.guard is not None and decision.verdict.reason == reasons.COLLISION:
+        taken = provision.taken_by(ctx.want, seen) or "the server"
+        more = {**ctx.log, "takenBy": taken, "schema": ctx.want.schema_name}
+        _log.info("the database an order names is taken on the shared MariaDB", extra=more)

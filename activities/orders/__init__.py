@@ -1,0 +1,1 @@
+"""The activities that all kinds share."""

@@ -1,0 +1,51 @@
+"""Claims: one Lease per identity, so that two orders never create the same one.
+
+Creating the Lease is the atomic test. It is labelled like a child and deleted with the children.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from datetime import UTC, datetime
+
+from activities.clients.errors import Conflict
+from activities.clients.kube.cluster import Cluster
+from workflows.api.kinds import LEASE
+from workflows.reconcile.naming import EXACT
+
+
+async def claim(cluster: Cluster, namespace: str, name: str, holder: str, labels: Mapping[str, str]) -> str | None:
+    """Tries to claim the name and returns its holder. None means that the Lease has just vanished: try again."""
+    body = {
+        "metadata": {"name": name, "namespace": namespace, "labels": dict(labels)},
+        "spec": {"holderIdentity": holder, "acquireTime": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")},
+    }
+    try:
+        await cluster.create(LEASE, body)
+    except Conflict:
+        return await holder_of(cluster, namespace, name)
+    return holder
+
+
+async def holder_of(cluster: Cluster, namespace: str, name: str) -> str | None:
+    """The holder of the claim, or None if the name is unclaimed."""
+    live = await cluster.get(LEASE, namespace, name)
+    return str((live.get("spec") or {}).get("holderIdentity") or "") if live else None
+
+
+async def holder_of_all(cluster: Cluster, namespace: str, name: str) -> str | None:
+    """The holder of a claim on all spellings of a name. None if the claim is absent or covers only one spelling."""
+    live = await cluster.get(LEASE, namespace, name)
+    if live is None or EXACT in (live["metadata"].get("labels") or {}):
+        return None
+    return str((live.get("spec") or {}).get("holderIdentity") or "")
+
+
+async def relabel(cluster: Cluster, namespace: str, name: str, labels: Mapping[str, str | None]) -> None:
+    """Changes the claim's labels, not its holder. A value of None removes the label."""
+    await cluster.patch(LEASE, namespace, name, {"metadata": {"labels": dict(labels)}})
+
+
+async def drop(cluster: Cluster, namespace: str, labels: Mapping[str, str], keep: Collection[str] = ()) -> None:
+    """Deletes every claim with these labels, except the names in `keep`."""
+    await cluster.delete_all(LEASE, namespace, labels, keep)

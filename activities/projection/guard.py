@@ -1,0 +1,109 @@
+"""The write guard: a step may write only before its deadline, and only for the order that it was started for.
+
+A worker can be suspended at any line and resume minutes later. It must not create a child after the teardown has made
+its last check.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+
+from activities.clients.errors import Moved, StepExpired
+from activities.clients.kube import reads
+from activities.clients.kube.cluster import Cluster, Object
+from workflows.api.controlplane import PAUSED, ControlPlane
+from workflows.api.kinds import CONTROL_PLANE, Kind
+from workflows.reconcile.gates import Gate
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.payloads import STEP_DEADLINE
+
+
+class WriteGuard:
+    """Call `check` before every write.
+
+    The first call reads order and plane again. It requires the same uid and deletion state, no pause, and the plane's
+    consent. After a pause or a withdrawal of consent, writes therefore stop within `STEP_DEADLINE` plus one request.
+    That holds for any read that was sent after `begun`, so concurrent steps share these reads.
+
+    gone     the order must still be absent, because a re-created order would own the children
+    begun    `time.monotonic()` at the step's start; like Temporal's timeout, the deadline counts from there
+    planes   the plane's cluster
+    plane    the plane's key, empty to skip reading it
+    consent  the gate for the plane's consent, which a removal does not need
+    """
+
+    def __init__(
+        self,
+        home: Cluster,
+        kind: Kind,
+        ref: OrderRef,
+        uid: str,
+        *,
+        deleting: bool,
+        gone: bool = False,
+        generation: int = 0,
+        begun: float,
+        planes: Cluster | None = None,
+        plane: str = "",
+        consent: Callable[[ControlPlane | None], Gate | None] | None = None,
+    ) -> None:
+        self._home = home
+        self._kind = kind
+        self._ref = ref
+        self._uid = uid
+        self._deleting = deleting
+        self._gone = gone
+        self._generation = generation
+        self._verified = False
+        self._planes = planes
+        self._plane = plane
+        self._consent = consent
+        self._begun = begun
+        self._until = begun + STEP_DEADLINE.total_seconds()
+
+    @property
+    def left(self) -> float:
+        """Seconds until the deadline."""
+        return self._until - time.monotonic()
+
+    async def check(self) -> None:
+        """Raises `Moved` if the step is obsolete, and `StepExpired` after the deadline."""
+        if not self._verified:
+            order, plane = await asyncio.gather(
+                reads.after(self._begun, self._home, self._kind, self._ref.namespace, self._ref.name),
+                self._read_plane(),
+            )
+            self._compare(order["metadata"] if order else {})
+            if _paused(order) or _paused(plane):
+                raise Moved(f"{self._ref.key} is paused")
+            if self._consent is not None:
+                gate = self._consent(ControlPlane.model_validate(plane) if plane else None)
+                if gate is not None:
+                    raise Moved(f"{self._ref.key} is not served any more: {gate.reason}")
+            self._verified = True
+        if self.left <= 0:
+            raise StepExpired(f"the step for {self._ref.key} took longer than its deadline")
+
+    def _compare(self, meta: Object) -> None:
+        if self._gone:
+            if meta:
+                raise Moved(f"{self._ref.key} is there again")
+            return
+        if meta.get("uid") != self._uid:
+            raise Moved(f"{self._ref.key} is gone")
+        if not meta.get("deletionTimestamp") and 0 < self._generation < meta.get("generation", 0):
+            raise Moved(f"the spec of {self._ref.key} has changed")
+        if bool(meta.get("deletionTimestamp")) != self._deleting:
+            raise Moved(f"{self._ref.key} is {'not ' if self._deleting else ''}being deleted")
+
+    async def _read_plane(self) -> Object | None:
+        namespace, _, name = self._plane.partition("/")
+        if self._planes is None or not name:
+            return None
+        return await reads.after(self._begun, self._planes, CONTROL_PLANE, namespace, name)
+
+
+def _paused(found: Object | None) -> bool:
+    return ((found or {}).get("metadata", {}).get("annotations") or {}).get(PAUSED) == "true"

@@ -1,0 +1,1 @@
+"""Runs the steps and the removal that a kind declares."""

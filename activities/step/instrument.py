@@ -1,0 +1,74 @@
+"""Metrics for the duration and errors of steps, and for requests to OpenBao.
+
+Label sets are closed and name no order. A refusal or a wait is a result, so it is timed but not counted as an error.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from opentelemetry import metrics
+from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
+
+from activities.clients.errors import Moved
+from workflows.declaration.kind import ConditionType
+
+BUCKETS = (0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
+
+_meter = metrics.get_meter("c5c3.steps")
+_seconds = _meter.create_histogram(
+    "c5c3_operator_reconcile_duration_seconds",
+    description="Duration of a reconciliation step, including failed ones.",
+    explicit_bucket_boundaries_advisory=BUCKETS,
+)
+_errors = _meter.create_counter(
+    "c5c3_operator_reconcile_errors_total",
+    description="Errors of a reconciliation step. Refusals and waits are not errors.",
+)
+_openbao = metrics.get_meter("c5c3.openbao").create_histogram(
+    "c5c3_openbao_request_duration_seconds",
+    description="Requests to OpenBao, by method and status. The status is `none` if there was no response.",
+    explicit_bucket_boundaries_advisory=BUCKETS,
+)
+
+
+@contextmanager
+def instrument(condition: ConditionType) -> Iterator[None]:
+    """Measures one step, under the metric name of its condition. Gates and removals are not measured."""
+    begun = time.perf_counter()
+    try:
+        yield
+    except Exception as error:
+        if not _expected(error):
+            _errors.add(1, {"sub_reconciler": condition.metric, "condition_type": condition.type})
+        raise
+    finally:
+        observe(condition.metric, time.perf_counter() - begun)
+
+
+def observe(block: str, seconds: float) -> None:
+    """Records the duration of one step."""
+    _seconds.record(seconds, {"sub_reconciler": block})
+
+
+@contextmanager
+def openbao_request(method: str) -> Iterator[Callable[[int], None]]:
+    """Times one request. Yields a function to call with the response's status."""
+    begun, code = time.perf_counter(), "none"
+
+    def answered(status: int) -> None:
+        nonlocal code
+        code = str(status)
+
+    try:
+        yield answered
+    finally:
+        _openbao.record(time.perf_counter() - begun, {"method": method, "code": code})
+
+
+def _expected(error: Exception) -> bool:
+    """True if the step merely became obsolete, or the error is marked benign."""
+    benign = isinstance(error, ApplicationError) and error.category is ApplicationErrorCategory.BENIGN
+    return benign or isinstance(error, Moved)

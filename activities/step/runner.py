@@ -1,0 +1,130 @@
+"""Turns the declarations of a registry into activities: one for each step, removal and rotation.
+
+An activity runs with a write guard. The read-only checks run the same code without one, and report whether it wants to
+write.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from temporalio import activity
+
+from activities.clients import slots
+from activities.clients.errors import at_boundary
+from activities.clients.kube.clusters import Clusters
+from activities.clients.openbao.sessions import OpenBao
+from activities.projection.guard import WriteGuard
+from activities.step import declared, removal
+from activities.step.context import Functions, StepContext
+from activities.step.instrument import instrument
+from workflows.declaration.kind import OrderKind, Registry, Step
+from workflows.declaration.sequence import run_steps
+from workflows.reconcile.payloads import Removal, RotationRequest, StepInput
+from workflows.reconcile.verdict import Decision, Outcome
+
+
+@dataclass(frozen=True)
+class CheckResult:
+    """The result of a read-only check. `due` is True if a step would write now."""
+
+    outcome: Outcome
+    due: bool
+
+
+class StepRunner:
+    """Runs the steps of every kind in a registry. `activities` has them by activity type."""
+
+    def __init__(self, clusters: Clusters, openbao: OpenBao, registry: Registry, functions: Functions) -> None:
+        self.registry = registry
+        self._clusters = clusters
+        self._openbao = openbao
+        self._functions = functions
+        self.activities: dict[str, Callable[..., Any]] = {}
+        for kind in registry:
+            self._define(kind)
+
+    async def check(self, inputs: StepInput) -> CheckResult:
+        """Checks an order without writing."""
+        ctx, due = await self._context(inputs), False
+
+        async def execute(step: Step, inputs: StepInput) -> Outcome:
+            nonlocal due
+            decision = await self._decide(step, replace(ctx, inputs=inputs))
+            due = due or bool(decision.do)
+            return decision.outcome
+
+        outcome = await run_steps(ctx.kind, inputs, execute)
+        return CheckResult(outcome, due)
+
+    async def check_removal(self, inputs: StepInput) -> Removal:
+        """Checks a deleted order without writing."""
+        return await removal.remove(await self._context(inputs), self.registry, self._functions)
+
+    def _define(self, kind: OrderKind) -> None:
+        async def remove(inputs: StepInput) -> Removal:
+            with at_boundary():
+                if inputs.order.paused:
+                    return Removal(left=(inputs.order.paused,))
+                return await removal.remove(await self._writing(inputs, deleting=True), self.registry, self._functions)
+
+        async def rotate(request: RotationRequest) -> None:
+            with at_boundary():
+                await self._functions[kind.rotation](await self._writing(request.inputs), request.generation)
+
+        defined: dict[str, Callable[..., Any]] = {step.name: self._step(step) for step in kind.steps}
+        defined[kind.removal] = remove
+        if kind.rotation:
+            defined[kind.rotation] = rotate
+        for name, function in defined.items():
+            if name in self.activities:
+                raise ValueError(f"{kind.name} declares the activity type {name!r}, which another kind has")
+            self.activities[name] = activity.defn(name=name)(function)
+
+    def _step(self, step: Step) -> Callable[[StepInput], Awaitable[Outcome]]:
+        if step.decide is None and step.name not in self._functions:
+            raise ValueError(f"step {step.name!r} needs `decide`, or a function in activities/registry.py")
+
+        async def run(inputs: StepInput) -> Outcome:
+            with at_boundary(), instrument(step.condition):
+                return (await self._decide(step, await self._writing(inputs))).outcome
+
+        return run
+
+    def _decide(self, step: Step, ctx: StepContext) -> Awaitable[Decision]:
+        return declared.run(ctx, step.reads, step.decide) if step.decide else self._functions[step.name](ctx)
+
+    async def _context(self, inputs: StepInput) -> StepContext:
+        home = await self._clusters.get(inputs.ref.cluster)
+        return StepContext(self.registry[inputs.ref.kind], inputs, self._clusters, home, self._openbao)
+
+    async def _writing(self, inputs: StepInput, *, deleting: bool = False) -> StepContext:
+        """The context with a write guard, unless the order is paused. The deadline counts from this call.
+
+        The guard reads the plane again before the first write. The first attempt of a removal skips that read, because
+        `examine` has just made it.
+        """
+        begun = time.monotonic()
+        slots.writing(removal=deleting)
+        ctx = await self._context(inputs)
+        if inputs.order.paused:
+            return ctx
+        rereads = inputs.plane is not None and not (deleting and activity.info().attempt == 1)
+        key = inputs.order.plane_key
+        guard = WriteGuard(
+            ctx.home,
+            ctx.kind.resource,
+            inputs.ref,
+            inputs.order.uid,
+            deleting=deleting,
+            gone=inputs.gone,
+            generation=inputs.order.generation,
+            begun=begun,
+            planes=ctx.management,
+            plane=key if rereads else "",
+            consent=(lambda plane: ctx.kind.consent(inputs.ref, key, plane)) if rereads and not deleting else None,
+        )
+        return replace(ctx, guard=guard)

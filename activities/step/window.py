@@ -1,0 +1,152 @@
+"""Limits the steps that write at the same time, so that each finishes before its deadline.
+
+K-ORC handles the objects of a kind one after another, so a step takes longer the more steps run beside it. A step that
+misses its deadline costs a status write and another reconciliation. The worker therefore takes activities from Temporal
+only while its window has room. The others stay in Temporal's queue, where waiting is free and planes take turns.
+
+Each step that received events yields an estimate: the number of concurrent steps at which it would have taken
+`TARGET_SECONDS`. The window is the lowest recent estimate, between a quarter of the slots and all of them.
+
+Read-only activities do not count, and neither do steps whose backend does not respond.
+
+Only first steps and polls always wait in the queue. The other activities are short or finish a begun order. If a slot
+is free, Temporal hands them to the worker with the response to its workflow task (eager execution), which saves a
+database write and a poll.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from temporalio import workflow
+from temporalio.worker import (
+    ActivityInboundInterceptor,
+    CustomSlotSupplier,
+    ExecuteActivityInput,
+    Interceptor,
+    SlotMarkUsedContext,
+    SlotPermit,
+    SlotReleaseContext,
+    SlotReserveContext,
+    StartActivityInput,
+    WorkflowInboundInterceptor,
+    WorkflowInterceptorClassInput,
+    WorkflowOutboundInterceptor,
+)
+
+from activities.clients.slots import Backends, Running
+from workflows.reconcile.payloads import ADMIT, EXAMINE, FINISHING, STEP_DEADLINE
+
+TARGET_SECONDS = STEP_DEADLINE.total_seconds() / 2
+
+_ESTIMATES = 16
+_RECHECK_SECONDS = 0.5
+"""How often a full window is checked for steps that have stalled."""
+
+
+class Window(CustomSlotSupplier, Interceptor):
+    """Supplies a worker's activity slots, and intercepts its activities. `report` receives the number of free slots."""
+
+    def __init__(self, slots: int, report: Callable[[int], None]) -> None:
+        self.slots = slots
+        self._report = report
+        self._backends = Backends(slots)
+        self._reserved: set[SlotPermit] = set()  # a set, because the SDK's threads change it too
+        self._running: set[Running] = set()
+        self._estimates = deque([slots / 2], _ESTIMATES)
+        self._changed = asyncio.Event()
+        self._next = asyncio.Lock()
+        self._loop = asyncio.get_running_loop()
+        report(slots)
+
+    @property
+    def size(self) -> int:
+        """At least two, because the steps of one order run side by side."""
+        return min(self.slots, max(2, self.slots // 4, round(min(self._estimates))))
+
+    def intercept_activity(self, next: ActivityInboundInterceptor) -> ActivityInboundInterceptor:
+        return _Counted(next, self)
+
+    def workflow_interceptor_class(self, input: WorkflowInterceptorClassInput) -> type[WorkflowInboundInterceptor]:
+        return _Workflow
+
+    @contextmanager
+    def running(self) -> Iterator[Running]:
+        """Wraps the execution of an activity."""
+        running, begun = self._backends.enter(), time.monotonic()
+        self._running.add(running)
+        self._report(self.slots - len(self._running))
+        self._changed.set()
+        try:
+            yield running
+        finally:
+            load = sum(each.load for each in self._running)
+            for each in self._running:
+                each.peers = max(each.peers, load)
+            self._running.remove(running)
+            self._report(self.slots - len(self._running))
+            if running.last_event > begun:
+                self._estimates.append(running.peers * TARGET_SECONDS / (running.last_event - begun))
+
+    async def reserve_slot(self, ctx: SlotReserveContext) -> SlotPermit:
+        async with self._next:
+            while not self._has_room():
+                self._changed.clear()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(_RECHECK_SECONDS if self._running else None):
+                        await self._changed.wait()
+            return self._reserve()
+
+    def try_reserve_slot(self, ctx: SlotReserveContext) -> SlotPermit | None:
+        """A slot for an eager activity, even if the window is full."""
+        return self._reserve() if len(self._reserved) < self.slots else None
+
+    def mark_slot_used(self, ctx: SlotMarkUsedContext) -> None:
+        """`running` records the use."""
+
+    def release_slot(self, ctx: SlotReleaseContext) -> None:
+        """The SDK calls this on its own threads, possibly after the event loop has closed."""
+        with suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(self._release, ctx.permit)
+
+    def _reserve(self) -> SlotPermit:
+        self._reserved.add(permit := SlotPermit())
+        return permit
+
+    def _release(self, permit: SlotPermit) -> None:
+        self._reserved.discard(permit)
+        self._changed.set()
+
+    def _has_room(self) -> bool:
+        """The slot of an open poll counts, because the poll may return a step that writes."""
+        load = len(self._reserved) - len(self._running) + sum(each.load for each in self._running)
+        return len(self._reserved) < self.slots and load < self.size
+
+
+class _Counted(ActivityInboundInterceptor):
+    def __init__(self, inner: ActivityInboundInterceptor, window: Window) -> None:
+        super().__init__(inner)
+        self._window = window
+
+    async def execute_activity(self, input: ExecuteActivityInput) -> Any:
+        with self._window.running():
+            return await super().execute_activity(input)
+
+
+class _Workflow(WorkflowInboundInterceptor):
+    def init(self, outbound: WorkflowOutboundInterceptor) -> None:
+        super().init(_Queued(outbound))
+
+
+class _Queued(WorkflowOutboundInterceptor):
+    """Sends through the queue every activity that must not overtake other orders."""
+
+    def start_activity(self, input: StartActivityInput) -> workflow.ActivityHandle[Any]:
+        eager = input.priority.priority_key == FINISHING or input.activity in (ADMIT.name, EXAMINE.name)
+        input.disable_eager_execution = not eager
+        return super().start_activity(input)

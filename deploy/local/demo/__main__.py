@@ -1,0 +1,173 @@
+"""`make demo`: the stack, the product, a few orders, and what became of them, watched live.
+
+It changes nothing that `python -m deploy.local` cannot show or take back; with --once it takes everything back itself
+and exits 0 only if every step showed what it should.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import shlex
+import sys
+import time
+from collections.abc import Sequence
+
+from rich.console import Console
+from rich.live import Live
+
+from deploy.local import kube, stack
+from deploy.local.demo import proofs
+from deploy.local.demo.orders import DATABASES, PROJECT, PROJECTS, SERVICE, TENANT, USER, Sample, table
+from deploy.local.demo.proofs import Surprise
+from deploy.local.environment import INTERRUPTED
+from deploy.local.keystone_api import KeystoneAPI
+from deploy.local.part import PartError, Stack
+from deploy.local.show import shown
+
+PATIENCE = 120.0
+MARKS = ("c5c3.io/keystone", "c5c3.io/mariadb")
+NAMESPACES = ("openstack", "openstack-ext", "team-a", "team-b", "team-ext")
+
+
+async def demonstrate(instance: str, *, once: bool) -> None:
+    console = Console() if sys.stdout.isatty() else Console(width=160)
+    began = time.monotonic()
+    with shown() as progress:
+        here = await stack.up(instance, progress=progress, also=("worker", "watcher"))
+        progress.note(f"the stack, the worker and the watcher are up after {time.monotonic() - began:.0f} s")
+    console.print("\nThree projects: one ordered here, one on the target cluster, one that must be refused.\n")
+    await _order(console, here, PROJECTS)
+    await proofs.projects(console, here)
+    with shown() as progress:
+        progress.note("the service's password travels through OpenBao and External Secrets")
+        await stack.later(instance)
+    console.print("\nA service: an entry in the catalog, and an account whose password is delivered as a Secret.\n")
+    await _order(console, here, (SERVICE,))
+    await proofs.service(console, here)
+    console.print("\nA tenant, from one file: a user, a project, a role and an application credential.\n")
+    await _order(console, here, TENANT)
+    await proofs.tenant(console, here)
+    console.print("\nTwo databases on the shared MariaDB: one ordered here, one on the target cluster.\n")
+    await _order(console, here, DATABASES)
+    console.print()
+    await proofs.databases(console, here)
+    every = (*PROJECTS, SERVICE, *TENANT, *DATABASES)
+    if once:
+        await _take_back(console, here, every)
+        await stack.down(instance)
+        console.print("\nEverything is down again.")
+        return
+    await _next_steps(console, here)
+    try:
+        await _follow(console, here, every, for_ever=True)
+    except asyncio.CancelledError:
+        console.print(f"\nThe stack stays up until `{_make(here, 'down')}`.")
+    except PartError:
+        console.print(f"\nThe stack does not respond any more. `{_make(here, 'status')}` shows its parts.")
+
+
+async def _order(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
+    for sample in samples:
+        await sample.place(here)
+    await _follow(console, here, samples)
+
+
+async def _follow(console: Console, here: Stack, samples: Sequence[Sample], *, for_ever: bool = False) -> None:
+    """A live table until every order reads as it should."""
+    deadline = time.monotonic() + PATIENCE
+    with Live(console=console, refresh_per_second=4, transient=False) as live:
+        while True:
+            found = [await sample.read(here) for sample in samples]
+            live.update(table(list(samples), found), refresh=True)
+            if not for_ever and all(sample.settled(each) for sample, each in zip(samples, found, strict=True)):
+                return
+            if not for_ever and time.monotonic() > deadline:
+                said = [sample.said(each)[0] for sample, each in zip(samples, found, strict=True)]
+                raise Surprise(
+                    f"after {PATIENCE:.0f} s the orders read {said}; see `{_make(here, 'logs PART=worker')}`"
+                )
+            await asyncio.sleep(2 if for_ever else 0.25)
+
+
+async def _take_back(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
+    """Deletes the orders and looks for anything left of them."""
+    for sample in samples:
+        await sample.delete(here)
+    deadline = time.monotonic() + PATIENCE
+    while any([await sample.read(here) for sample in samples]):
+        if time.monotonic() > deadline:
+            raise Surprise(f"an order is still there after its deletion; see `{_make(here, 'logs PART=worker')}`")
+        await asyncio.sleep(0.25)
+    left = [*await _children_left(here), *await _identities_left(here)]
+    left += [*await proofs.schemas_left(here), *await proofs.secrets_left(here)]
+    if left:
+        raise Surprise(f"left behind: {', '.join(left)}")
+    console.print("\nDeleted: no order, no child, and in Keystone, OpenBao and MariaDB nothing of theirs is left.")
+
+
+async def _children_left(here: Stack) -> list[str]:
+    kinds = ("projects", "users", "services", "endpoints", "roles", "roleassignments", "applicationcredentials")
+    resources = [f"{kind}.openstack.k-orc.cloud" for kind in kinds]
+    resources += ["secrets", "pushsecrets.external-secrets.io", "externalsecrets.external-secrets.io"]
+    resources += ["databases.k8s.mariadb.com", "vaultdynamicsecrets.generators.external-secrets.io"]
+    return [
+        f"{resource} {one['metadata']['namespace']}/{one['metadata']['name']}"
+        for resource in resources
+        for namespace in NAMESPACES
+        for one in await kube.items(here, "management", resource, namespace)
+        if any(label.startswith(MARKS) for label in one["metadata"].get("labels") or {})
+    ]
+
+
+async def _identities_left(here: Stack) -> list[str]:
+    async with KeystoneAPI(here) as keystone:
+        names = {sample.body["spec"].get("projectName") or sample.name for sample in (*PROJECTS, SERVICE, PROJECT)}
+        left = [f"project {name}" for name in names if await keystone.projects(name=name)]
+        left += [f"user {each.name}" for each in (SERVICE, USER) if await keystone.users(name=each.name)]
+        return left + [f"service {SERVICE.name}" for _ in await keystone.services(name=SERVICE.name)]
+
+
+async def _next_steps(console: Console, here: Stack) -> None:
+    found, instance = stack.environment(here), "" if here.instance == stack.DEFAULT else here.instance
+    clouds = str(here.folder / "my-clouds.yaml")
+    console.print(f"\nTemporal UI: {found.get('TEMPORAL_UI', found['TEMPORAL_ADDRESS'])}")
+    console.print("In another terminal:\n")
+    for line in (
+        f'eval "$(.venv/bin/python -m deploy.local env{instance and f" --instance {instance}"})"',
+        "c5c3-orders list",
+        "c5c3-orders explain KeystoneService team-b/reports",
+        "kubectl -n team-a describe keystoneproject reporting",
+        "c5c3-orders rotate KeystoneService team-b/reports",
+        r"kubectl -n team-ext get secret shop-app-credentials -o jsonpath='{.data.clouds\.yaml}'"
+        f" | base64 -d > {shlex.quote(clouds)}",
+        shlex.join([*await proofs.openstack_client(here, clouds), "token", "issue"]),
+        "kubectl -n team-a get secret reports-db-credentials -o yaml",
+        "kubectl -n team-a delete keystoneproject reporting",
+    ):
+        console.print(f"  {line}", markup=False, soft_wrap=True)
+    console.print(f"\nCtrl-C leaves this view; the stack stays up until `{_make(here, 'down')}`.\n")
+
+
+def _make(here: Stack, target: str) -> str:
+    return f"make {target}" + ("" if here.instance == stack.DEFAULT else f" INSTANCE={here.instance}")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="make demo ARGS=", description=__doc__)
+    parser.add_argument("--once", action="store_true", help="take everything back and exit")
+    parser.add_argument("--instance", default=stack.DEFAULT, metavar="NAME")
+    args = parser.parse_args()
+    try:
+        asyncio.run(demonstrate(args.instance, once=args.once))
+    except (PartError, Surprise) as error:
+        print(f"error: {error}", file=sys.stderr)
+        return 1
+    except KeyboardInterrupt:
+        print(f"\n{INTERRUPTED}", file=sys.stderr)
+        return 130
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,206 @@
+"""Verifies the orders of `make demo` independently of the product: by Keystone's API, by logins and by SQL."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import secrets
+import tempfile
+import time
+from typing import Any
+
+import pymysql
+import yaml
+from rich.console import Console
+from temporalio.client import Client
+
+from deploy.local import kube
+from deploy.local.commands import run
+from deploy.local.demo.orders import CREDENTIAL, DATABASES, PROJECT, PROJECTS, SERVICE, USER, Sample
+from deploy.local.keystone_api import KeystoneAPI
+from deploy.local.part import Stack
+from deploy.local.parts import mariadb, openbao, temporal
+from deploy.local.parts.keystone import authority_pair
+from deploy.local.provide import venvs
+from deploy.local.services import reachable
+
+PATIENCE = 60.0
+
+
+class Surprise(Exception):
+    """A check of the demonstration failed."""
+
+
+async def projects(console: Console, here: Stack) -> None:
+    """Compares the ordered projects with Keystone's own list."""
+    console.print("\nAs Keystone's own API shows it:")
+    async with KeystoneAPI(here) as keystone:
+        for sample in PROJECTS:
+            name = sample.body["spec"].get("projectName") or sample.name
+            rows = await keystone.projects(name=name)
+            status = (await sample.read(here)).get("status") or {}
+            wanted = [status["projectID"]] if "projectID" in status else []
+            if [row["id"] for row in rows] != wanted:
+                raise Surprise(f"Keystone has {len(rows)} projects named {name!r}, ids {[row['id'] for row in rows]}")
+            shown_as = f"id {rows[0]['id']}, domain {rows[0]['domain_id']}" if rows else "no such project"
+            console.print(f"  {name:16} {shown_as}")
+
+
+async def service(console: Console, here: Stack) -> None:
+    """Logs in as the service would, rotates, and shows that the old password is refused."""
+    async with KeystoneAPI(here) as keystone:
+        token = await keystone.login_with(await _clouds_yaml(here, SERVICE))
+        if token is None:
+            raise Surprise("Keystone refuses the delivered credentials")
+        roles = ", ".join(sorted(role["name"] for role in token["roles"]))
+        catalog = [entry for entry in token["catalog"] if entry["name"] == SERVICE.name]
+        console.print(f"\n  logged in with Secret {SERVICE.namespace}/{SERVICE.name}-credentials: roles {roles}")
+        console.print(
+            f"  the catalog lists {len(catalog[0]['endpoints']) if catalog else 0} endpoints of {SERVICE.name}"
+        )
+    await _rotate(console, here, SERVICE)
+
+
+async def tenant(console: Console, here: Stack) -> None:
+    """Runs the OpenStack client with each delivered Secret, and rotates both."""
+    project = (await PROJECT.read(here))["status"]["projectID"]
+    for sample, command in ((USER, "project list --my-projects"), (CREDENTIAL, "token issue -c project_id")):
+        output = await _openstack(here, await _clouds_yaml(here, sample), command)
+        if project not in output:
+            raise Surprise(f"`openstack {command}` does not show the project: {output}")
+        console.print(f"\n  with Secret {sample.namespace}/{sample.name}-credentials, `openstack {command}`: {output}")
+        await _rotate(console, here, sample)
+
+
+async def openstack_client(here: Stack, clouds_file: str) -> list[str]:
+    """The command for `openstack`. The environment is emptied, because its OS_ variables may name a real cloud."""
+    client = await venvs.provide(here.home, "openstack") / "bin" / "openstack"
+    env = (f"OS_CLIENT_CONFIG_FILE={clouds_file}", "OS_CLOUD=admin", f"OS_CACERT={authority_pair(here).certificate}")
+    return ["env", "-i", *env, str(client)]
+
+
+async def _openstack(here: Stack, clouds: str, command: str) -> str:
+    with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
+        file.write(clouds)
+        file.flush()
+        client = await openstack_client(here, file.name)
+        remedy = "see `make logs PART=keystone`"
+        return (await run(*client, *command.split(), "-f", "value", remedy=remedy)).strip()
+
+
+async def _rotate(console: Console, here: Stack, sample: Sample) -> None:
+    """The new credential must log in. The old one must be refused, unless it has a grace period."""
+    before, client = await _clouds_yaml(here, sample), await Client.connect(temporal.address(here))
+    if until := (await sample.read(here))["status"].get("previousCredentialDeleteAt"):
+        console.print(f"  rotated by an earlier run: the next rotation would wait until {until}")
+        return
+    await client.get_workflow_handle(f"{sample.kind}:{sample.namespace}/{sample.name}").execute_update("rotate")
+    deadline = time.monotonic() + PATIENCE
+    while (after := await _clouds_yaml(here, sample)) == before:
+        if time.monotonic() > deadline:
+            raise Surprise(f"the rotation waits: {sample.said(await sample.read(here))[1]}")
+        await asyncio.sleep(0.25)
+    overlaps = sample is CREDENTIAL
+    outcome = f"the new credential logs in, and the old one {'too, for its grace period' if overlaps else 'is refused'}"
+    async with KeystoneAPI(here) as keystone:
+        if not await keystone.login_with(after) or bool(await keystone.login_with(before)) != overlaps:
+            raise Surprise(f"expected after the rotation of {sample.name}: {outcome}")
+    console.print(f"  rotated: {outcome}")
+
+
+async def _clouds_yaml(here: Stack, sample: Sample) -> str:
+    """The delivered clouds.yaml. `admin` in it is the plane's cloud name, not the user."""
+    text = (await _delivered(here, sample)).get("clouds.yaml")
+    if not text or yaml.safe_load(text)["clouds"].keys() != {"admin"}:
+        raise Surprise(f"Secret {sample.namespace}/{sample.name}-credentials has no clouds.yaml for the plane's cloud")
+    return text
+
+
+async def databases(console: Console, here: Stack) -> None:
+    """Logs in with each delivered Secret, and as the refreshed user of the first."""
+    first, second = [await _delivered(here, sample) for sample in DATABASES]
+    for sample, own, other in ((DATABASES[0], first, second), (DATABASES[1], second, first)):
+        rows = await _sql(here, own, "CREATE TABLE IF NOT EXISTS demo (word TEXT)", "DELETE FROM demo",
+                          "INSERT INTO demo VALUES ('hello')", "SELECT word FROM demo")  # fmt: skip
+        try:
+            await _sql(here, own, f"SELECT * FROM `{other['database']}`.demo")
+        except pymysql.err.OperationalError:
+            pass
+        else:
+            raise Surprise(f"the credential of {sample.name} reads the schema {other['database']}")
+        console.print(
+            f"  {sample.name}: {own['username']} at {own['host']}:{own['port']} wrote and read {rows[0][0]!r} in schema"
+            f" {own['database']}; schema {other['database']} is refused"
+        )
+    await _refresh(here, DATABASES[0])
+    deadline = time.monotonic() + PATIENCE
+    while (now := await _delivered(here, DATABASES[0]))["username"] == first["username"]:
+        if time.monotonic() > deadline:
+            raise Surprise("the refreshed credential was not delivered")
+        await asyncio.sleep(0.25)
+    await _sql(here, now, "SELECT 1")
+    console.print(f"  refreshed: {DATABASES[0].name} now logs in as {now['username']}")
+
+
+async def schemas_left(here: Stack) -> list[str]:
+    """Schemas and users that the orders left in MariaDB, queried as root."""
+    names = [sample.body["spec"].get("databaseName") or sample.name.replace("-", "_") for sample in DATABASES]
+    root = {"username": "root", "password": await asyncio.to_thread(mariadb.root_password, here)}
+    found = await _sql(here, root, "SELECT schema_name FROM information_schema.schemata")
+    users = await _sql(here, root, "SELECT user FROM mysql.user WHERE user LIKE 'v-%%order%%'")
+    return [f"schema {row[0]}" for row in found if row[0] in names] + [f"SQL user {row[0]}" for row in users]
+
+
+async def secrets_left(here: Stack) -> list[str]:
+    """Order roles and backups that remain in OpenBao, queried as root."""
+    bao = openbao.connection(here).client()
+
+    def work() -> list[str]:
+        roles = (bao.list("database/mariadb/roles") or {}).get("data", {}).get("keys", [])
+        left = [f"OpenBao role {role}" for role in roles if role.startswith("order.")]
+        place = f"kv-v2/metadata/openstack/keystone/{SERVICE.namespace}/{SERVICE.name}/service-accounts/credentials"
+        tenants = f"kv-v2/metadata/openstack/keystone/{USER.body['spec']['controlPlaneRef']['namespace']}"
+        folders = (bao.list(tenants) or {}).get("data", {}).get("keys", [])
+        left += [f"OpenBao entry {tenants}/{each}" for each in folders if each.startswith((USER.name, CREDENTIAL.name))]
+        return left + ([f"OpenBao entry {place}"] if bao.read(place) else [])
+
+    return await asyncio.to_thread(work)
+
+
+async def _delivered(here: Stack, sample: Sample) -> dict[str, str]:
+    found = await kube.get(here, sample.cluster, "secrets", sample.namespace, f"{sample.name}-credentials")
+    data = (found or {}).get("data") or {}
+    return {key: base64.b64decode(value).decode() for key, value in data.items()}
+
+
+async def _refresh(here: Stack, sample: Sample) -> None:
+    """Forces a refresh by changing an annotation on the ExternalSecret."""
+    externals = "externalsecrets.external-secrets.io"
+    for one in await kube.items(here, "management", externals, sample.body["spec"]["controlPlaneRef"]["namespace"]):
+        if (one["metadata"].get("labels") or {}).get("c5c3.io/mariadbdatabase-name") == sample.name:
+            meta, mark = one["metadata"], {"metadata": {"annotations": {"force-sync": secrets.token_hex(4)}}}
+            await kube.patch(here, "management", externals, meta["namespace"], meta["name"], mark)
+
+
+async def _sql(here: Stack, login: dict[str, str], *statements: str) -> list[Any]:
+    """Runs the statements with this login and returns the rows of the last one."""
+    where = reachable(here, f"{login['host']}:{login['port']}") if "host" in login else ""
+    host, _, port = (where or f"127.0.0.1:{here.ports['mariadb']}").rpartition(":")
+
+    def work() -> list[Any]:
+        with (
+            pymysql.connect(
+                host=host,
+                port=int(port),
+                user=login["username"],
+                password=login["password"],
+                database=login.get("database"),
+                autocommit=True,
+            ) as connection,
+            connection.cursor() as cursor,
+        ):
+            for statement in statements:
+                cursor.execute(statement)
+            return list(cursor.fetchall())
+
+    return await asyncio.to_thread(work)

@@ -1,0 +1,1 @@
+"""Downloads or builds the programs of the local stack."""

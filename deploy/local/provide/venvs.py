@@ -1,0 +1,41 @@
+"""The virtual environments of Python programs that have a lock file of their own in this folder."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import shutil
+import sys
+from pathlib import Path
+
+from deploy.local.commands import run
+from deploy.local.environment import install
+from deploy.local.files import alone
+from deploy.local.part import PartError, say
+
+
+def path(home: Path, name: str) -> Path:
+    """The environment for this lock file and this Python: another lock is another folder."""
+    digest = hashlib.sha256(_lock(name).read_bytes()).hexdigest()[:12]
+    return home / "venvs" / f"{name}-{digest}-py{sys.version_info.major}{sys.version_info.minor}"
+
+
+async def provide(home: Path, name: str) -> Path:
+    """Installs the environment once for all instances."""
+    venv = path(home, name)
+    done = venv / "complete"
+    async with alone(home / "venvs" / f".{name}.lock"):
+        if not done.exists():
+            say(f"installing {name} into a virtual environment")
+            await asyncio.to_thread(shutil.rmtree, venv, ignore_errors=True)
+            await run(sys.executable, "-m", "venv", "--without-pip", venv, remedy="install Python's venv module")
+            try:
+                await asyncio.to_thread(install, _lock(name), python=venv / "bin" / "python")
+            except OSError as error:
+                raise PartError(str(error)) from None
+            done.touch()
+    return venv
+
+
+def _lock(name: str) -> Path:
+    return Path(__file__).parents[1] / f"{name}.lock"

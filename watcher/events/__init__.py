@@ -1,0 +1,1 @@
+"""Maps an event to the orders that it concerns."""

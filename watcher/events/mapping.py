@@ -1,0 +1,233 @@
+"""Pure functions from a watched object to the orders that it concerns. `watcher.events.sources` combines them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+
+from activities.clients.kube.cluster import Object
+from watcher import changes
+from watcher.index.orders import Dependency, Index, Place
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import (
+    SECRET,
+    SECRET_STORE,
+    Kind,
+)
+from workflows.declaration.kind import Keeps
+from workflows.keystoneservice.reasons import STORE_NOT_READY
+from workflows.mariadbdatabase.delivery import ca_secret
+from workflows.mariadbdatabase.manifests import CLIENT
+from workflows.mariadbdatabase.reasons import OPENBAO_ERROR, WAITING_FOR_CERTIFICATE
+from workflows.reconcile.naming import order_named
+from workflows.reconcile.order import OrderRef, finalizer
+
+Mapping = Callable[[str, Object], Iterable[OrderRef]]
+"""From the cluster's name and the object to the orders that it names."""
+
+Lookup = Callable[[str, Object, Index], Iterable[OrderRef]]
+"""Like `Mapping`, but finds the indexed orders that depend on an object without being named by it."""
+
+
+Near = Callable[[OrderRef, Place, Index], bool]
+"""Whether an order can have children in a place, according to the index."""
+
+
+def no_orders(*_: object) -> Iterable[OrderRef]:
+    return ()
+
+
+def never(_: object) -> bool:
+    return False
+
+
+def beside_plane_or_order(ref: OrderRef, place: Place, index: Index) -> bool:
+    """True in the namespace of the order or of its plane.
+
+    True everywhere for an unknown order, so that the children of a deleted order are noticed.
+    """
+    plane = index.plane(ref)
+    return plane is None or place in (("", plane[0]), (ref.cluster, ref.namespace))
+
+
+def beside_keystone(_: OrderRef, place: Place, index: Index) -> bool:
+    """Databases of orders are where a plane has its Keystone."""
+    return index.has_keystone(*place)
+
+
+def keeps_all(_: OrderRef, __: Object) -> Keeps | None:
+    """The default for kinds whose children have fixed names."""
+    return None
+
+
+@dataclass(frozen=True)
+class Source:
+    """One watched kind: which changes count, and which orders they affect.
+
+    facts                  the fields that count as a change
+    names                  the orders that an object names; they are also signalled when it stops naming them
+    near                   the places where an object affects a named order, because any user can write labels
+    looked_up              the orders that depend on an object without being named
+    awaited_by             the orders whose wait an event of the object may end, even if `facts` are unchanged
+    kept                   whether to track an object of this name that names no order, to detect its deletion
+    on_targets             the kind is watched on target clusters too
+    metadata_only          only metadata is watched
+    ignores_creation       a new object without status does not signal the orders that it names
+    is_child               the objects are created for the orders that they affect
+    irrelevant_when_ready  whether a Ready order can ignore this state, if only the controller changed the object
+    keeps                  an order's declared children; others with its labels may come from a restored backup
+    """
+
+    kind: Kind
+    facts: Callable[[Object], object]
+    names: Mapping = no_orders
+    near: Near = beside_plane_or_order
+    looked_up: Lookup = no_orders
+    awaited_by: Lookup = no_orders
+    kept: Callable[[str], bool] = never
+    on_targets: bool = False
+    metadata_only: bool = False
+    ignores_creation: bool = False
+    is_order: bool = False
+    is_child: bool = False
+    irrelevant_when_ready: Callable[[Object], bool] = never
+    keeps: Callable[[OrderRef, Object], Keeps | None] = keeps_all
+
+
+def itself(kind: Kind) -> Mapping:
+    """Maps an order to itself."""
+
+    def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
+        yield OrderRef(kind=kind.kind, cluster=cluster, namespace=_namespace(found), name=found["metadata"]["name"])
+
+    return orders
+
+
+def either(*mappings: Mapping) -> Mapping:
+    """The union of these mappings."""
+
+    def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
+        return (ref for mapping in mappings for ref in mapping(cluster, found))
+
+    return orders
+
+
+def by_labels(kind: Kind, *, at_home: bool = False) -> Mapping:
+    """Maps a child to the order in its labels.
+
+    The labels for name, namespace and cluster are all required, though the cluster may be empty. With `at_home`, the
+    kind is served only on the management cluster and has no cluster label.
+    """
+
+    def orders(_: str, found: Object) -> Iterable[OrderRef]:
+        if ref := order_named(kind.kind, found["metadata"].get("labels") or {}, at_home=at_home):
+            yield ref
+
+    return orders
+
+
+def at_home(mapping: Mapping) -> Mapping:
+    """Limits a mapping to the management cluster, because tenants can write any label on a target cluster."""
+
+    def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
+        return () if cluster else mapping(cluster, found)
+
+    return orders
+
+
+def keystone_of(found: Object) -> Place:
+    """Where a plane has its Keystone."""
+    keystone = ((found.get("spec") or {}).get("services") or {}).get("keystone") or {}
+    cluster = (keystone.get("targetClusterRef") or {}).get("name") or ""
+    return cluster, (keystone.get("namespace") or {}).get("name") or _namespace(found)
+
+
+def by_owner(kind: Kind) -> Mapping:
+    """Maps a child to the order in its controller owner reference, in any API version."""
+
+    def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
+        for owner in found["metadata"].get("ownerReferences") or ():
+            group, slash, _ = owner["apiVersion"].partition("/")
+            if slash and group == kind.group and owner["kind"] == kind.kind and owner.get("controller") is True:
+                yield OrderRef(kind=kind.kind, cluster=cluster, namespace=_namespace(found), name=owner["name"])
+
+    return orders
+
+
+def by_plane(_: str, found: Object, index: Index) -> Iterable[OrderRef]:
+    """A plane concerns every order that names it, wherever the order lives."""
+    return index.of_plane((_namespace(found), found["metadata"]["name"]))
+
+
+def awaiting_store(_: str, found: Object, index: Index) -> Iterable[OrderRef]:
+    """The orders that wait for this store, once it is Ready."""
+    for ref in index.waiting(STORE_NOT_READY.__eq__) if changes.delivered(found) else ():
+        views = index.planes.get(index.plane(ref) or ("", ""))
+        near = views and _namespace(found) in ("", ref.namespace, views.plane.namespace)
+        if views and near and views.plane.store_ref["name"] == found["metadata"]["name"]:
+            yield ref
+
+
+def awaiting_certificate(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
+    """The orders that cannot reach OpenBao, if this Secret is their plane's client certificate."""
+    if cluster or found["metadata"]["name"] != CLIENT:
+        return ()
+    waiting = index.waiting(lambda reason: reason in (WAITING_FOR_CERTIFICATE, OPENBAO_ERROR))
+    return (ref for ref in waiting if (plane := index.plane(ref)) and plane[0] == _namespace(found))
+
+
+def has_consumer_name(name: str) -> bool:
+    """True if an order could deliver its credentials into a Secret of this name."""
+    return name.endswith(_CONSUMER)
+
+
+def by_reference(kind: Kind) -> Lookup:
+    """Maps an object to the orders of all planes that name it in their spec."""
+
+    def orders(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
+        return index.built_from((kind.kind, cluster, _namespace(found), found["metadata"]["name"]))
+
+    return orders
+
+
+def references_of(found: Object) -> frozenset[Dependency]:
+    """The objects that a plane names and its orders depend on: the store, and the Secrets with CAs."""
+    plane = ControlPlane.model_validate(found)
+    store = plane.store_ref
+    where = plane.namespace if store["kind"] == SECRET_STORE.kind else ""
+    named = {
+        (store["kind"], "", where, store["name"]),
+        (SECRET.kind, "", plane.namespace, plane.cred_ref["secretName"]),
+    }
+    if bundle := plane.keystone_bundle[1].name:
+        named.add((SECRET.kind, "", plane.namespace, bundle))
+    if authority := ca_secret(plane):
+        named.add((SECRET.kind, plane.keystone_cluster, plane.keystone_namespace, authority))
+    return frozenset(named)
+
+
+def by_secret_name(delivering: Sequence[str]) -> Lookup:
+    """An unlabelled Secret concerns the orders that deliver under its name, and those whose plane names it."""
+
+    def orders(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
+        name = found["metadata"]["name"]
+        for kind in delivering if has_consumer_name(name) else ():
+            ref = OrderRef(kind=kind, cluster=cluster, namespace=_namespace(found), name=name.removesuffix(_CONSUMER))
+            if ref in index:
+                yield ref
+        yield from by_reference(SECRET)(cluster, found, index)
+
+    return orders
+
+
+def wants_us(kind: Kind, found: Object) -> bool:
+    """True if a run may be started for the order. False if it is terminating without our finalizer."""
+    meta = found["metadata"]
+    return not meta.get("deletionTimestamp") or finalizer(kind.kind) in (meta.get("finalizers") or ())
+
+
+_CONSUMER = "-credentials"
+
+
+def _namespace(found: Object) -> str:
+    return found["metadata"].get("namespace") or ""

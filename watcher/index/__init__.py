@@ -1,0 +1,1 @@
+"""What the watcher remembers of orders and planes."""

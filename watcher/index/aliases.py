@@ -1,0 +1,79 @@
+"""Detects target clusters that are registered under several names: both list an order with the same uid.
+
+Such an order is served under the oldest registration, which also receives the signals for the other names.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import Counter
+
+from activities.clients.kube.clusters import Registration
+from workflows.reconcile.order import OrderRef
+
+_log = logging.getLogger(__name__)
+
+_Order = tuple[str, str, str]
+"""Kind, namespace and name, and uid."""
+
+
+class Names:
+    """The orders of target clusters by uid, and the registrations by age."""
+
+    def __init__(self) -> None:
+        self._registered: dict[str, Registration] = {}
+        self._uids: dict[OrderRef, _Order] = {}
+        self._named: dict[_Order, set[OrderRef]] = {}
+        self._reported: set[tuple[str, str]] = set()
+
+    def register(self, registration: Registration) -> None:
+        self._registered[registration.name] = registration
+
+    def put(self, ref: OrderRef, uid: str) -> None:
+        order = self._uids[ref] = (ref.kind, ref.key, uid)
+        self._named.setdefault(order, set()).add(ref)
+        served = self.served(ref)
+        for other in self._named[order] - {served}:
+            self._report(other.cluster, served.cluster)
+
+    def drop(self, ref: OrderRef) -> None:
+        order = self._uids.pop(ref, None)
+        if order is not None:
+            self._named[order].discard(ref)
+            if not self._named[order]:
+                del self._named[order]
+
+    def deregister(self, cluster: str) -> list[OrderRef]:
+        """Forgets the cluster's orders; returns those that are served under another name from now on."""
+        gone = [ref for ref in self._uids if ref.cluster == cluster]
+        served = [self._uids[ref] for ref in gone if self.served(ref) == ref]
+        for ref in gone:
+            self.drop(ref)
+        self._registered.pop(cluster, None)
+        self._reported = {pair for pair in self._reported if cluster not in pair}
+        return [min(self._named[order], key=self._age) for order in served if order in self._named]
+
+    def served(self, ref: OrderRef) -> OrderRef:
+        """The order by the name under which it is served."""
+        order = self._uids.get(ref)
+        return min(self._named[order], key=self._age) if order else ref
+
+    def doubles(self) -> Counter[tuple[str, str]]:
+        """Counts the orders served under an older name of their cluster, by (duplicate name, served name)."""
+        found = Counter[tuple[str, str]]()
+        for named in self._named.values():
+            if len(named) > 1:
+                served = min(named, key=self._age)
+                found.update((ref.cluster, served.cluster) for ref in named - {served})
+        return found
+
+    def _age(self, ref: OrderRef) -> Registration:
+        return self._registered.get(ref.cluster, Registration("", ref.cluster))
+
+    def _report(self, cluster: str, served: str) -> None:
+        if (cluster, served) not in self._reported:
+            self._reported.add((cluster, served))
+            _log.warning(
+                "clusters %s and %s are the same: its orders are served as those of %s, which was registered first."
+                " Delete the Secret that registers %s", served, cluster, served, cluster,
+            )  # fmt: skip

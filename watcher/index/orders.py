@@ -1,0 +1,169 @@
+"""The watcher's index: the orders that exist, their planes, and the objects that those planes name."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from activities.clients.kube.cluster import Object
+from watcher.index.aliases import Names
+from watcher.index.planes import PlaneViews
+from watcher.index.references import References
+from watcher.index.statistics import OrderStatistics
+from watcher.index.tally import Tally
+from workflows.declaration.kind import Keeps, Registry
+from workflows.reconcile.order import OrderRef
+
+Plane = tuple[str, str]
+"""Namespace and name of a ControlPlane, which is always on the management cluster."""
+
+Place = tuple[str, str]
+"""A cluster's name and a namespace there."""
+
+Dependency = tuple[str, str, str, str]
+"""Kind, cluster, namespace and name of an object that a plane names."""
+
+
+class Index:
+    """The existing orders with their plane, readiness and declared children. Handlers update it before enqueueing."""
+
+    def __init__(self, registry: Registry) -> None:
+        self.statistics = OrderStatistics(registry)
+        self.links = References([reference for kind in registry for reference in kind.references])
+        self.names = Names()
+        self.tally = Tally()
+        self.planes: dict[Plane, PlaneViews] = {}
+        self._registry = registry
+        self._waiting: dict[str, set[OrderRef]] = {}
+        self._keystones: dict[Plane, Place] = {}
+        self._references: dict[Plane, frozenset[Dependency]] = {}
+        self._ready: set[OrderRef] = set()
+        self._unreported: set[OrderRef] = set()
+        self._keeps: dict[OrderRef, Keeps] = {}
+        self._plane_of: dict[OrderRef, Plane] = {}
+        self._orders_of: dict[Plane, set[OrderRef]] = {}
+
+    def __contains__(self, ref: OrderRef) -> bool:
+        return ref in self._plane_of
+
+    def __iter__(self) -> Iterator[OrderRef]:
+        return iter(self._plane_of)
+
+    def waiting(self, matches: Callable[[str], bool]) -> set[OrderRef]:
+        """The orders that have a False condition with a matching reason."""
+        return {ref for reason, orders in self._waiting.items() if matches(reason) for ref in orders}
+
+    def view(self, ref: OrderRef) -> bytes:
+        """A digest of a known order's view of its plane; empty without the plane."""
+        views = self.planes.get(self._plane_of[ref])
+        return views.view(ref) if views else b""
+
+    def edit(self, plane: Plane, found: Object) -> frozenset[OrderRef]:
+        """Records a new version of a plane, and returns the orders that it changes."""
+        before = self.planes.pop(plane, None)
+        try:
+            now = self.planes[plane] = PlaneViews(found, self._registry)
+        except ValueError:
+            return self.of_plane(plane)
+        return now.changed(before, self.of_plane(plane)) if before else self.of_plane(plane)
+
+    def of_kind(self, kind: str) -> frozenset[OrderRef]:
+        """The orders of a kind, each by the name under which it is served."""
+        return frozenset(self.names.served(ref) for ref in self._plane_of if ref.kind == kind)
+
+    def plane(self, ref: OrderRef) -> Plane | None:
+        """The plane that a known order names."""
+        return self._plane_of.get(ref)
+
+    def is_ready(self, ref: OrderRef) -> bool:
+        """True if the order was Ready at its last event. The run of any other order polls by itself."""
+        return ref in self._ready
+
+    def is_unreported(self, ref: OrderRef) -> bool:
+        """True if the order had no status for its current generation at its last event."""
+        return ref in self._unreported
+
+    def declares(self, ref: OrderRef, name: str) -> bool:
+        """True if the order declares a child of this name, or if its declared children are unknown."""
+        keeps = self._keeps.get(ref)
+        return keeps is None or keeps(name)
+
+    def put(
+        self,
+        ref: OrderRef,
+        plane: Plane,
+        *,
+        uid: str = "",
+        ready: bool = False,
+        unreported: bool = False,
+        keeps: Keeps | None = None,
+        unmet: frozenset[str] = frozenset(),
+    ) -> None:
+        self._strike(ref)
+        for reason in unmet:
+            self._waiting.setdefault(reason, set()).add(ref)
+        if ref.cluster and uid:
+            self.names.put(ref, uid)
+        if ready:
+            self._ready.add(ref)
+        if unreported:
+            self._unreported.add(ref)
+        if keeps is not None:
+            self._keeps[ref] = keeps
+        self._plane_of[ref] = plane
+        self._orders_of.setdefault(plane, set()).add(ref)
+
+    def with_keystone_on(self, cluster: str) -> frozenset[OrderRef]:
+        """The orders, wherever they are, whose plane has its Keystone on this cluster: their Databases are there."""
+        planes = (plane for plane, (where, _) in self._keystones.items() if where == cluster)
+        return frozenset(ref for plane in planes for ref in self.of_plane(plane))
+
+    def drop(self, ref: OrderRef) -> None:
+        self._strike(ref)
+        self.statistics.drop(ref)
+        self.links.update(ref, None)
+
+    def _strike(self, ref: OrderRef) -> None:
+        self.names.drop(ref)
+        for reason, orders in list(self._waiting.items()):
+            orders.discard(ref)
+            if not orders:
+                del self._waiting[reason]
+        self._ready.discard(ref)
+        self._unreported.discard(ref)
+        self._keeps.pop(ref, None)
+        plane = self._plane_of.pop(ref, None)
+        if plane is not None:
+            self._orders_of[plane].discard(ref)
+            if not self._orders_of[plane]:
+                del self._orders_of[plane]
+
+    def drop_cluster(self, cluster: str) -> list[OrderRef]:
+        """Forgets the cluster's orders; returns those that are served under another name of it from now on."""
+        freed = self.names.deregister(cluster)
+        for ref in [ref for ref in self._plane_of if ref.cluster == cluster]:
+            self.drop(ref)
+        return freed
+
+    def place(self, plane: Plane, keystone: Place | None) -> None:
+        """Records the place of a plane's Keystone, or with None the plane's deletion."""
+        self._keystones.pop(plane, None)
+        if keystone is not None:
+            self._keystones[plane] = keystone
+
+    def refer(self, plane: Plane, references: frozenset[Dependency]) -> None:
+        """Records the objects that a plane names."""
+        self._references[plane] = references
+        if not references:
+            del self._references[plane]
+
+    def built_from(self, reference: Dependency) -> frozenset[OrderRef]:
+        """The orders of all planes that name the object."""
+        planes = (plane for plane, references in self._references.items() if reference in references)
+        return frozenset(ref for plane in planes for ref in self.of_plane(plane))
+
+    def has_keystone(self, cluster: str, namespace: str) -> bool:
+        """Whether some plane has its Keystone, and so the database that its orders share, in this namespace."""
+        return (cluster, namespace) in self._keystones.values()
+
+    def of_plane(self, plane: Plane) -> frozenset[OrderRef]:
+        return frozenset(self._orders_of.get(plane, ()))

@@ -1,0 +1,85 @@
+"""Determines which orders an edit of a ControlPlane changes.
+
+An order's view of its plane is the part that its reconciliation reads: pause, consent, gates, the entry of its own
+namespace, and the shared fields that its kind uses. The order is signalled if its view differs. A field that
+`ControlPlane` gains counts for every kind until it is listed here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from activities.clients.kube.cluster import Object
+from watcher import changes
+from workflows.api.controlplane import ControlPlane, NamespaceAssignment
+from workflows.api.kinds import DATABASE, KEYSTONE_ROLE_ASSIGNMENT
+from workflows.declaration.kind import OrderKind, Registry
+from workflows.reconcile.consents import narrowed
+from workflows.reconcile.order import OrderRef
+
+
+class PlaneViews:
+    """One version of a plane. Raises ValueError if the plane is malformed."""
+
+    def __init__(self, found: Object, registry: Registry) -> None:
+        whole = ControlPlane.model_validate(found).lean()
+        self.plane = plane = narrowed(whole, (), ())
+        self._registry = registry
+        self._allowed = frozenset(whole.spec.korc.service_registrations.allowed_namespaces)
+        self._entries: dict[str, list[Object]] = {}
+        for entry in (found.get("spec") or {}).get("namespaceAssignments") or ():
+            self._entries.setdefault(entry["namespace"], []).append(entry)
+        self._life = (plane.metadata.uid, plane.metadata.deletion_timestamp is None, plane.paused)
+        self._shared = {
+            (kind.name, remote): changes.digest(_shared(plane, kind, remote=remote))
+            for kind in registry
+            for remote in (False, True)
+        }
+        self._views: dict[tuple[str, str, str], bytes] = {}
+
+    def view(self, ref: OrderRef) -> bytes:
+        """A digest of the order's view."""
+        key = ref.kind, ref.cluster, ref.namespace
+        if key not in self._views:
+            self._views[key] = changes.digest([self._life, self._consented(ref)])
+        return self._views[key]
+
+    def changed(self, before: PlaneViews, orders: Iterable[OrderRef]) -> frozenset[OrderRef]:
+        """The orders whose view differs from the earlier version's."""
+        if (self._life, self._shared, self.plane.spec) == (before._life, before._shared, before.plane.spec):
+            orders = (ref for ref in orders if self._listed(ref.namespace) != before._listed(ref.namespace))
+        return frozenset(ref for ref in orders if self.view(ref) != before.view(ref))
+
+    def _listed(self, namespace: str) -> tuple[list[Object], frozenset[str]]:
+        return self._entries.get(namespace, []), self._allowed & {namespace}
+
+    def _consented(self, ref: OrderRef) -> object:
+        kind, (raw, allowed) = self._registry[ref.kind], self._listed(ref.namespace)
+        entries = [NamespaceAssignment.model_validate(each) for each in raw]
+        if refusal := kind.consent(ref, self.plane.key, narrowed(self.plane, entries, allowed)):
+            return refusal.message
+        own = [each for each, entry in zip(raw, entries, strict=True) if entry.target_cluster_ref.name == ref.cluster]
+        if KEYSTONE_ROLE_ASSIGNMENT not in (kind.resource, *(each.target for each in kind.references)):
+            own = [{**each, "allowedRoles": None} for each in own]
+        needs_entry = kind.consent(ref, self.plane.key, narrowed(self.plane, (), allowed)) is not None
+        return [self._shared[ref.kind, ref.cluster != self.plane.keystone_cluster], needs_entry and own]
+
+
+def _shared(plane: ControlPlane, kind: OrderKind, *, remote: bool) -> object:
+    """The gates and fields that a kind reads. A `remote` order is not on Keystone's cluster."""
+    spec: dict[str, Any] = plane.spec.model_dump()
+    keystone = spec.pop("services")["keystone"]  # the other services only affect the consent
+    database = any(each.resource == DATABASE for each in kind.children)
+    if database:
+        del spec["region"], spec["korc"]
+    else:
+        del spec["infrastructure"]["database"]
+        del keystone["database_credentials_mode"], keystone["dedicated_backing_services"]
+    if not (database and remote):
+        del spec["infrastructure"]["published_database_endpoint"]
+    if database or not (kind.delivers and remote):
+        del keystone["public_endpoint"], keystone["gateway"]
+    if not kind.delivers:
+        del spec["secret_store_ref"]
+    return [spec, keystone, kind.gate(plane), database or plane.admin_credential_ready]

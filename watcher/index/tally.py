@@ -1,0 +1,45 @@
+"""Sums up the watched objects of each order, so that a fingerprint needs no pass over all objects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from workflows.delivery.secret import delivered_name
+from workflows.reconcile.order import OrderRef
+
+Owner = OrderRef | tuple[str, str, str]
+"""The order that an object names. For an object that names none, its own cluster, namespace and name."""
+
+
+class Total(NamedTuple):
+    """The number of objects, the sum of their digests, and their highest resource version."""
+
+    objects: int = 0
+    digest: int = 0
+    version: int = 0
+
+
+class Tally:
+    """`edits` counts the updates."""
+
+    def __init__(self) -> None:
+        self.edits = 0
+        self._totals: dict[Owner, Total] = {}
+
+    def add(self, owners: Iterable[Owner], change: Total) -> None:
+        """Adds an object, or with negative values removes one."""
+        self.edits += 1
+        for owner in owners:
+            self._totals[owner] = total = _sum(self._totals.get(owner, Total()), change)
+            if not total.objects:
+                del self._totals[owner]
+
+    def of(self, ref: OrderRef) -> Total:
+        """The order, its children, and its delivered Secret even if that has no labels."""
+        delivered = ref.cluster, ref.namespace, delivered_name(ref)
+        return _sum(self._totals.get(ref, Total()), self._totals.get(delivered, Total()))
+
+
+def _sum(one: Total, other: Total) -> Total:
+    return Total(one.objects + other.objects, one.digest + other.digest, max(one.version, other.version))

@@ -1,0 +1,69 @@
+"""Runs one task per registration Secret of a target cluster, and notifies it when the Secret changes.
+
+The stream carries only metadata, so each task fetches its own Secret.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+
+from activities.clients.kube.cluster import Object
+from watcher import changes
+
+Engage = Callable[[str, asyncio.Event], Awaitable[None]]
+"""Serves the named registration until it is cancelled. The event is set when the Secret changes."""
+
+
+class Registrations:
+    """The listener of the stream of registration Secrets."""
+
+    def __init__(self, engage: Engage) -> None:
+        self._engage = engage
+        self._known: dict[str, bytes] = {}
+        self._present: set[str] = set()
+        self._tasks: dict[str, tuple[asyncio.Task[None], asyncio.Event]] = {}
+        self._dirty: asyncio.Queue[str] = asyncio.Queue()
+
+    def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
+        if begins:
+            self._present = set()
+        for item in items:
+            self._present.add(item["metadata"]["name"])
+            self._seen(item)
+        for name in self._known.keys() - self._present if ends else ():
+            self._gone(name)
+
+    def on_event(self, type_: str, found: Object) -> None:
+        if type_ == "DELETED":
+            self._gone(found["metadata"]["name"])
+        else:
+            self._seen(found)
+
+    async def run(self) -> None:
+        async with asyncio.TaskGroup() as group:
+            while True:
+                name = await self._dirty.get()
+                task, changed = self._tasks.get(name, (None, asyncio.Event()))
+                if name not in self._known:
+                    if task is not None:
+                        task.cancel()
+                        await asyncio.wait([task])
+                        self._tasks.pop(name)
+                elif task is None or task.done():
+                    self._tasks[name] = (group.create_task(self._serve(name, changed)), changed)
+                else:
+                    changed.set()
+
+    async def _serve(self, name: str, changed: asyncio.Event) -> None:
+        await self._engage(name, changed)
+
+    def _seen(self, found: Object) -> None:
+        name, now = found["metadata"]["name"], changes.digest(changes.registration(found))
+        if self._known.get(name) != now:
+            self._known[name] = now
+            self._dirty.put_nowait(name)
+
+    def _gone(self, name: str) -> None:
+        if self._known.pop(name, None) is not None:
+            self._dirty.put_nowait(name)

@@ -1,0 +1,209 @@
+"""Lists one kind on one cluster, then watches it from the list's version until cancelled.
+
+An ended watch resumes at the last received version, after a backoff unless it was long-lived. A watch never starts
+without a version. The stream lists again if the version is too old (410, on the request or as an event), and after a
+silence. An API server sends no bookmarks for a kind that has not changed since its start, so only a list distinguishes
+a quiet watch from a dead one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import random
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from activities.clients.errors import ClusterError, NotServed, Overloaded
+from activities.clients.kube.cluster import SILENT, Cluster, Object
+from watcher import metrics
+from watcher.events.handler import Listener
+from workflows.api.kinds import Kind
+from workflows.reconcile.pace import RECENT_SECONDS
+from workflows.reconcile.times import doubled
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True)
+class Pace:
+    """A stream's time limits and backoff, in seconds.
+
+    silence     a watch without data for this long is closed; bookmarks come every 60, readiness allows 90
+    lived_long  a watch that lasted this long resumes at once and resets the backoff
+    watch       the watch timeout requested from the server, plus a jitter of up to 50%
+    outage      after this long without data, the orders that need the cluster have begun to back off
+    """
+
+    silence: float = 70.0
+    lived_long: float = 30.0
+    watch: float = 280.0
+    first_pause: float = 0.5
+    longest_pause: float = 30.0
+    unserved_pause: float = 60.0
+    outage: float = RECENT_SECONDS
+
+
+class Stream:
+    """Passes every list and event to its listener. It calls `recovered` after an outage.
+
+    fresh_at  the time of the last list, event or bookmark
+    answered  set once the cluster has listed the kind or reported it as not served
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        kind: Kind,
+        listener: Listener,
+        *,
+        namespace: str | None = None,
+        labels: dict[str, str] | None = None,
+        metadata_only: bool = False,
+        pace: Pace | None = None,
+        recovered: Callable[[], None] = lambda: None,
+    ) -> None:
+        self.cluster = cluster
+        self.kind = kind
+        self.namespace = namespace
+        self.served: bool | None = None
+        self.fresh_at = time.monotonic()
+        self.answered = asyncio.Event()
+        self.trouble = ""
+        self._sort = ""
+        self.listener = listener
+        self._labels = labels
+        self._counted_as = {"cluster": metrics.cluster_label(cluster.name), "kind": kind.kind}
+        self._metadata_only = metadata_only
+        self._pace = pace or Pace()
+        self._recovered = recovered
+        self._version = ""
+        self._failures = 0
+
+    def __str__(self) -> str:
+        where = f" in namespace {self.namespace}" if self.namespace else ""
+        return f"{self.kind.plural}{where} on {cluster_name(self.cluster.name)}"
+
+    @property
+    def age(self) -> float:
+        """Seconds since the last list, event or bookmark."""
+        return time.monotonic() - self.fresh_at
+
+    @property
+    def counts(self) -> bool:
+        """True if readiness depends on this stream: a kind on the management cluster, unless it was never served."""
+        return not self.cluster.name and self.served is not False
+
+    async def run(self) -> None:
+        while True:
+            began = time.monotonic()
+            unserved = False
+            try:
+                if not self._version:
+                    await self._list()
+                await self._watch()
+            except NotServed as error:
+                unserved = True
+                self._unserved(error)
+            except Overloaded as error:
+                self._log_trouble(self._sentence(error), f"{error.status} {error.reason}")
+                await asyncio.sleep(error.seconds)
+                continue
+            except ClusterError as error:
+                if error.status == 410:
+                    self._version = ""
+                    _log.info("%s: the last received version is too old; listing again", self)
+                elif error.reason == SILENT:
+                    self._version = ""  # happens about every minute for a quiet kind
+                    _log.debug("%s: nothing received for %g s; listing again", self, self._pace.silence)
+                else:
+                    self._log_trouble(self._sentence(error), f"{error.status} {error.reason}")
+            except Exception as error:  # one cluster's malformed response must not end the other streams
+                self._version = ""
+                self._log_trouble(f"{self}: its answer cannot be read; listing again ({error!r:.200})", "unreadable")
+            metrics.RECONNECTS.add(1, self._counted_as)
+            if time.monotonic() - began >= self._pace.lived_long:
+                self._failures = 0
+            else:
+                await asyncio.sleep(self._pace.unserved_pause * random.uniform(0.9, 1.1) if unserved else self._pause())
+
+    async def _list(self) -> None:
+        """Passes the list on page by page, because whole lists of all kinds would exceed the pod's memory."""
+        version, begins, ends = "", True, False
+        pages = self.cluster.pages(self.kind, self.namespace, labels=self._labels, metadata_only=self._metadata_only)
+        while not ends:
+            async with self.cluster.paging:
+                page = await anext(pages)
+            version = page["metadata"].get("resourceVersion")
+            if not version:
+                text = "the list carries no resourceVersion"
+                raise ClusterError(f"listing {self.kind.plural}", 0, "NoVersion", text)
+            ends = not page["metadata"].get("continue")
+            if ends:
+                self.served = True
+                self.answered.set()
+                metrics.RELISTS.add(1, self._counted_as)
+            self.listener.listed(page["items"], begins=begins, ends=ends)
+            begins = False
+            del page  # free its memory before waiting for the next page
+        self._version = version
+        self._mark_fresh()
+
+    async def _watch(self) -> None:
+        seconds = int(self._pace.watch * random.uniform(1, 1.5)) or 1
+        events = self.cluster.watch(
+            self.kind, self.namespace, self._version, labels=self._labels, seconds=seconds,
+            silence=self._pace.silence, metadata_only=self._metadata_only,
+        )  # fmt: skip
+        async for event in events:
+            found: Object = event["object"]
+            if event["type"] != "BOOKMARK":
+                self.listener.on_event(event["type"], found)
+            # After the listener, so that an object that it fails on is received again and the stream turns stale.
+            self._version = found["metadata"].get("resourceVersion") or self._version
+            self._mark_fresh()
+
+    def _mark_fresh(self) -> None:
+        if self.age > self._pace.outage:
+            self._recovered()
+        self.fresh_at = time.monotonic()
+        if self.trouble:
+            _log.info("%s: recovered", self)
+            self.trouble = ""
+
+    def _pause(self) -> float:
+        """Exponential backoff with full jitter, so that streams do not all reconnect at once."""
+        limit = doubled(self._pace.first_pause, self._failures, self._pace.longest_pause)
+        self._failures += 1
+        return random.uniform(0, limit)
+
+    def _unserved(self, error: NotServed) -> None:
+        """Handles an unserved kind. The listener keeps its state, because the objects may still exist."""
+        self._version = ""
+        usual = not self.served
+        if self.served is None:
+            self.served = False
+        self.answered.set()
+        sentence = f"{self}: this kind is not served; asking again every minute ({error})"
+        self._log_trouble(sentence, "unserved", logging.INFO if usual else logging.WARNING)
+
+    def _sentence(self, error: ClusterError) -> str:
+        if error.status == 403:
+            return (
+                f"{self}: not allowed. Grant list and watch on {self.kind.plural}"
+                f"{'.' + self.kind.group if self.kind.group else ''} to the watcher's identity there ({error})"
+            )
+        if error.status == 401:
+            return f"{self}: the cluster does not accept our credentials; renew them ({error})"
+        return f"{self}: {error}"
+
+    def _log_trouble(self, sentence: str, sort: str, level: int = logging.WARNING) -> None:
+        """Logs a problem. Repetitions of the same `sort` are logged at debug level, even if the text differs."""
+        _log.log(logging.DEBUG if self.trouble and sort == self._sort else level, "%s", sentence)
+        self.trouble, self._sort = sentence, sort
+
+
+def cluster_name(name: str) -> str:
+    """The cluster's name for messages."""
+    return f"cluster {name}" if name else "the management cluster"

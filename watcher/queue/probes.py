@@ -1,0 +1,122 @@
+"""Probes the dependencies that cannot be watched, and signals the orders that wait for them.
+
+A plane's dependency is probed only while an order's status names it. When it becomes available, all those orders are
+signalled. If they keep waiting, as after a refused login, one of them is signalled every minute, and all of them once
+one has recovered. These trials cost Temporal actions, so they become rarer with the age of the problem. A probe that
+cannot be made counts as available, so that it never blocks a retry.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from base64 import b64decode
+from collections.abc import Callable, Iterable, Mapping
+from typing import NamedTuple
+
+from activities.clients.errors import OpenBaoError
+from activities.clients.kube.cluster import Cluster
+from watcher import changes
+from watcher.index.orders import Index, Plane
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import MARIADB, SECRET, SECRET_STORE, STORE_KINDS
+from workflows.api.mariadbdatabase import Bao
+from workflows.mariadbdatabase.manifests import CLIENT
+from workflows.mariadbdatabase.reasons import CLUSTER_NOT_READY, OPENBAO_ERROR
+from workflows.reconcile import pace
+from workflows.reconcile.order import OrderRef
+
+PROBE_SECONDS = 30.0
+_REQUEST_SECONDS = 5.0
+
+_log = logging.getLogger(__name__)
+
+
+class _Available(NamedTuple):
+    """The orders that wait for an available dependency.
+
+    age       seconds since all of them were signalled
+    trials    how often one of them has been signalled since
+    trial_at  the age at the latest signal
+    """
+
+    orders: frozenset[OrderRef]
+    age: float = 0
+    trials: int = 0
+    trial_at: float = 0
+
+
+class Probes:
+    """`clusters` has the connected clusters by name."""
+
+    def __init__(
+        self, index: Index, clusters: Mapping[str, Cluster], enqueue: Callable[[Iterable[OrderRef]], None]
+    ) -> None:
+        self._index = index
+        self._clusters = clusters
+        self._enqueue = enqueue
+        self._probes = {OPENBAO_ERROR: self._openbao, CLUSTER_NOT_READY: self._mariadb}
+        self._available: dict[tuple[str, Plane], _Available] = {}
+
+    async def run(self) -> None:
+        while True:
+            await asyncio.sleep(PROBE_SECONDS)
+            await self.round()
+
+    async def round(self) -> None:
+        """Probes each awaited dependency once."""
+        waiting: dict[tuple[str, Plane], set[OrderRef]] = {}
+        for reason in self._probes:
+            for ref in self._index.waiting(reason.__eq__):
+                if plane := self._index.plane(ref):
+                    waiting.setdefault((reason, plane), set()).add(ref)
+        self._available = {key: each for key, each in self._available.items() if key in waiting}
+        await asyncio.gather(*(self._probe(*key, frozenset(orders)) for key, orders in waiting.items()))
+
+    async def _probe(self, reason: str, plane: Plane, orders: frozenset[OrderRef]) -> None:
+        before = self._available.pop((reason, plane), None)
+        try:
+            if not await self._probes[reason](self._index.planes[plane].plane):
+                return
+        except Exception as error:  # the order's own step reports the cause
+            _log.debug("no probe for %s of ControlPlane %s: %s", reason, "/".join(plane), type(error).__name__)
+        if before is None or not before.orders <= orders:
+            self._available[reason, plane] = _Available(orders)
+            self._enqueue(orders)
+            return
+        now = before._replace(orders=orders, age=before.age + PROBE_SECONDS)
+        if now.age - now.trial_at >= pace.error_interval(now.trial_at):
+            now = now._replace(trials=now.trials + 1, trial_at=now.age)
+            self._enqueue([sorted(orders, key=lambda ref: ref.workflow_id)[now.trials % len(orders)]])
+        self._available[reason, plane] = now
+
+    async def _mariadb(self, plane: ControlPlane) -> bool:
+        name = plane.database.cluster_ref.name if plane.database else ""
+        server = await self._clusters[plane.keystone_cluster].get(MARIADB, plane.keystone_namespace, name)
+        return server is not None and changes.delivered(server)
+
+    async def _openbao(self, plane: ControlPlane) -> bool:
+        management, kind = self._clusters[""], STORE_KINDS[plane.store_ref["kind"]]
+        store = await management.get(kind, plane.namespace if kind is SECRET_STORE else None, plane.store_ref["name"])
+        client = await management.get(SECRET, plane.namespace, CLIENT)
+        if store is None or client is None:
+            return True
+        pair = {key: b64decode(value) for key, value in client["data"].items()}
+        return await asyncio.to_thread(_unsealed, store["spec"]["provider"]["vault"]["server"], pair)
+
+
+def _unsealed(server: str, pair: Mapping[str, bytes]) -> bool:
+    """Asks without a login. An unknown authority counts as available, because a step has to reissue the certificate."""
+    # hvac is slow to import.
+    from activities.clients.openbao.connection import OpenBaoConnection, tls
+
+    until = time.monotonic() + _REQUEST_SECONDS
+    connection = OpenBaoConnection(Bao(server=server), tls(pair), "no login", _REQUEST_SECONDS, until)
+    try:
+        connection.ask("GET", "sys/health")
+    except OpenBaoError as error:
+        return error.untrusted or 0 < error.status < 500  # a standby node answers 429
+    finally:
+        connection.close()
+    return True

@@ -1,0 +1,183 @@
+"""The watcher's calls to Temporal: starting, signalling and listing runs.
+
+An existing order gets a signal-with-start. An order that is gone gets only a signal. Runs have no time limit, and no
+argument because they read their state from the cluster.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import AsyncIterator
+from datetime import UTC, datetime, timedelta
+from typing import Protocol
+
+from opentelemetry import trace
+from temporalio.api.enums.v1 import TaskQueueType
+from temporalio.api.taskqueue.v1 import TaskQueue
+from temporalio.api.workflowservice.v1 import DescribeTaskQueueRequest
+from temporalio.client import Client, WorkflowExecution
+from temporalio.common import Priority, RetryPolicy, SearchAttributePair, TypedSearchAttributes, WorkflowIDReusePolicy
+from temporalio.service import RPCError, RPCStatusCode
+
+from watcher.index.orders import Plane
+from workflows.api.controlplane import PAUSED
+from workflows.reconcile.naming import fairness_key
+from workflows.reconcile.order import CHANGED, OrderRef
+from workflows.run import search
+
+RPC_TIMEOUT = timedelta(seconds=10)
+
+REBIRTH = RetryPolicy(
+    initial_interval=timedelta(seconds=10), backoff_coefficient=2.0, maximum_interval=timedelta(minutes=10)
+)
+"""A failed run restarts from scratch as the next attempt. It has no state of its own to lose."""
+
+OF_ONE_ORDER = frozenset({RPCStatusCode.INVALID_ARGUMENT, RPCStatusCode.ALREADY_EXISTS, RPCStatusCode.OUT_OF_RANGE})
+"""Errors specific to one order. Any other may concern Temporal, our credentials or the namespace."""
+
+LONGEST_ID = 255
+"""The longest workflow id in Temporal's SQL stores. A request with a longer id blocks a share of all runs."""
+
+VISIBILITY_LAG = timedelta(minutes=1)
+"""How long after its end a run may first be listed as closed."""
+
+_DETAILS = f"A cancelled or terminated run is started again. To stop the order, annotate it with `{PAUSED}=true`."
+
+_tracer = trace.get_tracer("c5c3.watcher")
+
+
+class NotTaken(Exception):
+    """Temporal did not accept a request. `everybody` is True if the cause may affect other orders too."""
+
+    def __init__(self, text: str, *, everybody: bool) -> None:
+        super().__init__(text)
+        self.everybody = everybody
+
+
+class Signaller(Protocol):
+    async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
+        """Signals the order's run and returns the metric's `outcome` label. Raises `NotTaken`.
+
+        `plane` is the order's plane. None means that the order is not known to exist, so no run is started.
+        """
+
+    def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
+        """The orders of a kind that have a run open. Raises NotTaken."""
+
+    async def count_open_runs(self, kind: str) -> int | None:
+        """The number of a kind's open runs, or None if it is unknown."""
+
+    async def stopped_runs(self) -> list[OrderRef]:
+        """The orders with a run that was cancelled or terminated since the last call. Raises NotTaken."""
+
+    async def queued_tasks(self) -> int:
+        """The number of tasks that wait for a busy worker. Zero if it is unknown, or if no worker polls."""
+
+
+class TemporalSignaller:
+    def __init__(self, client: Client, task_queue: str) -> None:
+        self._client = client
+        self._task_queue = task_queue
+        self._stopped: set[str] = set()
+        # The server's time at the last query is at least this. It comes from close times, because clocks may differ.
+        self._server_time = datetime(2000, 1, 1, tzinfo=UTC)
+        self._asked_at = time.monotonic()
+
+    def use(self, client: Client) -> None:
+        """Switches to another client."""
+        self._client = client
+
+    async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
+        if len(ref.workflow_id) > LONGEST_ID:
+            text = f"its workflow id is longer than {LONGEST_ID} characters; delete it and order under a shorter name"
+            raise NotTaken(text, everybody=False)
+        attributes: dict[str, str | bool] = {"c5c3.order": ref.workflow_id, "c5c3.start": plane is not None}
+        with _tracer.start_as_current_span("ring", attributes=attributes):
+            try:
+                if plane is not None:
+                    await self._start(ref, plane)
+                    return "rung"
+                await self._client.get_workflow_handle(ref.workflow_id).signal(CHANGED, rpc_timeout=RPC_TIMEOUT)
+                return "signalled"
+            except RPCError as error:
+                if plane is None and error.status == RPCStatusCode.NOT_FOUND and "amespace" not in error.message:
+                    return "nobody"
+                raise NotTaken(_text(error), everybody=error.status not in OF_ONE_ORDER) from None
+            except Exception as error:  # one order's failure must not stop the other signals
+                raise NotTaken(f"{type(error).__name__}: {error}", everybody=False) from None
+
+    async def _start(self, ref: OrderRef, plane: Plane) -> None:
+        await self._client.start_workflow(
+            ref.kind,
+            id=ref.workflow_id,
+            task_queue=self._task_queue,
+            start_signal=CHANGED,
+            id_reuse_policy=WorkflowIDReusePolicy.ALLOW_DUPLICATE,
+            retry_policy=REBIRTH,
+            priority=Priority(fairness_key=fairness_key("/".join(plane))),
+            search_attributes=TypedSearchAttributes(
+                [
+                    SearchAttributePair(search.KIND, ref.kind),
+                    SearchAttributePair(search.NAMESPACE, ref.namespace),
+                    SearchAttributePair(search.CLUSTER, ref.cluster or search.MANAGEMENT),
+                ]
+            ),
+            static_summary=f"{ref.kind} {ref.key}" + (f" on cluster {ref.cluster}" if ref.cluster else ""),
+            static_details=_DETAILS,
+            rpc_timeout=RPC_TIMEOUT,
+        )
+
+    async def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
+        async for ref, _ in self._runs(_open(kind)):
+            yield ref
+
+    async def count_open_runs(self, kind: str) -> int | None:
+        try:
+            return (await self._client.count_workflows(_open(kind), rpc_timeout=RPC_TIMEOUT)).count
+        except RPCError:
+            return None
+
+    async def stopped_runs(self) -> list[OrderRef]:
+        since, now = self._server_time - VISIBILITY_LAG, time.monotonic()
+        query = f'CloseTime > "{since:%Y-%m-%dT%H:%M:%SZ}" AND {search.KIND.name} IS NOT NULL'
+        found, latest = {}, self._server_time + timedelta(seconds=now - self._asked_at)
+        for status in ("Canceled", "Terminated"):  # with IN, the query takes longer the more runs are open
+            async for ref, run in self._runs(f'ExecutionStatus = "{status}" AND {query}'):
+                found[run.run_id], latest = ref, max(latest, run.close_time or latest)
+        new = [ref for run_id, ref in found.items() if run_id not in self._stopped]
+        self._stopped, self._server_time, self._asked_at = set(found), latest, time.monotonic()
+        return new
+
+    async def queued_tasks(self) -> int:
+        queued = 0
+        for type_ in (TaskQueueType.TASK_QUEUE_TYPE_WORKFLOW, TaskQueueType.TASK_QUEUE_TYPE_ACTIVITY):
+            request = DescribeTaskQueueRequest(
+                namespace=self._client.namespace,
+                task_queue=TaskQueue(name=self._task_queue),
+                task_queue_type=type_,
+                report_stats=True,
+            )
+            try:
+                answer = await self._client.workflow_service.describe_task_queue(request, timeout=RPC_TIMEOUT)
+            except RPCError:
+                return 0
+            queued += answer.stats.approximate_backlog_count if answer.pollers else 0
+        return queued
+
+    async def _runs(self, query: str) -> AsyncIterator[tuple[OrderRef, WorkflowExecution]]:
+        try:
+            async for run in self._client.list_workflows(query, rpc_timeout=RPC_TIMEOUT):
+                try:
+                    yield OrderRef.parse(run.id), run
+                except ValueError:
+                    continue  # not our workflow, despite its search attributes
+        except RPCError as error:
+            raise NotTaken(_text(error), everybody=error.status not in OF_ONE_ORDER) from None
+
+
+def _open(kind: str) -> str:
+    return f'{search.KIND.name} = "{kind}" AND ExecutionStatus = "Running"'
+
+
+def _text(error: RPCError) -> str:
+    return f"Temporal answered {error.status.name}: {error.message}"

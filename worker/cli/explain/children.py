@@ -1,0 +1,147 @@
+"""Finds an order's children by label and ownership, with their controllers' messages.
+
+Only the metadata of Secrets is requested, and only the holder of a claim is shown.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+
+from activities.clients.errors import NotServed
+from activities.clients.kube.cluster import Cluster, Object
+from worker.cli.arguments import MANAGEMENT
+from worker.cli.explain.gaps import Gaps
+from workflows.api.child import GROUP, KorcObject
+from workflows.api.kinds import (
+    DATABASE,
+    EXTERNAL_SECRET,
+    LEASE,
+    PUSH_SECRET,
+    SECRET,
+    Kind,
+)
+from workflows.api.meta import Meta, Model, find
+from workflows.declaration.kind import Beside, OrderKind
+from workflows.keystone import korc
+from workflows.reconcile.naming import LABEL_LIMIT
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.ownership import Marks
+
+
+class Child(Model):
+    """One child. `state` is there, ready, waiting, failed or deleting; `words` is its controller's message."""
+
+    kind: str
+    cluster: str
+    namespace: str
+    name: str
+    state: str
+    words: str = ""
+    id: str = ""
+    created: datetime | None = None
+
+
+@dataclass(frozen=True)
+class Place:
+    """Kinds to list in a namespace (None for all), filtered by label if `labelled`."""
+
+    cluster: Cluster
+    namespace: str | None
+    kinds: tuple[Kind, ...]
+    labelled: bool = True
+
+
+def resources(kinds: Iterable[OrderKind], *places: Beside) -> tuple[Kind, ...]:
+    """The kinds of the children that these kinds of order have in these places."""
+    return tuple(dict.fromkeys(each.resource for kind in kinds for each in kind.children if each.beside in places))
+
+
+async def found(order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: str, gaps: Gaps) -> list[Child]:
+    """The children in these places. Failed reads are added to `gaps`."""
+    marks = order.marks(ref, uid)
+    queries = [(place, kind) for place in places for kind in place.kinds]
+    answers = await asyncio.gather(*(_list(place, kind, marks, gaps) for place, kind in queries))
+    children: dict[tuple[str, str, str, str], Child] = {}
+    for (place, kind), items in zip(queries, answers, strict=True):
+        for item in items:
+            meta = Meta.model_validate(item["metadata"])
+            if marks.own(meta) or _consumed(order, kind, meta, ref):
+                child = child_of(kind, place.cluster.name or MANAGEMENT, item)
+                children[child.kind, child.cluster, child.namespace, child.name] = child
+    return sorted(children.values(), key=lambda each: (each.cluster, each.kind, each.name))
+
+
+def _consumed(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) -> bool:
+    """Matches a Secret delivered by External Secrets by name, because older releases left it unmarked."""
+    beside = meta.namespace == ref.namespace and meta.name == f"{ref.name}-credentials"
+    return kind is SECRET and EXTERNAL_SECRET in resources([order], Beside.ORDER) and beside
+
+
+async def _list(place: Place, kind: Kind, marks: Marks, gaps: Gaps) -> list[Object]:
+    if place.labelled and any(len(value) > LABEL_LIMIT for value in marks.labels.values()):
+        return []  # no object can carry such a label, nor can the server be asked for one
+    labels = marks.labels if place.labelled else None
+    where = f"namespace {place.namespace}" if place.namespace else "other namespaces"
+    with gaps.reading(f"children in {where}", own_login=not place.cluster.name), suppress(NotServed):
+        listed = await place.cluster.list(kind, place.namespace, labels=labels, metadata_only=kind is SECRET)
+        return list(listed["items"])
+    return []
+
+
+def places(
+    order: OrderKind, management: Cluster, home: Cluster, keystone: Cluster, ref: OrderRef, planes: Sequence[str]
+) -> list[Place]:
+    """Where an order's children may be: beside its plane, beside Keystone, and beside the order itself.
+
+    planes  the plane's namespace, then its Keystone's; if empty, all namespaces are searched
+    """
+    labelled = (*resources([order], *Beside), LEASE)
+    beside = [Place(cluster=management, namespace=name, kinds=labelled) for name in dict.fromkeys(planes)]
+    beside = beside or [Place(cluster=management, namespace=None, kinds=labelled)]
+    if keystone is not management:
+        beside += [
+            Place(cluster=keystone, namespace=name, kinds=resources([order], Beside.KEYSTONE)) for name in planes[-1:]
+        ]
+    kinds = resources([order], Beside.ORDER)
+    return [*beside, Place(cluster=home, namespace=ref.namespace, kinds=kinds, labelled=False)]
+
+
+def child_of(kind: Kind, cluster: str, raw: Object) -> Child:
+    """Derives a child's state from its object."""
+    child = KorcObject.model_validate({key: value for key, value in raw.items() if key != "data"})
+    meta = child.metadata
+    state, words = _state(kind, child, raw)
+    if child.deleting:
+        held = ", ".join(meta.finalizers) or "nobody"
+        state, words = "deleting", f"held by {held}" + (f"; {words}" if words else "")
+    return Child(
+        kind=kind.kind,
+        cluster=cluster,
+        namespace=meta.namespace,
+        name=meta.name,
+        state=state,
+        words=words,
+        id=child.status.id,
+        created=meta.creation_timestamp,
+    )
+
+
+def _state(kind: Kind, child: KorcObject, raw: Object) -> tuple[str, str]:
+    if kind is LEASE:
+        return "there", f"held by {(raw.get('spec') or {}).get('holderIdentity') or 'nobody'}"
+    if kind.group == GROUP:
+        if (stopped := korc.terminal(child)) is not None:
+            return "failed", stopped
+        return ("ready", "") if korc.up_to_date(child) else ("waiting", korc.words(child))
+    ready = find(child.status.conditions, "Ready")
+    if ready is None:
+        return (
+            ("waiting", "its controller has not reported on it yet")
+            if kind in (PUSH_SECRET, EXTERNAL_SECRET, DATABASE)
+            else ("there", "")
+        )
+    return ("ready", "") if ready.status == "True" else ("waiting", ready.message or ready.reason)

@@ -1,0 +1,281 @@
+"""`c5c3-orders explain`: an order's conditions, children and run.
+
+A part that cannot be read is reported in `unread`, and the other parts are still shown.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import nullcontext
+from datetime import UTC, datetime
+
+from pydantic import Field
+from rich.console import Console
+
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.clusters import Clusters
+from worker.cli import lookup, orders, show
+from worker.cli.arguments import MANAGEMENT
+from worker.cli.errors import complain
+from worker.cli.explain import children, runs
+from worker.cli.explain.children import Child
+from worker.cli.explain.gaps import Gaps
+from worker.cli.explain.remedies import for_order, remedy
+from worker.cli.explain.runs import Run, Step
+from worker.cli.orders import Order, age
+from worker.cli.reach import Reach
+from worker.runtime.temporal import TemporalUnusable
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import CONTROL_PLANE
+from workflows.api.meta import Model
+from workflows.declaration.kind import Beside, OrderKind
+from workflows.reconcile.conditions import NOT_ALL_READY
+from workflows.reconcile.order import OrderRef, plane_of
+
+
+class ExplainedCondition(Model):
+    """A condition, with a remedy if it is not True."""
+
+    type: str
+    status: str
+    reason: str
+    message: str
+    since: datetime | None = None
+    stale: bool = False
+    meaning: str = ""
+    help: str = ""
+
+
+class Credential(Model):
+    """The generation and dates of an order's credential, as far as its status has them."""
+
+    generation: int | None = None
+    last_rotation: datetime | None = None
+    next_rotation: datetime | None = None
+    expires: datetime | None = None
+
+
+_CREDENTIAL_FIELDS = {
+    "generation": ("credentialGeneration", "passwordGeneration"),
+    "last_rotation": ("lastRotation", "lastPasswordRotation", "credentialsRefreshedAt"),
+    "next_rotation": ("nextRotation", "nextPasswordRotation"),
+    "expires": ("credentialExpiresAt", "passwordExpiresAt"),
+}
+_ORDER, _RUN = "the order", "the run"
+
+
+class Explained(Model):
+    """The result of `explain`. `order` is None if it does not exist; a run or children may remain.
+
+    suggestions  the workflow ids of similar orders, if this one does not exist
+    failed       the parts that could not be read for another reason than the user's rights
+    unserved     the order exists, and Temporal has no open run for it
+    """
+
+    workflow_id: str
+    order: Order | None = None
+    conditions: tuple[ExplainedCondition, ...] = ()
+    credential: Credential | None = None
+    children: tuple[Child, ...] = ()
+    run: Run | None = None
+    unread: tuple[str, ...] = ()
+    suggestions: tuple[str, ...] = ()
+    failed: tuple[str, ...] = Field((), exclude=True)
+    unserved: bool = Field(False, exclude=True)
+
+
+async def explained(reach: Reach, ref: OrderRef) -> Explained:
+    """Raises if an order of the management cluster cannot be read. Other errors are returned in `unread`."""
+    clusters, kind, gaps = await reach.clusters(), reach.registry[ref.kind], Gaps()
+    home, raw, order = clusters.management, None, None
+    with gaps.reading(_ORDER, own_login=False) if ref.cluster else nullcontext():
+        cluster = await lookup.home(reach, ref)
+        live = await cluster.get(kind.resource, ref.namespace, ref.name)
+        order = None if live is None else orders.order_of(kind.resource, ref.cluster or MANAGEMENT, live)
+        home, raw = cluster, live
+    found, (run, closed) = await asyncio.gather(_children(kind, clusters, home, ref, raw, gaps), _run(reach, ref, gaps))
+    return Explained(
+        workflow_id=ref.workflow_id,
+        order=order,
+        conditions=_conditions(ref, raw) if raw else (),
+        credential=credential_of(raw.get("status") or {}) if raw else None,
+        children=tuple(found),
+        run=run,
+        unread=gaps.lines,
+        suggestions=() if raw or _ORDER in gaps.failed else await lookup.similar(reach, ref),
+        failed=tuple(gaps.failed),
+        unserved=closed and order is not None and (order.finalized or not order.deleting),
+    )
+
+
+def credential_of(status: Object) -> Credential | None:
+    """Kinds name these fields differently, and a KeystoneService has them under `account`."""
+    fields = {**status, **(status.get("account") or {})}
+    if "credentialID" in (fields.get("applicationCredential") or {}):
+        fields = fields["applicationCredential"]
+    found = {key: next(filter(None, map(fields.get, names)), None) for key, names in _CREDENTIAL_FIELDS.items()}
+    return Credential.model_validate(found) if any(found.values()) else None
+
+
+def _conditions(ref: OrderRef, raw: Object) -> tuple[ExplainedCondition, ...]:
+    generation = raw["metadata"].get("generation") or 0
+    conditions = []
+    for each in orders.conditions_of(raw):
+        row = remedy(ref.kind, each.type, each.reason) if each.status != "True" else None
+        conditions.append(
+            ExplainedCondition(
+                type=each.type,
+                status=each.status,
+                reason=each.reason,
+                message=each.message,
+                since=each.last_transition_time,
+                stale=each.observed_generation is not None and each.observed_generation != generation,
+                meaning=row.meaning if row else "",
+                help=for_order(row.help, ref) if row else "",
+            )
+        )
+    return tuple(conditions)
+
+
+async def _children(
+    kind: OrderKind, clusters: Clusters, home: Cluster, ref: OrderRef, raw: Object | None, gaps: Gaps
+) -> list[Child]:
+    management = clusters.management
+    keystone, planes = management, []
+    if raw is not None:
+        namespace, name = plane_of(raw)
+        planes = [namespace]
+        with gaps.reading("the plane"):
+            if live := await management.get(CONTROL_PLANE, namespace, name or "-"):
+                plane = ControlPlane.model_validate(live)
+                planes.append(plane.keystone_namespace)
+                if children.resources([kind], Beside.KEYSTONE):
+                    with gaps.reading("Keystone's cluster"):
+                        keystone = await clusters.get(plane.keystone_cluster)
+    places = children.places(kind, management, home, keystone, ref, planes)
+    return await children.found(kind, places, ref, raw["metadata"]["uid"] if raw else "", gaps)
+
+
+async def _run(reach: Reach, ref: OrderRef, gaps: Gaps) -> tuple[Run | None, bool]:
+    """The newest run, and whether Temporal confirmed that no run is open."""
+    with gaps.reading(_RUN):
+        try:
+            client = await reach.temporal()
+        except TemporalUnusable:
+            if "temporal_address" in reach.settings.model_fields_set:
+                raise
+            gaps.hidden.add("the run (set --temporal-address)")  # service owners often have only a kubeconfig
+            return None, False
+        if (run := await runs.run_of(client, ref.workflow_id)) is None:
+            return None, True
+        return run.model_copy(update={"link": reach.link(ref.workflow_id, run.run_id)}), run.status != "Running"
+    return None, False
+
+
+def shown(out: Console, found: Explained) -> None:
+    """Prints the report as one table per section."""
+    _head(out, found)
+    if found.conditions:
+        _section(out, "Conditions")
+        table = show.grid("", "", "", last="", fold=True)
+        for each in found.conditions:
+            words = f"{each.reason}: {each.message}" + (" (from an earlier generation)" if each.stale else "")
+            table.add_row(*map(show.said, (each.type, each.status, age(each.since), words)))
+        show.put(out, table)
+    _help(out, found)
+    if found.children:
+        _section(out, "Children")
+        table = show.grid("", "", "", last="", fold=True)
+        for child in found.children:
+            place = f"{child.namespace}/{child.name}" + (f"@{child.cluster}" if child.cluster != MANAGEMENT else "")
+            words = "; ".join(each for each in (child.words, child.id and f"id {child.id}") if each)
+            state = show.said(child.state, _colour(child.state))
+            table.add_row(show.said(child.kind), state, show.said(age(child.created)), show.beside(out, place, words))
+        show.put(out, table)
+    if found.run:
+        _shown_run(out, found.run)
+    for line in found.unread:
+        complain(line)
+
+
+def _head(out: Console, found: Explained) -> None:
+    order = found.order
+    if order is None:
+        none = "could not be read" if _ORDER in found.failed else "there is no such order"
+        rest = " (its children are below)" if found.children else ""
+        out.print(show.said(f"{found.workflow_id}: {none}{rest}{lookup.did_you_mean(found.suggestions)}"))
+        return
+    state = "Ready" if order.ready else "not Ready"
+    if order.deleting:
+        state = f"being deleted for {age(order.deleting)}"
+    out.print(show.said(f"{found.workflow_id} is {state}: {order.reason if order.reasons else order.message}", "bold"))
+    out.print(show.said(f"plane {order.control_plane}, ordered {age(order.created)} ago, on {order.cluster}"))
+    if credential := found.credential:
+        dates = {"last rotation": credential.last_rotation, "next rotation": credential.next_rotation}
+        parts = [f"generation {credential.generation}"] if credential.generation else []
+        parts += [f"{title} {_date(at)}" for title, at in (dates | {"expires": credential.expires}).items() if at]
+        out.print(f"credential: {', '.join(parts)}")
+    if found.unserved:
+        out.print(show.said(f"It has no open run, so its status may be stale. {runs.RESTART}", "yellow"))
+
+
+def _date(at: datetime) -> str:
+    now = datetime.now(UTC)
+    return f"{at.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ} ({f'in {age(now, at)}' if at > now else f'{age(at)} ago'})"
+
+
+def _help(out: Console, found: Explained) -> None:
+    """Prints each reason's meaning and remedy once. NotAllReady is a summary, so it is shown only if alone."""
+    known = {each.reason: each for each in found.conditions if each.meaning}
+    rows = {reason: each for reason, each in known.items() if reason != NOT_ALL_READY} or known
+    if rows:
+        _section(out, "What would help")
+        table = show.grid("", last="", fold=True)
+        for reason, each in rows.items():
+            table.add_row(show.said(reason), show.said(f"{each.meaning} {each.help}".replace("`", "'")))
+        show.put(out, table)
+
+
+def _shown_run(out: Console, run: Run) -> None:
+    _section(out, f"Run ({run.workflow_type}, {run.status.lower()}, started {age(run.started)} ago)")
+    if run.link:
+        out.print(run.link, soft_wrap=True)
+    for step in run.pending:
+        again = f", again in {max(0, round((step.next_try - _now(step)).total_seconds()))} s" if step.next_try else ""
+        doing = "waits" if step.name == "settle" else f"is at {step.name}"
+        reason = (step.outcome or step.summary).partition(" (next look in ")[0]  # `again` has the remaining time
+        text = f"{doing} for {age(step.at)} (try {step.attempts}{again}): {reason}"
+        out.print(show.said(text), soft_wrap=False)
+    if run.untaken is not None:
+        out.print(f"no worker has taken up what is next, for {age(run.untaken)} now: see `c5c3-orders doctor`")
+    elif not run.pending and run.status == "Running":
+        out.print("idle until a dependency changes or a date is due")
+    for one in run.passes:
+        _section(out, f"Reconciliation {age(one.at)} ago, triggered by: {', '.join(one.causes) or 'polling'}")
+        table = show.grid("", "", "", last="", fold=True)
+        for step in one.steps:
+            tries = f"{step.attempts} tries" if step.attempts > 1 else ""
+            took = "running" if step.seconds is None else f"{step.seconds:.2f} s"
+            style = "red" if step.failed else ""
+            table.add_row(show.said(f"{step.at:%H:%M:%S}Z {step.name}"), show.said(took), show.said(tries),
+                          show.said(_result(step), style))  # fmt: skip
+        show.put(out, table)
+
+
+def _result(step: Step) -> str:
+    if step.name == "settle":
+        return f"{step.summary} ({step.outcome})" if step.outcome else ""  # the run's first lines show a current wait
+    return step.outcome
+
+
+def _now(step: Step) -> datetime:
+    return datetime.now(step.at.tzinfo)
+
+
+def _section(out: Console, title: str) -> None:
+    out.print()
+    out.print(show.said(title, "bold"))
+
+
+def _colour(state: str) -> str:
+    return {"ready": "green", "there": "green", "failed": "red", "deleting": "yellow", "waiting": "yellow"}[state]

@@ -1,0 +1,130 @@
+"""Temporal credentials (TLS files and API key), and explanations for refused connections.
+
+The files are read for each connection, because they are rotated while the program runs.
+"""
+
+from __future__ import annotations
+
+import ssl
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from temporalio.client import TLSConfig
+from temporalio.service import RPCError, RPCStatusCode
+
+from activities.clients import saved
+from activities.clients.keyfile import nameless
+from worker.settings import ConnectionSettings
+
+_REFUSED = frozenset({RPCStatusCode.UNAUTHENTICATED, RPCStatusCode.PERMISSION_DENIED})
+
+
+class BadCredentials(Exception):
+    """A credential file is unusable. The message includes the remedy."""
+
+
+@dataclass(frozen=True)
+class Credentials:
+    api_key: str | None = field(repr=False)
+    tls: TLSConfig | bool = field(repr=False)
+
+
+def read(settings: ConnectionSettings) -> Credentials:
+    """Reads the current credentials. Certificates or an API key imply TLS."""
+    try:
+        api_key, ca, (cert, key) = _api_key(settings), _authority(settings.temporal_tls_ca), _pair(settings)
+    except OSError as error:
+        raise BadCredentials(f"{error.filename} cannot be read ({error.strerror}): mount the Secret with it") from None
+    domain = settings.temporal_tls_server_name
+    if not (ca or cert or domain):
+        return Credentials(api_key, settings.temporal_tls or api_key is not None)
+    return Credentials(
+        api_key, TLSConfig(server_root_ca_cert=ca, domain=domain, client_cert=cert, client_private_key=key)
+    )
+
+
+def _api_key(settings: ConnectionSettings) -> str | None:
+    try:
+        return settings.api_key()
+    except saved.Unreadable as error:
+        source = settings.temporal_api_key_file or "C5C3_TEMPORAL_API_KEY"
+        raise BadCredentials(f"{source} {error}: put the API key there") from None
+
+
+def _authority(file: Path | None) -> bytes | None:
+    if file is None:
+        return None
+    try:
+        content = saved.pem(file.read_bytes())
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=content.decode())
+    except (ssl.SSLError, saved.Unreadable):
+        raise BadCredentials(f"C5C3_TEMPORAL_TLS_CA {file} holds no certificate: it is a PEM file with one") from None
+    return content
+
+
+def _pair(settings: ConnectionSettings) -> tuple[bytes, bytes] | tuple[None, None]:
+    cert, key = settings.temporal_tls_cert, settings.temporal_tls_key
+    if cert is None or key is None:
+        return None, None
+    pair = _pem("C5C3_TEMPORAL_TLS_CERT", cert), _pem("C5C3_TEMPORAL_TLS_KEY", key)
+    try:
+        with nameless(pair[0]) as cert_file, nameless(pair[1]) as key_file:
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(cert_file, key_file)
+    except ssl.SSLError:
+        raise BadCredentials(
+            f"C5C3_TEMPORAL_TLS_CERT {cert} and C5C3_TEMPORAL_TLS_KEY {key} are no certificate and its key:"
+            " they are PEM files of one pair"
+        ) from None
+    return pair
+
+
+def _pem(setting: str, file: Path) -> bytes:
+    try:
+        return saved.pem(file.read_bytes())
+    except saved.Unreadable as error:
+        raise BadCredentials(f"{setting} {file} {error}: use an unencrypted PEM file") from None
+
+
+def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -> str | None:
+    """Explains a permanent connection failure with its remedy. Returns None if a retry may succeed.
+
+    The text is matched because the SDK reports connection failures as plain RuntimeErrors.
+    """
+    where, error = f"Temporal at {settings.temporal_address}", str(failed)
+    refused = isinstance(failed, RPCError) and failed.status in _REFUSED
+    if refused or "code: Unauthenticated" in error or "code: PermissionDenied" in error:
+        return (
+            f"{where} denies access to namespace {settings.temporal_namespace!r}: check C5C3_TEMPORAL_NAMESPACE,"
+            " and C5C3_TEMPORAL_API_KEY or its file, or C5C3_TEMPORAL_TLS_CERT and C5C3_TEMPORAL_TLS_KEY"
+        )
+    if "received fatal alert: " in error:
+        alert = error.split("received fatal alert: ", 1)[1].split('"')[0]
+        return (
+            f"{where} does not accept our client certificate ({alert}): set C5C3_TEMPORAL_TLS_CERT and"
+            " C5C3_TEMPORAL_TLS_KEY to a pair that it accepts"
+        )
+    if "NotValidForName" in error:
+        return (
+            f"the certificate of {where} is for another name: set C5C3_TEMPORAL_ADDRESS to a name in it, or"
+            " C5C3_TEMPORAL_TLS_SERVER_NAME"
+        )
+    if "InvalidCertificate(Expired" in error:
+        return f"the certificate of {where} has expired: renew it there"
+    if "InvalidCertificate(" in error:
+        why = error.split("InvalidCertificate(", 1)[1].split(")")[0]
+        return (
+            f"the certificate of {where} is not accepted ({why}): set C5C3_TEMPORAL_TLS_CA to the PEM file of its"
+            " authority"
+        )
+    if "InvalidMessage(" in error:
+        return f"{where} does not speak TLS: unset C5C3_TEMPORAL_TLS and its files, or ask a port that does"
+    return None
+
+
+def hint(failed: RPCError | RuntimeError, shown: Credentials) -> str:
+    """Suggests a cause when the server drops the connection without a reason, as it also does during startup."""
+    if "after connection" not in str(failed):
+        return ""
+    if not shown.tls:
+        return " (if it speaks TLS, set C5C3_TEMPORAL_TLS=true)"
+    return " (if it asks for a client certificate, check C5C3_TEMPORAL_TLS_CERT)"

@@ -1,0 +1,54 @@
+"""The start and end of a program: its arguments, its settings, its imports and its exit.
+
+A program's code is imported after arguments and settings are checked, so that help and errors appear at once.
+"""
+
+from __future__ import annotations
+
+import argparse
+import gc
+import logging
+import os
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import NoReturn
+
+from worker.runtime.release import version
+from worker.settings import BadSettings, S, describe, load
+
+
+def configure(settings: type[S], argv: Sequence[str] | None, prog: str, purpose: str) -> S:
+    """Returns the settings. Exits with 0 after --help or --version, 1 for bad settings, and 2 for other arguments."""
+    parser = argparse.ArgumentParser(
+        prog,
+        description=purpose,
+        epilog=f"settings (environment variables):\n{describe(settings)}",
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("--version", action="version", version=f"c5c3-orders {version()}")
+    if unknown := parser.parse_known_args(argv)[1]:
+        parser.error(f"unknown argument {unknown[0].partition('=')[0]}: settings are environment variables, see --help")
+    try:
+        return load(settings)
+    except BadSettings as error:
+        parser.exit(1, f"{error}\n")
+
+
+@contextmanager
+def importing() -> Iterator[None]:
+    """Suspends garbage collection, and exempts the imported objects from it, because they are permanent."""
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        gc.enable()
+
+
+def leave(code: int) -> NoReturn:
+    """Ends the process without the interpreter's shutdown, during which the Temporal SDK's threads may abort it."""
+    logging.shutdown()
+    sys.stdout.flush()
+    sys.stderr.flush()
+    os._exit(code)

@@ -1,0 +1,188 @@
+"""Metrics behind /metrics, spans to an optional collector, and JSON logs.
+
+Metric names and labels are a public interface, so scope labels and `target_info` are disabled. Logs are not filtered
+for secrets: callers must never pass one to a logger.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import re
+import sys
+import time
+from dataclasses import dataclass
+from typing import Any, TextIO
+
+from opentelemetry import metrics, trace
+from opentelemetry.exporter.prometheus import PrometheusMetricReader
+from opentelemetry.sdk.metrics import MeterProvider
+from opentelemetry.sdk.resources import Resource
+from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.sdk.trace.export import BatchSpanProcessor
+from opentelemetry.sdk.trace.sampling import ALWAYS_OFF, ALWAYS_ON
+from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
+from pythonjsonlogger.json import JsonFormatter
+from temporalio import activity, workflow
+from temporalio.exceptions import ApplicationError
+from temporalio.runtime import (
+    LogForwardingConfig,
+    LoggingConfig,
+    PrometheusConfig,
+    Runtime,
+    TelemetryConfig,
+    TelemetryFilter,
+)
+
+from worker.runtime.release import version
+from worker.runtime.telemetry.core_metrics import CoreMetrics
+from worker.settings import ConnectionSettings
+
+_REPEAT_SECONDS = 60.0
+_TEMPORAL_EXTRAS = (
+    "temporal_activity", "temporal_workflow", "temporal_log", "__temporal_error_identifier", "taskName",
+    "color_message",
+)  # fmt: skip
+
+
+@dataclass(frozen=True)
+class Telemetry:
+    """A program's telemetry. `runtime` is for the Temporal client, and `core` has that runtime's metrics."""
+
+    registry: CollectorRegistry
+    meters: MeterProvider
+    tracers: TracerProvider
+    runtime: Runtime
+    core: CoreMetrics
+
+    async def prometheus_text(self) -> bytes:
+        """The body of /metrics, including the Temporal SDK's metrics."""
+        return generate_latest(self.registry) + await asyncio.to_thread(self.core.text)
+
+    def shutdown(self) -> None:
+        """Flushes the remaining spans, waiting only a few seconds for the collector."""
+        self.tracers.force_flush(3_000)
+        self.tracers.shutdown()
+        self.meters.shutdown()
+
+
+def start(settings: ConnectionSettings, service: str) -> Telemetry:
+    """Sets up logging and the process-wide meter and tracer providers. Once per process."""
+    log_as_json(settings.log_level)
+    registry = CollectorRegistry()
+    ProcessCollector(registry=registry)
+    build = {"version": version(), "build_id": getattr(settings, "build_id", None) or version()}
+    resource = Resource.create({"service.name": service, "service.version": build["version"]})
+    meters = MeterProvider([_reader(registry)], resource=resource, shutdown_on_exit=False)
+    program = service.removeprefix("c5c3-")
+    meters.get_meter("c5c3").create_gauge("c5c3_build_info", description="Which version runs").set(
+        1, {"program": program, **build}
+    )
+    tracers = tracer_provider(settings.otlp_endpoint, resource)
+    metrics.set_meter_provider(meters)
+    trace.set_tracer_provider(tracers)
+    core = CoreMetrics()
+    return Telemetry(registry, meters, tracers, temporal_runtime(core.config), core)
+
+
+def temporal_runtime(metrics: PrometheusConfig) -> Runtime:
+    """A Temporal runtime that serves its own metrics and forwards its warnings to Python logging."""
+    log = logging.getLogger("temporal")
+    log.addFilter(_RateLimit())
+    logs = LoggingConfig(
+        filter=TelemetryFilter(core_level="WARN", other_level="ERROR"),
+        forwarding=LogForwardingConfig(log, prepend_target_on_message=False),
+    )
+    return Runtime(telemetry=TelemetryConfig(metrics=metrics, logging=logs))
+
+
+def tracer_provider(otlp_endpoint: str | None, resource: Resource) -> TracerProvider:
+    """Records and exports spans only if a collector is configured. Spans always have ids, for the logs.
+
+    The parent's sampling decision is ignored, because the other program may have no collector.
+    """
+    sampler = ALWAYS_ON if otlp_endpoint else ALWAYS_OFF
+    provider = TracerProvider(sampler, resource, shutdown_on_exit=False)
+    if otlp_endpoint:
+        from worker.runtime.telemetry.spans import Spans  # the exporter is slow to import
+
+        provider.add_span_processor(BatchSpanProcessor(Spans(otlp_endpoint)))
+    return provider
+
+
+def log_as_json(level: str) -> None:
+    """One JSON object a line on standard error, for this process's root logger."""
+    logging.basicConfig(level=level.upper(), handlers=[json_handler(sys.stderr)], force=True)
+    activity.logger.activity_info_on_message = False
+    workflow.logger.workflow_info_on_message = False
+    for noisy in ("aiohttp.access", "urllib3", "kubernetes"):
+        logging.getLogger(noisy).setLevel(logging.WARNING)
+
+
+def json_handler(stream: TextIO) -> logging.Handler:
+    """Writes each record as one JSON line with its context."""
+    handler = logging.StreamHandler(stream)
+    handler.setFormatter(_formatter())
+    handler.addFilter(add_context)
+    return handler
+
+
+def add_context(record: logging.LogRecord) -> bool:
+    """Adds the current order, step and trace, if any, to the record. Never drops a record."""
+    _shorten(record)
+    context: dict[str, Any] = {}
+    if activity.in_activity():
+        info = activity.info()
+        context = {"workflow_id": info.workflow_id, "run_id": info.workflow_run_id,
+                   "activity": info.activity_type, "attempt": info.attempt}  # fmt: skip
+    elif workflow.in_workflow():
+        run = workflow.info()
+        context = {"workflow_id": run.workflow_id, "run_id": run.run_id, "attempt": run.attempt}
+    if workflow_id := context.get("workflow_id"):
+        context["order"] = workflow_id
+    span = trace.get_current_span().get_span_context()
+    if span.is_valid:
+        context |= {"trace_id": f"{span.trace_id:032x}", "span_id": f"{span.span_id:016x}"}
+    for key, value in context.items():
+        if value is not None and not hasattr(record, key):
+            setattr(record, key, value)
+    return True
+
+
+class _RateLimit(logging.Filter):
+    """Limits each message to once a minute. During an outage, Temporal's core logs every failed poll."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._logged_at: dict[str, float] = {}
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        what = re.sub(r"\d+", "#", record.getMessage().partition(" {")[0])
+        if record.created - self._logged_at.get(what, 0.0) < _REPEAT_SECONDS:
+            return False
+        self._logged_at[what] = record.created
+        return True
+
+
+def _shorten(record: logging.LogRecord) -> None:
+    """Replaces the traceback of an ApplicationError with its message, because steps raise it on purpose."""
+    error = record.exc_info[1] if record.exc_info else None
+    if isinstance(error, ApplicationError):
+        record.msg, record.args = "the step failed (%s): %s", (error.type, error.message)
+        record.exc_info = record.exc_text = None
+
+
+def _formatter() -> JsonFormatter:
+    formatter = JsonFormatter(
+        "{asctime}{levelname}{name}{message}",
+        style="{",
+        rename_fields={"asctime": "time", "levelname": "level", "name": "logger"},
+        reserved_attrs=[*logging.makeLogRecord({}).__dict__, "message", "asctime", *_TEMPORAL_EXTRAS],
+    )
+    formatter.converter = time.gmtime
+    formatter.default_time_format, formatter.default_msec_format = "%Y-%m-%dT%H:%M:%S", "%s.%03dZ"
+    return formatter
+
+
+def _reader(registry: CollectorRegistry) -> PrometheusMetricReader:
+    return PrometheusMetricReader(disable_target_info=True, scope_info_enabled=False, registry=registry)

@@ -1,0 +1,236 @@
+"""The connection to Temporal, shared by worker, watcher and command line.
+
+An unreachable server is logged and retried. An unusable server (missing namespace or search attributes, refused
+credentials) is an error that includes the remedy.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import logging
+import re
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import asynccontextmanager
+from datetime import timedelta
+from typing import Any
+
+from temporalio.api.enums.v1 import IndexedValueType
+from temporalio.api.operatorservice.v1 import ListSearchAttributesRequest, ListSearchAttributesResponse
+from temporalio.api.workflowservice.v1 import DescribeNamespaceRequest
+from temporalio.client import Client
+from temporalio.contrib.pydantic import pydantic_data_converter
+from temporalio.converter import DataConverter, DefaultFailureConverterWithEncodedAttributes
+from temporalio.runtime import Runtime
+from temporalio.service import HttpConnectProxyConfig, RPCError, RPCStatusCode
+from yarl import URL
+
+from activities.clients import proxies
+from worker.encryption import NONE, Sealed
+from worker.runtime import credentials
+from worker.runtime.credentials import BadCredentials
+from worker.runtime.telemetry.tracing import Tracing
+from worker.settings import ConnectionSettings
+from workflows.run.search import ALL as SEARCH
+
+_log = logging.getLogger(__name__)
+
+_LONGEST_PAUSE = 10.0
+_POLL_SECONDS = 30.0
+_NOT_OFFERED = frozenset({RPCStatusCode.UNIMPLEMENTED, RPCStatusCode.PERMISSION_DENIED})
+_CAUSES = {
+    r"CONNECT call failed with status: (\d+)": r"the proxy answered \1",
+    "dns error|failed to lookup": "the host name cannot be resolved",
+    "TimedOut|Timeout|Elapsed": "timed out",
+    "BrokenPipe|ConnectionReset|UnexpectedEof|IncompleteMessage|[Cc]losed": "the connection was closed",
+    "GoAway|h2 protocol error": "the response is not gRPC",
+}
+
+
+class TemporalUnusable(Exception):
+    """Temporal cannot be used as configured. The message includes the remedy."""
+
+
+def data_converter(settings: ConnectionSettings) -> DataConverter:
+    """The converter for arguments, results and failures. It encrypts them if keys are configured."""
+    if settings.payload_keys_dir is None:
+        return pydantic_data_converter
+    codec = Sealed(settings.payload_keys_dir, settings.payload_key)
+    if settings.payload_key == NONE:
+        return dataclasses.replace(pydantic_data_converter, payload_codec=codec)
+    return dataclasses.replace(
+        pydantic_data_converter,
+        payload_codec=codec,
+        failure_converter_class=DefaultFailureConverterWithEncodedAttributes,
+    )
+
+
+async def connect(
+    settings: ConnectionSettings,
+    *,
+    identity: str,
+    runtime: Runtime | None = None,
+    wait: bool = True,
+    converter: DataConverter | None = None,
+) -> Client:
+    """Connects and checks that the namespace exists.
+
+    wait       retry an unreachable server indefinitely instead of raising TemporalUnusable
+    converter  the converter of the client being replaced; by default built from the settings
+    """
+    if converter is None:
+        converter = await asyncio.to_thread(data_converter, settings)
+    pause, proxy = 1.0, _proxy(settings.temporal_address)
+    route = f" through the proxy {proxy.target_host} (see HTTPS_PROXY and NO_PROXY)" if proxy else ""
+    while True:
+        try:
+            shown = await asyncio.to_thread(credentials.read, settings)
+            client = await Client.connect(
+                settings.temporal_address,
+                namespace=settings.temporal_namespace,
+                api_key=shown.api_key,
+                tls=shown.tls,
+                data_converter=converter,
+                interceptors=[Tracing()],
+                connect_timeout=timedelta(seconds=5),
+                identity=identity,
+                runtime=runtime,
+                http_connect_proxy_config=proxy,
+            )
+            await _check_namespace(client, settings)
+            return client
+        except BadCredentials as error:
+            raise TemporalUnusable(str(error)) from None
+        except (RuntimeError, RPCError) as error:
+            if why := credentials.why_refused(error, settings):
+                raise TemporalUnusable(why) from None
+            if not wait:
+                raise TemporalUnusable(
+                    f"Temporal at {settings.temporal_address} does not answer{route}{credentials.hint(error, shown)}"
+                    f" ({_cause(error)}): is that its address?"
+                ) from None
+            _log.warning(
+                "waiting for Temporal at %s%s, retrying in %g s: %s",
+                settings.temporal_address,
+                route + credentials.hint(error, shown),
+                pause,
+                _cause(error),
+            )
+        await asyncio.sleep(pause)
+        pause = min(pause * 2, _LONGEST_PAUSE)
+
+
+async def follow_credentials(settings: ConnectionSettings, client: Client, use: Callable[[Client], None]) -> None:
+    """Applies rotated credentials: an API key on the next request, TLS files by reconnecting.
+
+    `use` receives each new client. Unusable credentials are logged and checked again at the next poll.
+    """
+    while True:
+        await asyncio.sleep(_POLL_SECONDS)
+        held = client.service_client.config
+        try:
+            now = await asyncio.to_thread(credentials.read, settings)
+            if now.tls != held.tls:
+                # Keep the converter, because a rotation of the payload keys may be in progress.
+                client = await connect(
+                    settings, identity=client.identity, runtime=held.runtime, converter=client.data_converter
+                )
+                use(client)
+                _log.info("the TLS files have changed: connected to Temporal with the new ones")
+            elif now.api_key != held.api_key:
+                client.api_key = now.api_key
+                _log.info("the API key has changed: using the new one")
+        except (BadCredentials, TemporalUnusable) as error:
+            _log.warning("the new Temporal credentials cannot be used, keeping the previous ones: %s", error)
+        except Exception as error:
+            # Keep polling after any error, or a certificate could expire unnoticed.
+            _log.warning("the Temporal credentials could not be checked: %s", type(error).__name__)
+
+
+async def check_search_attributes(client: Client) -> None:
+    """Raises TemporalUnusable with the exact command when a search attribute is missing or of another type."""
+    answer = await _listed(client)
+    if answer is None:
+        return
+    there = {**answer.system_attributes, **answer.custom_attributes}
+    keyword = IndexedValueType.INDEXED_VALUE_TYPE_KEYWORD
+    where = f"--address {client.service_client.config.target_host} --namespace {client.namespace}"
+    if other := [key.name for key in SEARCH if there.get(key.name, keyword) != keyword]:
+        raise TemporalUnusable(
+            f"the search attributes {', '.join(other)} of Temporal namespace {client.namespace} are not of type"
+            f" Keyword: use another namespace, or remove them with `temporal operator search-attribute remove {where} "
+            + " ".join(f"--name {name}" for name in other)
+            + "` and start again"
+        )
+    if missing := [key.name for key in SEARCH if key.name not in there]:
+        raise TemporalUnusable(
+            f"Temporal namespace {client.namespace} lacks search attributes: run `temporal operator search-attribute"
+            f" create {where} " + " ".join(f"--name {name} --type Keyword" for name in missing) + "` and start again"
+        )
+
+
+@asynccontextmanager
+async def beside(doing: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
+    """Runs the coroutine in the background until the block ends."""
+    task = asyncio.create_task(doing)
+    try:
+        yield
+    finally:
+        task.cancel()
+        await asyncio.wait([task])
+
+
+async def _listed(client: Client) -> ListSearchAttributesResponse | None:
+    """The search attributes, or None if the server will not list them. Retries while a new namespace propagates."""
+    for again in range(20, -1, -1):
+        try:
+            return await client.operator_service.list_search_attributes(
+                ListSearchAttributesRequest(namespace=client.namespace), retry=True, timeout=timedelta(seconds=10)
+            )
+        except RPCError as error:
+            if error.status in _NOT_OFFERED:
+                _log.warning("the search attributes could not be checked: %s", error.message)
+                return None
+            if error.status != RPCStatusCode.NOT_FOUND or not again:
+                raise
+        await asyncio.sleep(1)
+    return None
+
+
+async def _check_namespace(client: Client, settings: ConnectionSettings) -> None:
+    try:
+        await client.workflow_service.describe_namespace(
+            DescribeNamespaceRequest(namespace=client.namespace), timeout=timedelta(seconds=10)
+        )
+    except RPCError as error:
+        if error.status == RPCStatusCode.NOT_FOUND:
+            raise TemporalUnusable(
+                f"Temporal at {settings.temporal_address} has no namespace {client.namespace!r}: set"
+                " C5C3_TEMPORAL_NAMESPACE to one it has, or run `temporal operator namespace create"
+                f" --address {settings.temporal_address} --namespace {client.namespace}`"
+            ) from None
+        if error.status != RPCStatusCode.UNIMPLEMENTED:
+            raise
+
+
+def _proxy(address: str) -> HttpConnectProxyConfig | None:
+    """As in other gRPC clients, HTTPS_PROXY applies with and without TLS."""
+    try:
+        url = proxies.for_server(URL(f"https://{address}"), schemes=("http",))
+    except proxies.BadProxy as error:
+        raise TemporalUnusable(f"{error}, or list Temporal at {address} in NO_PROXY") from None
+    except ValueError:
+        raise TemporalUnusable(f"C5C3_TEMPORAL_ADDRESS {address!r} has no valid host: write HOST:PORT") from None
+    if url is None:
+        return None
+    login = (url.user, url.password or "") if url.user else None
+    return HttpConnectProxyConfig(f"{url.host_subcomponent}:{url.port}", login)
+
+
+def _cause(error: Exception) -> str:
+    """The cause in words. The SDK's text is a dump of nested Rust errors, with the innermost last."""
+    text = " ".join(str(error).split())
+    for pattern, words in _CAUSES.items():
+        if found := re.search(pattern, text):
+            return found.expand(words)
+    return str([text, *re.findall(r'"([^"]+)"', text)][-1])[-300:]

@@ -1,0 +1,1 @@
+"""The children of an order, whatever their controller: manifests, state and removal."""

@@ -1,0 +1,53 @@
+"""The order in which a kind's steps run. The workflow and the read-only check both use it."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+from workflows.declaration.kind import OrderKind, Step
+from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.payloads import StepInput
+from workflows.reconcile.verdict import Outcome, Verdict
+
+Execute = Callable[[Step, StepInput], Awaitable[Outcome]]
+
+
+async def run_steps(kind: OrderKind, inputs: StepInput, execute: Execute) -> Outcome:
+    """Runs the steps without `after` side by side, and then the steps that follow each of them.
+
+    A step receives the status fields of the steps before it. Of two verdicts on one condition the later one counts.
+    """
+
+    async def following(before: Step | None, inputs: StepInput, blocker: Verdict | None) -> Outcome:
+        branches = [branch(step, inputs, blocker) for step in kind.steps if step.after is before]
+        return Outcome.merged(await side_by_side(*branches) if len(branches) > 1 else [await each for each in branches])
+
+    async def branch(step: Step, inputs: StepInput, blocker: Verdict | None) -> Outcome:
+        if not step.when(inputs):
+            return await following(step, inputs, blocker)
+        if blocker and not step.despite(inputs):
+            outcome = Outcome(verdicts=(step.skipped(blocker),) if step.skipped else ())
+        else:
+            outcome = await execute(step, inputs)
+            blocker = next((verdict for verdict in outcome.verdicts if not verdict.status), None)
+        if step.condition.undeclared(inputs.order.spec):
+            return outcome
+        later = await following(step, inputs.with_status(outcome.fields), blocker)
+        verdicts = tuple(_continuing(outcome, verdict) for verdict in later.verdicts)
+        return Outcome.merged([outcome, later.model_copy(update={"verdicts": verdicts})])
+
+    return await following(None, inputs, None)
+
+
+def _continuing(earlier: Outcome, verdict: Verdict) -> Verdict:
+    """A later verdict on a condition keeps the date, the requeue and the message of an earlier True one that waits."""
+    before = next((each for each in earlier.verdicts if each.type == verdict.type and each.status), None)
+    if before is None or not (before.until or before.requeue_after):
+        return verdict
+    return verdict.model_copy(
+        update={
+            "until": min(filter(None, (before.until, verdict.until)), default=None),
+            "requeue_after": verdict.requeue_after or before.requeue_after,
+            "message": f"{verdict.message} {before.message}" if verdict.status else verdict.message,
+        }
+    )

@@ -1,0 +1,171 @@
+"""Establishes whether a managed child's resource in Keystone belongs to the order.
+
+Before K-ORC creates a resource it searches for one: a Project by name, domain and tags, a User by name and domain, a
+Service by name and type. It adopts a match, and later deletes it together with the object. So the search must match
+only the order's own resource:
+
+- A Project is created with a tag that has the order's uid.
+- A User or Service is created under an interim name with the order's uid, which no order may ask for. The child gets
+  its real name once it has an id, and in the same write an annotation with that id.
+
+A nameless child was begun by an earlier release. K-ORC uses the object's name for it, which another order may have
+asked for. It gets the interim name while it has no id, and its real name only if no other child reports that id.
+
+Children of the first release, and of the reference operator, have neither tag nor annotation. They are compared with
+the id in the order's status, and a different id may be a foreign resource. An order with `adopt` accepts any resource
+of the name, so its children are named from the start.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from workflows.api.child import KorcObject
+from workflows.keystone import korc
+
+BY_NAME = {"Project": ("name", "domainRef"), "User": ("name", "domainRef"), "Service": ("type", "name")}
+"""The kinds that K-ORC adopts and deletes by name, with the fields by which it searches."""
+
+KEYSTONE_ID = "c5c3.io/keystone-id"
+"""Annotation of a User or Service: the id in Keystone of the resource that got the child's name."""
+
+INTERIM = "c5c3-new-"
+"""The prefix of interim names. The uid follows it, but a restore changes the order's uid."""
+
+SHARED = "c5c3.io/shared-user"
+"""Annotation of a User that was found to report the same id as another order's."""
+
+ADOPTS = "c5c3.io/adopts"
+"""Annotation of a Service: the order's `adopt`. A removal needs it after the block has left the spec."""
+
+_TAG = "c5c3-order-"
+
+Ids = Mapping[str, str]
+"""The Keystone ids in the order's status, by the kind of their child."""
+
+
+def declared(wanted: Mapping[str, Any], live: KorcObject | None, uid: str, *, adopt: bool) -> dict[str, Any]:
+    """The manifest for the child's current stage. Existing tags stay, and a disabled resource stays disabled.
+
+    uid    the order's uid
+    adopt  the order adopts an existing resource of the name
+    """
+    resource, meta = dict(wanted["spec"]["resource"]), wanted["metadata"]
+    if live is not None and declares_disabled(live):
+        resource["enabled"] = False
+    if wanted["kind"] == "Service" and (adopt or (live is not None and ADOPTS in live.metadata.annotations)):
+        meta = {**meta, "annotations": {**meta.get("annotations", {}), ADOPTS: "true" if adopt else "false"}}
+    if wanted["kind"] == "Project":
+        tags = _resource(live).get("tags") if live else [f"{_TAG}{uid}"]
+        resource |= {"tags": tags} if tags else {}
+    elif not adopt and (live is None or (is_nameless(live) and not live.status.id)):
+        resource["name"] = f"{INTERIM}{uid}"
+    elif not adopt and live is not None and is_interim(live) and not (live.status.id and korc.available(live)):
+        del resource["name"]
+        resource |= {} if is_nameless(live) else {"name": name_of(live)}
+    elif live is not None and (is_interim(live) or KEYSTONE_ID in live.metadata.annotations):
+        id_ = live.status.id or live.metadata.annotations.get(KEYSTONE_ID)
+        meta = {**meta, "annotations": {**meta.get("annotations", {}), **({KEYSTONE_ID: id_} if id_ else {})}}
+    return {**wanted, "metadata": meta, "spec": {**wanted["spec"], "resource": resource}}
+
+
+def declares_disabled(child: KorcObject) -> bool:
+    return _resource(child).get("enabled") is False
+
+
+def renamed_to(child: KorcObject, wanted: Mapping[str, Any], probe: KorcObject) -> str:
+    """The name that the probe has found, unless the product has given it or is about to."""
+    name = str(probe.status.resource.get("name") or "")
+    ours = (name_of(child), wanted["spec"]["resource"].get("name", ""))
+    return "" if name.strip() in map(str.strip, ours) or is_interim_name(name, child) else name
+
+
+def only_ours(kind: str, child: KorcObject) -> bool:
+    """True if K-ORC can find nothing but the order's own resource for the child."""
+    if kind == "Project":
+        return any(str(tag).startswith(_TAG) for tag in _resource(child).get("tags") or ())
+    return kind in BY_NAME and name_of(child).startswith(INTERIM)
+
+
+def gets_name(kind: str, child: KorcObject) -> bool:
+    """True if the child's resource exists and has yet to get its name."""
+    return kind != "Project" and is_interim(child) and bool(child.status.id)
+
+
+def never_named(kind: str, child: KorcObject) -> bool:
+    """True if the child cannot be in use: it has no resource, or the resource still has its interim name."""
+    if not child.status.id:
+        return only_ours(kind, child) or is_nameless(child)
+    return kind != "Project" and is_interim_name(str(child.status.resource.get("name")), child)
+
+
+def is_shared(kind: str, child: KorcObject, children: Mapping[str, KorcObject]) -> bool:
+    """True if another managed child has the same resource. One that has only adopted it so far does not count."""
+    return bool(child.status.id) and any(
+        name.startswith(f"{kind}/")
+        and other.metadata.uid != child.metadata.uid
+        and other.status.id == child.status.id
+        and not (is_kept(other) or is_interim(other))
+        for name, other in children.items()
+    )
+
+
+def known_id(kind: str, child: KorcObject, ids: Ids) -> str:
+    """The id in Keystone of the resource that the order made, as far as it is known."""
+    return child.metadata.annotations.get(KEYSTONE_ID) or ids.get(kind, "")
+
+
+def is_anothers(kind: str, child: KorcObject, ids: Ids) -> bool:
+    """True if K-ORC has adopted a resource other than the one that the order created."""
+    if kind not in BY_NAME or not _managed(child) or not child.status.id or only_ours(kind, child):
+        return False
+    known = known_id(kind, child, ids)
+    return bool(known) and known != child.status.id
+
+
+def reported_id(kind: str, child: KorcObject | None, ids: Ids) -> str:
+    """The id for the order's status. The previous id stays while K-ORC reports no id or a foreign one."""
+    if child is None:
+        return ""
+    kept = _managed(child) and (not child.status.id or is_anothers(kind, child, ids))
+    return ids.get(kind, "") if kept else child.status.id
+
+
+def deletable(kind: str, child: KorcObject, ids: Ids) -> bool:
+    """True if K-ORC deletes nothing but the order's own resource together with the child."""
+    if kind not in BY_NAME or not _managed(child) or only_ours(kind, child):
+        return True
+    return bool(child.status.id) and not is_anothers(kind, child, ids)
+
+
+def _managed(child: KorcObject) -> bool:
+    return bool(child.spec.get("managementPolicy", "managed") == "managed")
+
+
+def is_kept(child: KorcObject) -> bool:
+    """True if the resource stays in Keystone when the child is deleted."""
+    return not _managed(child) or (child.spec.get("managedOptions") or {}).get("onDelete") == "detach"
+
+
+def name_of(child: KorcObject) -> str:
+    """The name that K-ORC gives to the resource of a managed child."""
+    return str(_resource(child).get("name") or child.metadata.name)
+
+
+def is_nameless(child: KorcObject) -> bool:
+    return "name" not in _resource(child)
+
+
+def is_interim(child: KorcObject) -> bool:
+    """True if a User or Service does not declare its real name yet."""
+    return is_nameless(child) or name_of(child).startswith(INTERIM)
+
+
+def is_interim_name(name: str, child: KorcObject) -> bool:
+    """True for a name that the child's resource can have in Keystone before it gets its real one."""
+    return name.startswith(INTERIM) or name == child.metadata.name
+
+
+def _resource(child: KorcObject | None) -> dict[str, Any]:
+    return (child.spec.get("resource") or {}) if child else {}

@@ -1,0 +1,97 @@
+"""The user and the project that a role assignment or an application credential refers to."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from workflows.api.keystoneproject import KeystoneProjectStatus
+from workflows.api.keystoneuser import KeystoneUserStatus
+from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_USER
+from workflows.children.manifests import Manifests
+from workflows.keystone.child import Body
+from workflows.logins import passwords
+from workflows.reconcile.naming import claim_name
+from workflows.reconcile.order import plane_of
+from workflows.reconcile.payloads import OrderSeen, StepInput
+from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, false
+
+USER_NOT_FOUND = "UserNotFound"
+PROJECT_NOT_FOUND = "ProjectNotFound"
+WAITING_FOR_USER = "WaitingForUser"
+WAITING_FOR_PROJECT = "WaitingForProject"
+PLANE_MISMATCH = "ControlPlaneMismatch"
+
+REFERENCED_BY_ASSIGNMENTS = "ReferencedByRoleAssignments"
+REFERENCED_BY_CREDENTIALS = "ReferencedByApplicationCredentials"
+
+_KEEPS_PASSWORD = (passwords.ROTATION_REFUSED, "SecretStoreNotReady")
+"""The reasons of a KeystoneUser that cannot rotate, but whose current password works."""
+
+_REFERENCED = (
+    ("user", KEYSTONE_USER.kind, "UserReady", USER_NOT_FOUND, WAITING_FOR_USER),
+    ("project", KEYSTONE_PROJECT.kind, "ProjectReady", PROJECT_NOT_FOUND, WAITING_FOR_PROJECT),
+)
+
+
+@dataclass(frozen=True)
+class Membership:
+    """The two referenced orders: their status, and the names of their children."""
+
+    user_name: str
+    user: KeystoneUserStatus
+    user_children: Manifests
+    project: KeystoneProjectStatus
+    project_children: Manifests
+
+    def __str__(self) -> str:
+        return f"user {self.user_name!r} on project {self.project.project_name!r}"
+
+
+def refusal(type_: str, inputs: StepInput, references: Mapping[str, Sequence[Body]]) -> Verdict | None:
+    """User, then project, must exist beside the order, belong to its plane, and be provisioned."""
+    ref = inputs.ref
+    for noun, kind, condition, not_found, waiting in _REFERENCED:
+        named = f"{kind} {ref.namespace}/{inputs.order.spec[f'{noun}Ref']['name']}"
+        if not references[noun]:
+            message = f"{named} does not exist on {ref.location}; the order is served once it does."
+            return false(type_, not_found, message, REFRESH_SECONDS)
+        (found,) = references[noun]
+        if (plane := "/".join(plane_of(found))) != inputs.order.plane_key:
+            message = (
+                f"{named} names ControlPlane {plane}, and this order {inputs.order.plane_key}; they must be equal."
+            )
+            return false(type_, PLANE_MISMATCH, message, REFRESH_SECONDS)
+        if cause := _unready(found, condition):
+            return false(type_, waiting, f"{named} is not ready: {cause}.", REFRESH_SECONDS)
+    return None
+
+
+def own_claim(order: OrderSeen) -> str:
+    """The Lease of an order that claims no name in Keystone. It finds the children after the cluster is renamed."""
+    return claim_name(order.plane_key, "Order", "", order.uid)
+
+
+def bound(assignments: Sequence[Body]) -> list[Body]:
+    """The assignments that have bound their role. The id counts, because a frozen order binds too."""
+    return [each for each in assignments if (each.get("status") or {}).get("roleID")]
+
+
+def is_last_role(name: str, assignments: Sequence[Body]) -> bool:
+    """True if all bound assignments of a user and project are being deleted, and this one was deleted last."""
+    deletions = [(each["metadata"].get("deletionTimestamp"), each["metadata"]["name"]) for each in bound(assignments)]
+    return bool(deletions) and all(time for time, _ in deletions) and max(deletions)[1] == name
+
+
+def condition_of(order: Body, type_: str) -> Body:
+    """Empty if the order does not have the condition."""
+    conditions = (order.get("status") or {}).get("conditions") or ()
+    return next((each for each in conditions if each.get("type") == type_), {})
+
+
+def _unready(order: Body, type_: str) -> str:
+    found = condition_of(order, type_)
+    password_works = found.get("reason") in _KEEPS_PASSWORD and order["status"].get("passwordGeneration")
+    if found.get("status") != "True" and not password_works:
+        return f"its {type_} reads {found.get('reason')}" if found else "not reconciled yet"
+    return "it is being deleted" if order["metadata"].get("deletionTimestamp") else ""

@@ -1,0 +1,190 @@
+"""Makes sure that a deleted child's resource is gone from Keystone.
+
+K-ORC takes a failed list, and a failed read of an application credential, for a missing resource. It then releases the
+object, and the access stays. Only a read by id reports its error. So such a deletion has up to three stages:
+
+1. A probe, an import by id with the login that will delete, shows that Keystone answers. Then the child is deleted.
+2. For a role assignment or a credential, the probe stays and records the child's resource. Once the child is gone, a
+   search for that resource must find nothing, and a second import by id must show that Keystone still answers.
+3. If the search finds the resource, a child that can only adopt it is created and deleted, and the search is repeated.
+
+K-ORC deletes a credential with the user's own login. The plane's admin takes its place if that login is refused, is
+withdrawn, or has never made the credential. That is not the default, because K-ORC then searches all users.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from workflows.api.child import KorcObject
+from workflows.api.controlplane import ControlPlane
+from workflows.keystone import korc
+from workflows.keystone.answers import ANSWER, PROBE, SEARCH, decide_absent, decide_answer, helper, importing, waiting
+from workflows.keystone.binding import ASSIGNMENT
+from workflows.keystone.child import Body, ChildState, Seen, annotate, credited, key, write
+from workflows.logins.generations import KIND, LOGIN
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.verdict import Act, Write
+
+RELEASE_REQUESTED = "c5c3.io/release-requested-at"
+
+REVOKES = "c5c3.io/revokes"
+"""Annotation of a probe: the filter that finds the resource of the child that is being revoked, as JSON."""
+
+_ADOPTER = "-adopter-probe"
+
+_NO_ID = "0" * 32
+"""Imported if no id is known. Keystone reports "not found" only to a valid login."""
+
+PROBED = {
+    ASSIGNMENT: ("Role", "roleID", "the role stays granted until Keystone responds"),
+    KIND: ("Project", "projectID", "the credential stays valid until Keystone responds"),
+}
+"""For each kind: the kind of its probes, the status field with the id to import, and the message."""
+
+_SEARCHED_BY = ("roleRef", "userRef", "projectRef", "description")
+
+
+def decide_revocation(child: KorcObject, body: Body, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
+    """The first stage for a role assignment or a credential. READY once the child may be deleted."""
+    kind, field, message = PROBED[body["kind"]]
+    probe = helper(kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
+    earlier = seen.of(probe)
+    id_ = (_imported_id(earlier) if earlier else "") or child.status.resource.get(field) or _NO_ID
+    declared = child.spec.get("resource") or {}
+    filter_ = {each: declared[each] for each in _SEARCHED_BY if each in declared}
+    filter_ |= {"name": declared.get("name") or child.metadata.name} if body["kind"] == KIND else {}
+    probe["metadata"]["annotations"] = {REVOKES: json.dumps(filter_, sort_keys=True)}
+    login = plane.managed_cred_ref
+    if body["kind"] == KIND and id_ != _NO_ID:  # a user may read only their own project
+        login = {**child.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
+    state = decide_answer(importing(probe, login, {"id": id_}), message, marks, seen)
+    if state.child is not None and not state.ready and id_ != _NO_ID and login_refused(state.child):
+        return state.model_copy(update={"do": as_admin(child, body, plane)})
+    return state
+
+
+def decide_reachable(child: KorcObject, kind: str, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
+    """The first stage for a child without an id, whose resource K-ORC has to find by a list."""
+    probe = helper(kind, child.metadata.name + ANSWER, child.metadata.namespace, marks)
+    message = "its resource may exist, and is not deleted until Keystone responds"
+    return decide_answer(importing(probe, plane.managed_cred_ref, {"id": _NO_ID}), message, marks, seen)
+
+
+def probes_of(child: KorcObject) -> set[str]:
+    """The names of the children that the first stage needs."""
+    role = (child.spec.get("resource") or {}).get("roleRef", "")
+    return {child.metadata.name + PROBE, child.metadata.name + ANSWER, role}
+
+
+@dataclass(frozen=True)
+class Revocation:
+    """The later stages, as the probe of the first has recorded them."""
+
+    kind: str
+    probe: KorcObject
+    marks: Marks
+
+    @property
+    def name(self) -> str:
+        """The name of the child that is being revoked."""
+        return self.probe.metadata.name.removesuffix(PROBE)
+
+    @property
+    def filter(self) -> dict[str, str]:
+        return dict(json.loads(self.probe.metadata.annotations[REVOKES]))
+
+    @property
+    def uses(self) -> set[str]:
+        """The names of the children that stay until the revocation is over."""
+        helpers = {self.name + suffix for suffix in (PROBE, SEARCH, ANSWER, _ADOPTER)}
+        return helpers | {self.filter.get("roleRef", "")}
+
+    def child(self, suffix: str = "") -> dict[str, Any]:
+        kind = PROBED[self.kind][0] if suffix in (PROBE, ANSWER) else self.kind
+        return helper(kind, self.name + suffix, self.probe.metadata.namespace, self.marks)
+
+
+def revocations(marks: Marks, seen: Seen) -> list[Revocation]:
+    """The order's revocations that have begun."""
+    return [
+        Revocation(kind, child, marks)
+        for name, child in seen.children.items()
+        for kind, (probed, _, _) in PROBED.items()
+        if name.startswith(f"{probed}/")
+        and REVOKES in child.metadata.annotations
+        and marks.sweeps(probed, child.metadata)
+        and not child.deleting
+    ]
+
+
+def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> ChildState:
+    """The later stages, once the child is gone. READY once Keystone has shown that the resource is gone too."""
+    login, message = plane.managed_cred_ref, PROBED[revocation.kind][2]
+    search = importing(revocation.child(SEARCH), login, {"filter": revocation.filter})
+    answer = importing(revocation.child(ANSWER), login, {"id": _imported_id(revocation.probe)})
+    adopter = revocation.child(_ADOPTER)
+    searched, answered, adopting = seen.of(search), seen.of(answer), seen.of(adopter)
+
+    for child, body in ((searched, search), (answered, answer), (adopting, {**search, **adopter})):
+        if child is not None and (switch := credited(child, body)):
+            return waiting(message, child, *switch)
+    if searched is not None and not searched.deleting and korc.available(searched):
+        if adopting is None:
+            return waiting(message, None, write(Act.CREATE, _adopting(adopter, revocation, login)))
+        return waiting(message, None, write(Act.DELETE, search))
+    if adopting is not None:
+        # K-ORC deletes a resource only with an object that it has begun with.
+        begun = bool(adopting.status.conditions) and not adopting.deleting
+        return waiting(message, adopting, *([write(Act.DELETE, adopter)] if begun else []))
+    empty = searched is not None and _found_nothing(searched, revocation, seen)
+    return decide_absent(search, answer, message, seen, empty=empty)
+
+
+def _found_nothing(search: KorcObject, revocation: Revocation, seen: Seen) -> bool:
+    """A search that K-ORC cannot make counts too: its user, project or role does not exist, so the access cannot."""
+    role = seen.children.get(key("Role", search.metadata.namespace, revocation.filter.get("roleRef", "")))
+    missing = korc.words(search).endswith(" to be created") or (role is not None and korc.pending_external(role))
+    age = seen.now - (search.metadata.creation_timestamp or seen.now)
+    return korc.pending_external(search) or missing or (bool(search.status.conditions) and age > korc.STALLED_AFTER)
+
+
+def _adopting(body: Body, revocation: Revocation, login: Body) -> dict[str, Any]:
+    """K-ORC cannot create a credential for this child, because its secret does not exist."""
+    resource = revocation.filter | ({"secretRef": "c5c3-never-created"} if revocation.kind == KIND else {})
+    return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "managed", "resource": resource}}
+
+
+def _imported_id(probe: KorcObject) -> str:
+    return str((probe.spec.get("import") or {}).get("id") or "")
+
+
+def as_admin(child: KorcObject, body: Body, plane: ControlPlane) -> tuple[Write, ...]:
+    """Gives the child the login of the plane's admin."""
+    return credited(child, {**body, "spec": {"cloudCredentialsRef": plane.managed_cred_ref}})
+
+
+def release_login(child: KorcObject, body: Body, now: datetime) -> tuple[Write, ...]:
+    """Wakes K-ORC once a minute while it holds a deleted login Secret.
+
+    K-ORC checks the Secret when an object that uses it is deleted, but not when that object gets the admin's login.
+    """
+    meta, minute = child.metadata, f"{now:%Y-%m-%dT%H:%MZ}"
+    overdue = meta.name.endswith(LOGIN) and now - (meta.deletion_timestamp or now) > korc.JUST
+    due = overdue and meta.annotations.get(RELEASE_REQUESTED) != minute
+    return (annotate(body, RELEASE_REQUESTED, minute),) if due else ()
+
+
+def login_refused(child: KorcObject) -> bool:
+    """True if Keystone has refused the child's login, or K-ORC cannot use the Secret with the user's login."""
+    message = korc.words(child)
+    return korc.http_status(message) in (401, 403) or f"-{LOGIN}" in message
+
+
+def needs(kind: str, name: str) -> bool:
+    """True if the user's login depends on this child, which therefore stays until the credentials are gone."""
+    identity = kind in (ASSIGNMENT, "Role", "User", "Project", "Domain") and not name.endswith(PROBE)
+    return identity or name.endswith(LOGIN)

@@ -1,0 +1,1 @@
+"""Keystone's passwords and application credentials, and the documents that log in with them."""

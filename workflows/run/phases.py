@@ -1,0 +1,151 @@
+"""The two base classes of every kind's workflows: one serves an order, the other tears it down.
+
+Both run under the order's workflow id and continue as each other, so provisioning and teardown never overlap.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from temporalio import workflow
+from temporalio.common import RetryPolicy
+
+from workflows.run.loop import DELETING, Over, Run, Trouble
+
+with workflow.unsafe.imports_passed_through():
+    from workflows.declaration.kind import Step
+    from workflows.declaration.sequence import run_steps
+    from workflows.reconcile import payloads
+    from workflows.reconcile.verdict import Outcome, Verdict, false
+
+# The status of a Ready order must not wait for six attempts. The run retries a usable order within its grace period.
+_RETRY_USABLE = replace(payloads.RETRY, maximum_attempts=2)
+_RETRY_BROKEN = replace(payloads.RETRY, maximum_attempts=3)
+
+
+class Serving(Run):
+    """Admits the order, runs the steps of its kind, and writes its status."""
+
+    phase = "serving"
+    _retry: RetryPolicy | None = None
+
+    async def reconcile(self) -> None:
+        outcome = await self.outcome(await self._admit())
+        await self.report(outcome, note=self.order.paused)
+        self.usable = self.usable or self.describe().ready
+
+    async def outcome(self, admitted: payloads.Admitted) -> Outcome:
+        """A gate's refusal, the result of the read-only check of a Ready order, or the result of the steps."""
+        if admitted.refused:
+            return Outcome(verdicts=admitted.refused, fields=self.kind.undeclared(self.order.spec).fields)
+        if admitted.found is not None:
+            return admitted.found
+        return await run_steps(
+            self.kind, payloads.StepInput(ref=self.ref, order=self.order, plane=admitted.plane), self.execute
+        )
+
+    async def execute(self, step: Step, inputs: payloads.StepInput) -> Outcome:
+        """Runs one step as an activity. A failure becomes a verdict, so that the other steps continue."""
+        summary = step.summary.format(order=self.ref.key)
+        try:
+            outcome = await self.step(payloads.Activity(step.name, Outcome), inputs, summary, self._retry)
+        except Trouble as trouble:
+            if step.errors is not None and trouble.type not in step.errors:
+                raise
+            return self.trouble_verdict(step.condition.type, step.condition.error, trouble)
+        self.usable = self.usable and all(verdict.status for verdict in outcome.verdicts)
+        return outcome
+
+    async def _admit(self) -> payloads.Admitted:
+        """Reads the order. If it is deleted, the run continues as its teardown."""
+        teardown = f"{self.kind.name}Teardown"
+        # After a reconciliation without a change, this is the first line of the UI's timeline.
+        state = " (Ready)" if self.describe().ready else ""
+        found = await self.step(payloads.ADMIT, self.ref, f"admit {self.ref.key}{state}")
+        self.observe(found)
+        if found.state is payloads.State.GONE:
+            if self.orphaned is None or found.unknown:
+                raise Over
+            # The API server deletes an order at once if it had no finalizer when the request arrived.
+            await self.hand_over(teardown)
+        begun = payloads.StepInput(ref=self.ref, order=found.order, plane=found.plane, gone=True)
+        self.orphaned = begun if found.begun else None
+        if found.state is payloads.State.DELETING:
+            if not found.order.finalized:
+                raise Over
+            self.finds_deleted()
+            await self.hand_over(teardown)
+        self.finds_served(begun=found.begun or not found.order.finalized)
+        self.gated = bool(found.refused)
+        self.usable = found.order.was_ready and not (found.broken or found.refused or found.order.paused)
+        self._retry = _RETRY_USABLE if self.usable else _RETRY_BROKEN if found.broken else None
+        if found.trouble:
+            raise Trouble(found.trouble)
+        return found
+
+
+class Teardown(Run):
+    """Removes the children of a deleted order, and then its finalizer."""
+
+    phase = "being torn down"
+
+    async def reconcile_loop(self) -> None:
+        await self.outlive_late_writes()
+        await super().reconcile_loop()
+
+    async def reconcile(self) -> None:
+        examined = await self.step(payloads.EXAMINE, self.ref, f"examine {self.ref.key}")
+        self.observe(examined)
+        if examined.state is payloads.State.PRESENT:
+            await self.hand_over(self.kind.name)
+        if examined.state is payloads.State.GONE and self.orphaned is not None and not examined.unknown:
+            await self._remove_orphans(self.orphaned)
+            return
+        self.orphaned = None
+        if examined.state is payloads.State.GONE or not self.order.finalized:
+            raise Over
+        if examined.trouble:
+            raise Trouble(examined.trouble)
+        if self.order.paused:
+            self.leave((self.order.paused,))
+            await self.report(Outcome(verdicts=()), note=f"Deletion waits: {self.order.paused}")
+        else:
+            await self._remove_and_release(examined)
+
+    def outdated(self) -> tuple[Verdict, ...]:
+        """No step runs during a deletion, so a False condition names a lifted hold or a cause from before."""
+        unmet = {
+            each.get("type") for each in self.order.status.get("conditions") or () if each.get("status") == "False"
+        }
+        types = [each for each in self.kind.condition_types if each in unmet]
+        if not types or self.order.paused or not self._patched("deletion-replaces-causes"):
+            return ()
+        return tuple(false(each, DELETING, "The order is being deleted.") for each in types)
+
+    async def _remove_and_release(self, examined: payloads.Admitted) -> None:
+        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=examined.plane)
+        removal = await self._remove(inputs, f"remove the children of {self.ref.key}")
+        for name in examined.names:
+            if removal.held or removal.left:
+                break
+            named = inputs.model_copy(update={"ref": self.ref.under(name)})
+            removal = await self._remove(named, f"remove what {self.ref.key} made on {name}")
+        if removal.held:
+            await self.report(Outcome(verdicts=removal.held))
+        elif removal.left:
+            self.leave(removal.left)
+            await self.report(Outcome(verdicts=()), note=f"Deletion waits for {'; '.join(removal.left)}")
+        else:
+            await self.step(payloads.RELEASE, inputs, f"release {self.ref.key}")
+            raise Over
+
+    async def _remove_orphans(self, inputs: payloads.StepInput) -> None:
+        """Removes the children of an order that vanished before its finalizer took effect."""
+        removal = await self._remove(inputs, f"remove the children of {self.ref.key}, which is gone")
+        self.leave(removal.left or tuple(verdict.message for verdict in removal.held))
+        if not (removal.left or removal.held):
+            raise Over
+
+    async def _remove(self, inputs: payloads.StepInput, summary: str) -> payloads.Removal:
+        retry = None if inputs.plane else payloads.RETRY  # without the plane, no later removal makes up for a failure
+        return await self.step(payloads.Activity(self.kind.removal, payloads.Removal), inputs, summary, retry)

@@ -1,0 +1,57 @@
+"""The state that a run passes to the next run and reports to clients."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from pydantic import Field
+
+from workflows.api.meta import Model
+from workflows.reconcile.payloads import StepInput
+from workflows.reconcile.verdict import Verdict
+
+
+class RunState(Model):
+    """The state that survives continue-as-new.
+
+    late_until      the time until which a timed-out or abandoned step might still write
+    grace_until     the time until which a Ready order does not report its failing step
+    stuck_since     since when reconciliations have failed, or have been repeated without progress
+    orphaned        the input for a teardown if the order vanishes; set from adding the finalizer until it is confirmed
+    """
+
+    verdicts: tuple[Verdict, ...] = ()
+    troubles: int = 0
+    troubled_since: datetime | None = None
+    late_until: datetime | None = None
+    grace_until: datetime | None = None
+    stuck_since: datetime | None = Field(None, alias="collidedSince")
+    orphaned: StepInput | None = Field(None, alias="bereft")
+
+
+class Described(Model):
+    """The result of `describe` and `resync_now`: the last verdicts and the current wait.
+
+    left  describes the obstacles to a deletion
+    """
+
+    order: str
+    phase: str
+    verdicts: tuple[Verdict, ...] = ()
+    ready: bool = False
+    note: str = ""
+    left: tuple[str, ...] = ()
+    next_look_seconds: float | None = None
+
+
+class Rotated(Model):
+    """The result of `rotate`.
+
+    generation  the generation of the password or application credential
+    delivered   the delivered Secret holds that generation
+    waits_on    the obstacle, if it is not delivered
+    """
+
+    generation: int
+    delivered: bool
+    waits_on: str = ""
