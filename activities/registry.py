@@ -1,35 +1,33 @@
-"""The functions that the kinds' declarations name. A kind whose steps are all pure has none."""
+"""The modules whose functions implement the declarations of `workflows.registry`."""
 
-from collections.abc import Callable
-from typing import Any
+import activities.delivery.stores
+import activities.keystone.removal
+import activities.kinds.keystoneapplicationcredential
+import activities.kinds.keystoneproject
+import activities.kinds.keystoneroleassignment
+import activities.kinds.keystoneservice.account
+import activities.kinds.keystoneservice.catalog
+import activities.kinds.keystoneservice.publish
+import activities.kinds.keystoneuser
+import activities.kinds.mariadbdatabase.delivery
+import activities.kinds.mariadbdatabase.provision
+import activities.kinds.mariadbdatabase.removal
+import activities.step.removal
+from activities import kinds
+from activities.step.functions import Functions
 
-from activities.keystone import credentials
-from activities.kinds import keystoneapplicationcredential, keystoneroleassignment, keystoneuser
-from activities.kinds.keystoneservice import account, catalog
-from activities.kinds.mariadbdatabase import delivery, provision
-from activities.kinds.mariadbdatabase import removal as mariadbremoval
-from activities.step import removal
-from activities.step.context import Functions
-
-_ALL: tuple[Callable[..., Any], ...] = (
-    removal.await_consumers,
-    removal.release_claims,
-    catalog.provision_catalog,
-    account.provision_account,
-    account.provision_account_credential,
-    account.publish_account,
-    account.nudge_account,
-    keystoneuser.provision_user,
-    keystoneuser.deliver_password,
-    keystoneuser.request_password,
-    keystoneroleassignment.assign_role,
-    keystoneroleassignment.spare_shared_role,
-    keystoneapplicationcredential.provision_credential,
-    keystoneapplicationcredential.deliver_credential,
-    keystoneapplicationcredential.renew_login,
-    credentials.request_credential,
-    provision.provision_database,
-    delivery.deliver_database,
-    mariadbremoval.withdraw_database,
+FUNCTIONS = Functions(
+    activities.step.removal,
+    activities.delivery.stores,
+    activities.keystone.removal,
+    kinds.keystoneproject,
+    kinds.keystoneuser,
+    kinds.keystoneroleassignment,
+    kinds.keystoneapplicationcredential,
+    kinds.keystoneservice.catalog,
+    kinds.keystoneservice.account,
+    kinds.keystoneservice.publish,
+    kinds.mariadbdatabase.provision,
+    kinds.mariadbdatabase.delivery,
+    kinds.mariadbdatabase.removal,
 )
-FUNCTIONS: Functions = {function.__name__: function for function in _ALL}

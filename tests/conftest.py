@@ -11,6 +11,7 @@ import os
 import pytest
 
 from tests import ROOT
+from worker.runtime.start import allow_deep_objects
 
 pytest_plugins = [
     "tests.support.temporal",
@@ -30,6 +31,9 @@ ALLOWED = {
     "e2e": {"real_stack"},
     "prove": SERVERS,
 }
+
+
+allow_deep_objects()
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -17,13 +17,15 @@ from workflows.keystone.adoption import INTERIM, KEYSTONE_ID
 from workflows.logins.passwords import GENERATION
 from workflows.reconcile.times import seconds
 
-PLANE_GATES = ("AdminCredentialReady", "DBCredentialsReady")
-"""The conditions of a ControlPlane that admit or block orders."""
-
 JOINS = ("roleID", "userID", "projectID", "serviceID")
 """The ids in the status of an assignment or endpoint. Decisions compare them with the referenced children's ids."""
 
 _STOPPED = (korc.INVALID_CONFIGURATION, korc.UNRECOVERABLE)
+
+
+def conditions_of(found: Object) -> list[dict[str, Any]]:
+    conditions = _part(found, "status").get("conditions")
+    return [c for c in conditions if isinstance(c, dict)] if isinstance(conditions, list) else []
 
 
 def digest(facts: object) -> bytes:
@@ -47,11 +49,11 @@ def ours(found: Object) -> tuple[bool, bool]:
 
 
 def plane(found: Object) -> object:
-    """Planes: spec, pause, deletion and the flips of the gates. `watcher.index.planes` selects the orders."""
+    """Planes: spec, pause, deletion and the flips of the conditions. `watcher.index.planes` selects the orders."""
     meta = _meta(found)
-    gates = [[c.get("type"), c.get("status")] for c in conditions_of(found) if c.get("type") in PLANE_GATES]
+    states = [[c.get("type"), c.get("status")] for c in conditions_of(found)]
     paused = (meta.get("annotations") or {}).get(PAUSED) == "true"
-    return [_life(meta), meta.get("generation"), paused, sorted(map(str, gates))]
+    return [_life(meta), meta.get("generation"), paused, sorted(map(str, states))]
 
 
 def declared(found: Object) -> object:
@@ -75,10 +77,7 @@ def child(found: Object) -> object:
 
 def ids(found: Object) -> tuple[str, ...]:
     """The child's Keystone id, followed by the ids in `JOINS`. An id that is not reported is empty."""
-    status = found.get("status")
-    reported = status if isinstance(status, dict) else {}
-    resource = reported.get("resource")
-    joins = resource if isinstance(resource, dict) else {}
+    reported, joins = _part(found, "status"), _part(found, "status", "resource")
     return tuple(str(each or "") for each in (reported.get("id"), *(joins.get(field) for field in JOINS)))
 
 
@@ -95,19 +94,16 @@ def unnamed(found: Object) -> bool:
 
 def user(found: Object) -> object:
     """K-ORC Users: the fields of `child`, the applied password, and whether a rotation is requested."""
-    status = found.get("status")
-    resource = status.get("resource") if isinstance(status, dict) else None
-    applied = resource.get("appliedPasswordRef") if isinstance(resource, dict) else None
+    applied = _part(found, "status", "resource").get("appliedPasswordRef")
     mark = (_meta(found).get("annotations") or {}).get(GENERATION)
     return [child(found), applied, mark and "stamped"]
 
 
 def delivery(found: Object) -> object:
     """PushSecrets and ExternalSecrets: identity, `written`, and the last sync's result without its time."""
-    meta, status = _meta(found), found.get("status")
     ready = [[c.get(field) for field in ("status", "reason", "message")] for c in conditions_of(found) if _ready(c)]
-    synced = status.get("syncedResourceVersion") if isinstance(status, dict) else None
-    return [_life(meta), written(found), ready, synced]
+    synced = _part(found, "status").get("syncedResourceVersion")
+    return [_life(_meta(found)), written(found), ready, synced]
 
 
 def served(found: Object) -> object:
@@ -220,11 +216,12 @@ def _life(meta: dict[str, Any]) -> object:
 
 
 def _meta(found: Object) -> dict[str, Any]:
-    meta = found.get("metadata")
-    return meta if isinstance(meta, dict) else {}
+    return _part(found, "metadata")
 
 
-def conditions_of(found: Object) -> list[dict[str, Any]]:
-    status = found.get("status")
-    conditions = status.get("conditions") if isinstance(status, dict) else None
-    return [c for c in conditions if isinstance(c, dict)] if isinstance(conditions, list) else []
+def _part(found: Object, *path: str) -> dict[str, Any]:
+    """The object at this path. Empty if it is missing or something else, because anybody may have written it."""
+    part: Any = found
+    for field in path:
+        part = part.get(field) if isinstance(part, dict) else None
+    return part if isinstance(part, dict) else {}

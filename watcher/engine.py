@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import itertools
 import json
 import logging
 import random
@@ -38,7 +37,8 @@ from watcher.informer.stream import Pace, Stream, cluster_name
 from watcher.metrics import Snapshot
 from watcher.queue.checkpoint import Checkpoint
 from watcher.queue.probes import Probes
-from watcher.queue.signals import NotTaken, Signaller
+from watcher.queue.recovery import Recovery
+from watcher.queue.signals import Signaller
 from watcher.queue.workqueue import Rates, WorkQueue
 from workflows.api.kinds import SECRET
 from workflows.declaration.kind import Registry
@@ -46,15 +46,6 @@ from workflows.reconcile.order import OrderRef
 
 _log = logging.getLogger(__name__)
 
-
-MISSED_SECONDS = 300.0
-"""Interval of the search for orders without a run. An order is signalled when two searches in a row find it."""
-
-_LISTED_EVERY = 12
-"""Every twelfth search lists all runs, because a run without an order hides a missing run in a count."""
-
-STOPPED_SECONDS = 10.0
-"""Interval of the query for cancelled and terminated runs."""
 
 HELD_SECONDS = 10.0
 """How long existing orders wait at a start for the first lists of all other kinds."""
@@ -74,7 +65,6 @@ class Engine:
         pace: Pace | None = None,
         namespace: str = "",
     ) -> None:
-        self._kinds = tuple(registry.resources)
         self._sources = sources_of(registry)
         self.index = Index(registry)
         self.queue = WorkQueue(signaller, self.index, rates)
@@ -83,19 +73,16 @@ class Engine:
         self._management = management
         self._clusters = {"": management}
         self._checkpoint = Checkpoint(management, namespace, self.index, self.queue)
-        self._signaller = signaller
+        self._recovery = Recovery(signaller, self.index, self.queue)
         self._clusters_namespace = clusters_namespace
         self._pace = pace or Pace()
         self._held: dict[str, tuple[list[OrderRef], list[OrderRef]]] = {}
-        self._first_lists: asyncio.Queue[tuple[str, str, str | None]] = asyncio.Queue()
 
     async def run(self) -> None:
         await self._checkpoint.load()
         async with asyncio.TaskGroup() as group:
             group.create_task(self.queue.run())
-            group.create_task(self._enqueue_orphans())
-            group.create_task(self._enqueue_without_run())
-            group.create_task(self._enqueue_stopped())
+            group.create_task(self._recovery.run())
             group.create_task(Probes(self.index, self._clusters, self.queue.enqueue).run())
             registrations = Registrations(self._engage)
             group.create_task(registrations.run())
@@ -156,11 +143,12 @@ class Engine:
         def known(ref: OrderRef) -> bool:
             return not listed.isdisjoint((ref.cluster, ref.kind, where) for where in (None, ref.namespace))
 
-        found = Counter({source.kind.kind: 0 for source in self._sources if source.is_child})
+        counts = Counter({source.kind.kind: 0 for source in self._sources if source.is_child})
+        children = {source.kind for source in self._sources if source.is_child}
         for stream in self.streams:
-            if stream.kind.kind in found and isinstance(stream.listener, EventHandler):
-                found[stream.kind.kind] += stream.listener.orphans(known)
-        return dict(found)
+            if stream.kind in children and isinstance(stream.listener, EventHandler):
+                counts[stream.kind.kind] += stream.listener.orphans(known)
+        return dict(counts)
 
     def _streams(
         self, cluster: Cluster, namespaces: Sequence[str | None] | None, placed: Sequence[str | None] | None
@@ -173,7 +161,7 @@ class Engine:
             self._stream(source, cluster, namespace)
             for source in self._sources
             if not cluster.name or source.on_targets
-            for namespace in (placed if source.is_child and source.kind is not SECRET else namespaces) or (None,)
+            for namespace in (placed if source.is_child and source.kind != SECRET else namespaces) or (None,)
         ]
         self.streams += made
         self._held[cluster.name] = [], []
@@ -186,7 +174,7 @@ class Engine:
             else:
                 held[0].extend(unconverged)
                 held[1].extend(converged)
-            self._first_lists.put_nowait((source.kind.kind, cluster.name, namespace))
+            self._recovery.listed(source.kind.kind, cluster.name, namespace)
 
         def recovered() -> None:
             """Ends the back-off of the orders that failed while the cluster was down."""
@@ -220,7 +208,7 @@ class Engine:
         again = self.index.with_keystone_on(name) if name else frozenset[OrderRef]()
         if not in_time:
             await _answered(every)
-            here = (ref for kind in self._kinds for ref in self.index.of_kind(kind) if name in ("", ref.cluster))
+            here = (self.index.names.served(ref) for ref in self.index if name in ("", ref.cluster))
             again = again.union(here)
         self.queue.cold((), sorted(again, key=lambda ref: ref.workflow_id))
         self.queue.prefer(
@@ -229,72 +217,6 @@ class Engine:
         served = sum(stream.served is True for stream in streams)
         where, took = cluster_name(name), time.monotonic() - began
         _log.info("watching %s: %d of %d kinds are served there, listed in %.1f s", where, served, len(streams), took)
-
-    async def _enqueue_orphans(self) -> None:
-        """After each first list of orders, signals the open runs whose order was deleted while unwatched."""
-        pause = 0.5
-        while True:
-            # One query for each kind serves all lists so far, because a cluster can have hundreds of namespaces.
-            lists = {await self._first_lists.get()}
-            lists.update(self._first_lists.get_nowait() for _ in range(self._first_lists.qsize()))
-            try:
-                for kind in {kind for kind, _, _ in lists}:
-                    async for ref in self._signaller.open_runs(kind):
-                        listed = any((kind, ref.cluster, where) in lists for where in (None, ref.namespace))
-                        if listed and ref not in self.index:
-                            self.queue.enqueue([ref])
-                pause = 0.5
-            except NotTaken as error:
-                _log.warning("the open runs cannot be listed yet: %s", error)
-                for each in lists:
-                    self._first_lists.put_nowait(each)
-                await asyncio.sleep(pause * random.uniform(0.5, 1))
-                pause = min(30.0, pause * 2)
-
-    async def _enqueue_stopped(self) -> None:
-        """Starts a new run for each order whose run a person has cancelled or terminated."""
-        level = logging.WARNING
-        while True:
-            await asyncio.sleep(STOPPED_SECONDS)
-            try:
-                stopped = [ref for ref in await self._signaller.stopped_runs() if ref in self.index]
-            except NotTaken as error:
-                _log.log(level, "cancelled and terminated runs cannot be listed: %s", error)
-                level = logging.DEBUG
-                continue
-            level = logging.WARNING
-            if stopped:
-                text = "signalling %d orders whose run was cancelled or terminated, %s first. To stop one, pause it"
-                _log.info(text, len(stopped), stopped[0].workflow_id)
-                self.queue.enqueue(stopped)
-
-    async def _enqueue_without_run(self) -> None:
-        """Signals orders whose run was deleted or lost, because no event may ever restart it.
-
-        Every order in the index should have an open run. A run ends by itself only if its order is gone, is terminating
-        without our finalizer, or is on an unregistered cluster, and the index has no such orders. Temporal may not yet
-        list a run that has just started or continued as new, so the run must be missing twice.
-
-        Counting runs is 200 times cheaper than listing them, so a kind with as many runs as orders is rarely listed.
-        """
-        before = frozenset[OrderRef]()
-        for search in itertools.count(1):
-            await asyncio.sleep(MISSED_SECONDS)
-            missing = frozenset[OrderRef]()
-            for kind in self._kinds:
-                orders = {ref for ref in self.index.of_kind(kind) if not self.queue.in_backlog(ref)}
-                may_count = search % _LISTED_EVERY and orders.isdisjoint(before)
-                if not orders or (may_count and await self._signaller.count_open_runs(kind) == len(orders)):
-                    continue
-                try:
-                    missing |= orders - {ref async for ref in self._signaller.open_runs(kind)}
-                except NotTaken as error:
-                    _log.warning("the open runs of %s cannot be listed: %s", kind, error)
-            runless = sorted((ref for ref in missing & before if ref in self.index), key=lambda ref: ref.workflow_id)
-            if runless:
-                _log.warning("%d orders have no run and are signalled, %s first", len(runless), runless[0].workflow_id)
-                self.queue.cold((), runless)
-            before = missing.difference(runless)
 
     async def _engage(self, name: str, changed: asyncio.Event) -> None:
         """Watches a target cluster until its registration Secret is gone."""

@@ -31,6 +31,12 @@ class Health:
     fresh_seconds: float = FRESH_SECONDS
     queue_seconds: float = QUEUE_SECONDS
 
+    @property
+    def role(self) -> str:
+        if self.engine:
+            return "active"
+        return "standby" if self.leader else self.phase
+
     def why_not_ready(self) -> list[str]:
         """Everything that is wrong; empty when ready."""
         if self.engine is None:
@@ -56,7 +62,7 @@ async def serve(bind: tuple[str | None, int], health: Health, metrics: Metrics) 
         body = {
             "ready": not why,
             "why": why,
-            "role": "active" if health.engine else "standby" if health.leader else health.phase,
+            "role": health.role,
             "pending_rings": snapshot.pending,
             "oldest_pending_ring_seconds": round(snapshot.oldest_pending, 1),
             "clusters": {name: "listening" if ok else "unusable registration" for name, ok in snapshot.clusters.items()}

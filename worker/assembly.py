@@ -25,7 +25,7 @@ from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
 from activities.orders.shared import Orders
 from activities.registry import FUNCTIONS
-from activities.step.context import Functions
+from activities.step.functions import Functions
 from activities.step.runner import StepRunner
 from activities.step.window import Window
 from worker.runtime.release import version

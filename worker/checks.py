@@ -15,11 +15,11 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.settings import WorkerSettings
 from workflows.api.kinds import (
+    CERTIFICATE,
     CONTROL_PLANE,
-    KINDS,
     KORC_PROJECT,
     LEASE,
-    SECRET,
+    MARIADB,
     Kind,
 )
 from workflows.declaration.kind import Registry
@@ -47,7 +47,7 @@ async def check_cluster(
             f"the management cluster does not serve {missing}: install the CustomResourceDefinitions of deploy/crds for"
             " our kinds, and ControlPlane's and K-ORC's with their operators"
         )
-    others = [kind for kind in KINDS.values() if kind not in needed and kind.group not in (LEASE.group, SECRET.group)]
+    others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE) if kind.group and kind not in needed]
     if missing := await _unserved(cluster, others, settings.operator_namespace):
         _log.warning("the management cluster does not serve %s: orders that need them will report it", missing)
     if not settings.serve_beside_reference:

@@ -98,7 +98,7 @@ async def _serve(
         polling = health.Polling(worker, identity)
 
         async def why_not_ready() -> str:
-            return clusters.management.refused or await polling.why_not_ready()
+            return clusters.management.connection.refused or await polling.why_not_ready()
 
         readiness.set_check(why_not_ready)
         # Objects loaded so far are permanent. Scanning them in each full collection would delay every step.

@@ -1,1 +1,3 @@
 """Models, manifests, decisions and the order of the steps. This package does no I/O."""
+
+import workflows.aliases  # noqa: F401

@@ -1,23 +1,14 @@
-"""The errors of activities, and how Temporal treats each: retried, final or expected.
+"""The errors of the clients. `activities.step.errors` decides how Temporal treats each.
 
 No error carries a request body, a header or a token, because its text may reach a history, a log or a condition.
 """
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from datetime import timedelta
 from types import MappingProxyType
 from typing import Any
-
-from temporalio import activity
-from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
-
-from workflows.reconcile.payloads import MOVED, OPENBAO, RETRY
-
-_log = logging.getLogger(__name__)
 
 # Transient statuses: the same request may succeed later. Callers decide what a 409 means.
 _PASSING = frozenset({408, 409, 410, 429, 500, 502, 503, 504})
@@ -50,6 +41,11 @@ class ClusterError(Failure):
     def passing(self) -> bool:
         """True if the error is transient."""
         return self.status == 0 or self.status in _PASSING
+
+    @property
+    def absent(self) -> bool:
+        """True if the server reports that the object does not exist. A 404 for the whole kind does not prove that."""
+        return self.status == 404 and not isinstance(self, NotServed)
 
 
 class Outage(ClusterError):
@@ -107,28 +103,6 @@ class UsersStay(OpenBaoError):
     """OpenBao cannot drop a role's users because their database does not respond."""
 
 
-class Moved(Exception):
-    """The step's writes are obsolete: the order is gone, re-created, being deleted, paused or no longer allowed."""
-
-
-class StepExpired(Failure):
-    """The step's own deadline has passed; the next attempt may already be running, so nothing more is written."""
-
-
-class ChangedBack(Failure):
-    """A policy or another controller reverts the step's write at once, so repeating it would never end."""
-
-
-@contextmanager
-def with_status(**fields: Any) -> Iterator[None]:
-    """Attaches these status fields to any `Failure` raised in the block."""
-    try:
-        yield
-    except Failure as error:
-        error.known = {**error.known, **fields}
-        raise
-
-
 @contextmanager
 def doing(purpose: str) -> Iterator[None]:
     """Puts the purpose, if any, before the text of a `ClusterError` raised in the block."""
@@ -137,54 +111,3 @@ def doing(purpose: str) -> Iterator[None]:
     except ClusterError as error:
         error.args = (f"{purpose}: {error}",) if purpose else error.args
         raise
-
-
-def another_attempt(error: ClusterError) -> bool:
-    """True if the error is transient and this is not the activity's last attempt."""
-    info = activity.info()
-    return error.passing and info.attempt < (info.retry_policy or RETRY).maximum_attempts
-
-
-@contextmanager
-def holding_nothing(log: Mapping[str, str]) -> Iterator[None]:
-    """Wraps one cleanup action for an order whose ControlPlane is gone.
-
-    There is no later cleanup, so a transient error is raised while attempts remain. Any other `ClusterError` is logged
-    and does not hold the finalizer.
-    """
-    try:
-        yield
-    except ClusterError as error:
-        if another_attempt(error):
-            raise
-        _log.error("the ControlPlane is gone, and some of the order's objects may be left: %s", error, extra=log)
-
-
-@contextmanager
-def at_boundary() -> Iterator[None]:
-    """Converts an activity's errors to `ApplicationError`s that determine whether Temporal retries.
-
-    `from None` keeps the exception chain out of the history, because it may contain secrets.
-    """
-    try:
-        yield
-    except Moved as error:
-        raise ApplicationError(
-            str(error), type=MOVED, non_retryable=True, category=ApplicationErrorCategory.BENIGN
-        ) from None
-    except StepExpired as error:
-        raise ApplicationError(str(error), *_details(error), type="StepExpired") from None
-    except ChangedBack as error:
-        raise ApplicationError(str(error), *_details(error), type="ChangedBack", non_retryable=True) from None
-    except Overloaded as error:
-        delay = timedelta(seconds=error.seconds)
-        raise ApplicationError(str(error), *_details(error), type=error.reason, next_retry_delay=delay) from None
-    except ClusterError as error:
-        final = isinstance(error, Outage) or not error.passing
-        raise ApplicationError(str(error), *_details(error), type=error.reason, non_retryable=final) from None
-    except OpenBaoError as error:
-        raise ApplicationError(str(error), *_details(error), type=OPENBAO, non_retryable=not error.passing) from None
-
-
-def _details(error: Failure) -> tuple[dict[str, Any], ...]:
-    return (dict(error.known),) if error.known else ()

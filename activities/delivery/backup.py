@@ -1,4 +1,4 @@
-"""Reads and writes the values of Secrets for the Keystone kinds. Decisions receive only their fingerprints."""
+"""Reads the values of Secrets, and delivers them with a backup. Decisions receive only their fingerprints."""
 
 from __future__ import annotations
 
@@ -6,19 +6,15 @@ from base64 import b64decode, b64encode
 from collections.abc import Mapping
 
 from activities.clients.errors import ClusterError
-from activities.clients.kube import reads
 from activities.clients.kube.cluster import Object
 from activities.delivery import passwords
-from activities.step import declared
 from activities.step.context import StepContext
-from workflows.api.child import KorcObject
 from workflows.api.kinds import SECRET, SECRET_STORE, STORE_KINDS
 from workflows.api.meta import Meta, find, is_true
 from workflows.children.manifests import Manifests
 from workflows.delivery import backup
-from workflows.keystone.child import Seen, fingerprint, the
-from workflows.logins import clouds
-from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.observed import Seen, child_of, fingerprint, mention
 
 Values = Mapping[str, str]
 
@@ -33,7 +29,7 @@ def with_values(body: Object, values: Values) -> Object:
 
 def with_password(body: Object) -> Object:
     """Adds a new password to a Secret's body just before the write."""
-    return with_values(body, {"password": passwords.new()}) if body["kind"] == "Secret" else body
+    return with_values(body, {"password": passwords.new()}) if body["kind"] == SECRET else body
 
 
 def text_of(secret: Object | None, key: str) -> str:
@@ -57,54 +53,45 @@ async def store_fault(ctx: StepContext, namespace: str) -> str:
     if kind is None:
         return f"ControlPlane {ctx.plane.key} names a store of kind {ref['kind']!r}, which does not exist."
     named = f"{kind.kind} {namespace}/{ref['name']}" if kind is SECRET_STORE else f"{kind.kind} {ref['name']}"
-    raw = await reads.since_scheduled(ctx.management, kind, namespace if kind is SECRET_STORE else None, ref["name"])
+    raw = await ctx.management.reads.since_scheduled(kind, namespace if kind is SECRET_STORE else None, ref["name"])
     if raw is None:
         return f"{named} does not exist."
-    store = KorcObject.model_validate(raw)
+    store = child_of(kind, raw)
     if store.deleting:  # External Secrets silently skips a terminating store and leaves its status unchanged
         return f"{named} is being deleted; orders that push through it hold it."
     ready = find(store.status.conditions, "Ready")
-    words = f"External Secrets: {ready.reason}: {ready.message}" if ready else "External Secrets has not said so"
-    return "" if is_true(store.status.conditions, "Ready") else f"{named} is not ready ({words})."
-
-
-def auth_url(ctx: StepContext) -> str | Verdict:
-    """Keystone's URL for the order's cluster, or a refusal if Keystone is not published."""
-    ref = ctx.inputs.ref
-    message = backup.not_published(ctx.plane.key, ref.location)
-    return ctx.plane.auth_url_from(ref.cluster) or false(
-        backup.DELIVERY_READY, backup.NOT_PUBLISHED, message, REFRESH_SECONDS
+    words = (
+        f"External Secrets: {ready.reason}: {ready.message}" if ready else "External Secrets has not reported on it yet"
     )
+    return "" if is_true(store.status.conditions, "Ready") else f"{named} is not ready ({words})."
 
 
 async def unwritable(ctx: StepContext, delivery: backup.Delivery, seen: Seen) -> str:
     """The API server's refusal of a dry run that changes the delivery's Secrets, as for an immutable one; or empty."""
-    change = with_values({}, {clouds.DOCUMENT: "dry run"})
+    change = with_values({}, {delivery.layout.digest_key: "dry run"})
     for cluster, body in ((ctx.management, delivery.source), (ctx.home, delivery.delivered)):
         live = seen.of(body)
         if live is None or not ctx.marks.own(live.metadata):
             continue
         if live.immutable:
-            return f"{the(body)} is immutable; delete it, and the order makes it again"
+            return f"{mention(body)} is immutable; delete it, and the order makes it again"
         try:
             await cluster.patch(SECRET, live.metadata.namespace, live.metadata.name, change, dry_run=True)
         except ClusterError as error:
             if error.passing:
                 raise
-            return f"A dry run for {the(body)} has failed: {error}"
+            return f"A dry run for {mention(body)} has failed: {error}"
     return ""
 
 
-async def deliver(ctx: StepContext, layout: backup.Layout, values: Values | Verdict) -> Decision:
+async def deliver(ctx: StepContext, layout: backup.Layout, values: Values) -> Decision:
     """Backs the values up in OpenBao, and then writes the Secret beside the order."""
-    if isinstance(values, Verdict):
-        return Decision(verdict=values)
     delivery = backup.Delivery(layout, ctx.inputs, ctx.children, fingerprints(values))
 
     def fill(body: Object) -> Object:
         keys = values if body == delivery.source else layout.keys
-        return with_values(body, {key: values[key] for key in keys}) if body["kind"] == "Secret" else body
+        return with_values(body, {key: values[key] for key in keys}) if body["kind"] == SECRET else body
 
-    async with await declared.projection_of(ctx, fill=fill) as projection:
+    async with await ctx.projection(fill=fill) as projection:
         await projection.get(*delivery.objects)
         return await projection.drive(lambda seen: backup.decide_delivery(delivery, seen))

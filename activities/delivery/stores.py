@@ -6,24 +6,30 @@ the store only lacks its client certificate, and it remains after a store is res
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from datetime import timedelta
 
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster
-from workflows.api.child import KorcObject
+from activities.projection.projection import Projection
+from activities.step.context import StepContext
+from activities.step.functions import implements
+from workflows.api.child import Child
 from workflows.api.kinds import SECRET_STORE, STORE_KINDS
 from workflows.api.meta import find
+from workflows.delivery.removal import PUSHES, STORE_GRACE, overdue_pushes
 
 
-async def lost(cluster: Cluster, pushes: Iterable[KorcObject], *, last: bool = False) -> frozenset[str]:
-    """The names of the PushSecrets whose data can no longer be deleted.
+@implements(PUSHES)
+async def find_stranded(ctx: StepContext, projection: Projection) -> None:
+    """Marks the PushSecrets whose data can no longer be deleted. Without the plane there is no later check."""
+    last = ctx.plane_is_gone
+    for push in overdue_pushes(ctx.marks, projection.seen, timedelta() if last else STORE_GRACE):
+        if await is_stranded(ctx.management, push, last=last):
+            projection.mark_stranded(push)
 
-    last  this is the final check, so a store in a terminating namespace counts as gone
-    """
-    return frozenset({push.metadata.name for push in pushes if await _lost(cluster, push, last)})
 
-
-async def _lost(cluster: Cluster, push: KorcObject, last: bool) -> bool:
+async def is_stranded(cluster: Cluster, push: Child, *, last: bool = False) -> bool:
+    """`last` is True for the final check, in which a store in a terminating namespace counts as gone."""
     namespace = push.metadata.namespace
     for ref in push.spec.get("secretStoreRefs") or ():
         kind = STORE_KINDS.get(ref.get("kind") or SECRET_STORE.kind)

@@ -45,7 +45,7 @@ async def _children(ctx: StepContext, kind: OrderKind, raw: Object) -> Manifests
     here, meta = ctx.inputs.ref, raw["metadata"]
     ref = OrderRef(kind=kind.name, cluster=here.cluster, namespace=here.namespace, name=meta["name"])
     order = OrderSeen(plane_key=ctx.plane.key, spec=raw["spec"], status=raw.get("status") or {})
-    claim = kind.claim(ref, order, ctx.plane) if ref.cluster else ""
+    claim = kind.identity.claim(ref, order, ctx.plane) if ref.cluster else ""
     lease = await ctx.management.get(LEASE, ctx.plane.namespace, claim) if claim else None
     if lease is not None and (lease.get("spec") or {}).get("holderIdentity") == ref.workflow_id:
         ref = ref.under((order_named(kind.name, lease["metadata"].get("labels") or {}) or ref).cluster)

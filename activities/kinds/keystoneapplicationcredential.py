@@ -9,24 +9,29 @@ from datetime import UTC, datetime
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
-from activities.delivery import backup as delivery
+from activities.delivery.backup import deliver, read_value
 from activities.keystone import credentials, membership
 from activities.step import references
 from activities.step.context import StepContext
-from workflows.api.child import KorcObject
+from activities.step.functions import implements
 from workflows.api.kinds import KORC_USER
 from workflows.api.rotation import CredentialStatus
+from workflows.children.removal import Removing
 from workflows.delivery import backup
+from workflows.delivery.overlap import VALUE
 from workflows.keystone.membership import WAITING_FOR_PROJECT, WAITING_FOR_USER, Membership
-from workflows.keystone.removal import Removing
-from workflows.keystoneapplicationcredential import decide, reasons
+from workflows.keystoneapplicationcredential import decide, kind, reasons
 from workflows.logins import clouds, passwords
-from workflows.logins.generations import VALUE, Series
-from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
+from workflows.logins.delivery import NOT_PUBLISHED, no_authority, not_published, unpublished
+from workflows.logins.generations import Series
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.observed import child_of
+from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 _log = logging.getLogger(__name__)
 
 
+@implements(kind.PROVISION)
 async def provision_credential(ctx: StepContext) -> Decision:
     """Checks the references, then makes, switches and removes generations."""
     found = await references.targets(ctx)
@@ -41,20 +46,23 @@ async def provision_credential(ctx: StepContext) -> Decision:
     return await credentials.provision(ctx, series, status, access, decide.REPORTING)
 
 
+@implements(kind.DELIVER)
 async def deliver_credential(ctx: StepContext) -> Decision:
     """Delivers the live generation."""
-    if isinstance(url := delivery.auth_url(ctx), Verdict):
-        return Decision(verdict=url)
+    if refused := unpublished(ctx.plane, ctx.inputs.ref):
+        return Decision(verdict=refused)
+    url = ctx.plane.auth_url_from(ctx.inputs.ref.cluster)
     status = CredentialStatus.model_validate(ctx.inputs.order.status)
-    secret = await delivery.read_value(ctx, ctx.children, f"{VALUE}{status.generation}", "value")
+    secret = await read_value(ctx, ctx.children, f"{VALUE}{status.generation}", "value")
     if not (status.id and secret):
         message = f"The secret of generation {status.generation} is lost; the next generation is delivered."
-        return Decision(verdict=false(backup.DELIVERY_READY, reasons.WAITING, message, REFRESH_SECONDS))
-    return await delivery.deliver(ctx, decide.LAYOUT, clouds.credential_login(ctx.plane, url, status.id, secret))
+        return Decision(verdict=not_ready(backup.DELIVERY_READY, reasons.WAITING, message, REFRESH_SECONDS))
+    return await deliver(ctx, decide.LAYOUT, clouds.credential_login(ctx.plane, url, status.id, secret))
 
 
+@implements(kind.RENEW_LOGIN)
 async def renew_login(ctx: StepContext) -> Removing:
-    """The stage that gives K-ORC the user's current password, which it needs to delete credentials. It never waits."""
+    """It never waits, because the plane's admin can delete the credentials too."""
     if ctx.guard is None or ctx.inputs.plane is None:
         return Removing()
     try:
@@ -68,6 +76,11 @@ async def renew_login(ctx: StepContext) -> Removing:
     return Removing()
 
 
+@implements(kind.ROTATION)
+async def request_credential(ctx: StepContext, generation: int) -> None:
+    await credentials.request_credential(ctx, generation)
+
+
 async def _access(
     ctx: StepContext, series: Series, member: Membership, found: Mapping[str, Sequence[Object]]
 ) -> credentials.Access | Verdict:
@@ -75,16 +88,16 @@ async def _access(
     plane = ctx.plane
     if not member.project.project_name:
         message = "The KeystoneProject has no status.projectName yet."
-        return false(reasons.CREDENTIAL_READY, WAITING_FOR_PROJECT, message)
+        return not_ready(reasons.CREDENTIAL_READY, WAITING_FOR_PROJECT, message)
     suffix = f"{passwords.STEM}{member.user.password_generation or 1}"
-    if not (password := await delivery.read_value(ctx, member.user_children, suffix, "password")):
+    if not (password := await read_value(ctx, member.user_children, suffix, "password")):
         message = f"Secret {plane.namespace}/{member.user_children.name(suffix)} does not hold the user's password."
-        return false(reasons.CREDENTIAL_READY, WAITING_FOR_USER, message)
+        return not_ready(reasons.CREDENTIAL_READY, WAITING_FOR_USER, message)
     if not plane.service_auth_url:
-        message = backup.not_published(plane.key, "the management cluster")
-        return false(reasons.CREDENTIAL_READY, backup.NOT_PUBLISHED, message, REFRESH_SECONDS)
-    if isinstance(access := await credentials.access(ctx, series, password), str):
-        return false(reasons.CREDENTIAL_READY, reasons.WAITING_FOR_CA, access)
+        message = not_published(plane.key, "the management cluster")
+        return not_ready(reasons.CREDENTIAL_READY, NOT_PUBLISHED, message, REFRESH_SECONDS)
+    if (access := await credentials.access(ctx, series, password)) is None:
+        return not_ready(reasons.CREDENTIAL_READY, reasons.WAITING_FOR_CA, no_authority(plane))
     raw = await ctx.management.get(KORC_USER, plane.namespace, member.user_children.name("user"))
-    state = decide.password_state(found["user"][0], KorcObject.model_validate(raw) if raw else None, datetime.now(UTC))
+    state = decide.password_state(found["user"][0], child_of(KORC_USER, raw) if raw else None, datetime.now(UTC))
     return replace(access, login=replace(access.login, password=state, grants=decide.grants(found["role"])))

@@ -9,15 +9,18 @@ from temporalio.exceptions import ApplicationError
 from activities.keystone import membership
 from activities.step import references
 from activities.step.context import StepContext
+from activities.step.functions import implements
+from workflows.api.kinds import KORC_ROLE, KORC_ROLE_ASSIGNMENT
+from workflows.children.removal import Removing
 from workflows.keystone.adoption import is_kept
-from workflows.keystone.binding import ASSIGNMENT
-from workflows.keystone.child import Seen, write
-from workflows.keystone.removal import Removing
-from workflows.keystoneroleassignment import decide, manifests, reasons
+from workflows.keystone.child import detach
+from workflows.keystoneroleassignment import decide, kind, manifests, reasons
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.observed import Seen
 from workflows.reconcile.payloads import TRANSPORT_RETRY_FAILED
-from workflows.reconcile.verdict import Act, Decision
 
 
+@implements(kind.ASSIGN)
 async def assign_role(ctx: StepContext) -> Decision:
     """Checks the consent and the references, then imports the role and binds it."""
     if refused := decide.not_allowed(ctx.inputs):
@@ -27,11 +30,11 @@ async def assign_role(ctx: StepContext) -> Decision:
         return Decision(verdict=refused)
     member, children = await membership.read(ctx, found), ctx.children
     await membership.record_cluster(ctx)
-    async with ctx.projection() as projection:
-        # The lists find the probes of a revocation. They do not find a foreign object that has a child's name.
-        await projection.list(ctx.plane.namespace, decide.KINDS)
-        named = (manifests.assignment(children, member), *manifests.joined(children, member).values())
-        await projection.get(*(body for body in named if projection.seen.of(body) is None))
+    async with await ctx.projection() as projection:
+        await projection.list(ctx.plane.namespace, (KORC_ROLE_ASSIGNMENT, KORC_ROLE))
+        await projection.get_missing(
+            manifests.assignment(children, member), *manifests.joined(children, member).values()
+        )
         try:
             return await projection.drive(partial(decide.decide, ctx.inputs.order.spec["role"], children, member))
         except ApplicationError as error:
@@ -41,17 +44,18 @@ async def assign_role(ctx: StepContext) -> Decision:
             raise ApplicationError(error.message, type=reasons.ERROR, non_retryable=True) from None
 
 
+@implements(kind.SPARE_SHARED_ROLE)
 async def spare_shared_role(ctx: StepContext) -> Removing:
-    """The stage that detaches the assignment if another order has bound the same role."""
     if ctx.inputs.plane is None or not decide.bound_by_another(ctx.inputs, await references.targets(ctx)):
         return Removing()
-    body = ctx.children.child(ASSIGNMENT, "assignment")
+    body = ctx.children.child(KORC_ROLE_ASSIGNMENT, "assignment")
 
-    def detach(seen: Seen) -> Removing:
-        live = ctx.children.own(ASSIGNMENT, "assignment", seen)
-        done = live is None or live.deleting or is_kept(live)
-        return Removing(do=() if done else (write(Act.DETACH, body),))
+    def spare(seen: Seen) -> Removing:
+        live = ctx.children.own(KORC_ROLE_ASSIGNMENT, "assignment", seen)
+        if live is None or live.deleting or is_kept(live):
+            return Removing()
+        return Removing(do=(detach(live),))
 
-    async with ctx.projection() as projection:
+    async with await ctx.projection() as projection:
         await projection.get(body)
-        return await projection.drive(detach)
+        return await projection.drive(spare)

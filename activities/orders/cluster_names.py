@@ -72,7 +72,7 @@ class Registered:
         Transfers the claim to the order's current name, unless the order is paused. Raises `AnotherName` if the
         children may belong to another order.
         """
-        name = self._registry[ref.kind].claim(ref, order, plane) if ref.cluster else ""
+        name = self._registry[ref.kind].identity.claim(ref, order, plane) if ref.cluster else ""
         lease = await self._clusters.management.get(LEASE, order.plane_namespace, name) if name else None
         holder = _parsed(((lease or {}).get("spec") or {}).get("holderIdentity"))
         if lease is None or holder is None or (holder.kind, holder.key) != (ref.kind, ref.key):

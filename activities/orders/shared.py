@@ -12,22 +12,21 @@ from datetime import timedelta
 from temporalio import activity
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
-from activities.clients.errors import ClusterError, Conflict, NotServed, OpenBaoError, another_attempt, at_boundary
-from activities.clients.kube import reads
+from activities.clients.errors import ClusterError, Conflict, OpenBaoError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.clients.kube.namespaces import Namespaces
 from activities.orders.cluster_names import AnotherName, Registered
+from activities.step.errors import another_attempt, at_boundary
 from activities.step.instrument import observe
 from activities.step.runner import CheckResult, StepRunner
-from workflows.api.controlplane import PAUSED, ControlPlane
+from workflows.api.controlplane import PAUSED, ControlPlane, without_other_namespaces
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.mariadbdatabase import REFRESH
 from workflows.declaration.kind import OrderKind
-from workflows.keystone.child import fingerprint
 from workflows.reconcile import conditions, gates, pace
-from workflows.reconcile.consents import narrowed
 from workflows.reconcile.inherited import Inherited
+from workflows.reconcile.observed import fingerprint
 from workflows.reconcile.order import OrderRef, plane_of
 from workflows.reconcile.payloads import Admitted, OrderSeen, Report, State, StepInput, Wait
 
@@ -62,7 +61,7 @@ class Orders:
             try:
                 live = await home.update(kind.resource, body)
             except ClusterError as error:
-                if error.status == 404 and not isinstance(error, NotServed):
+                if error.absent:
                     return Admitted(state=State.GONE)
                 if isinstance(error, Conflict) or another_attempt(error):
                     raise
@@ -100,7 +99,7 @@ class Orders:
             try:
                 live = await home.patch(self._kinds[ref.kind].resource, ref.namespace, ref.name, body, sub="status")
             except ClusterError as error:
-                if isinstance(error, Conflict) or (error.status == 404 and not isinstance(error, NotServed)):
+                if isinstance(error, Conflict) or (error.absent):
                     return False
                 raise
             _log.info("status written", extra={"order": ref.workflow_id, "says": _summary(live.get("status") or {})})
@@ -120,7 +119,7 @@ class Orders:
             try:
                 await home.update(kind.resource, {**raw, "metadata": {**raw["metadata"], "finalizers": kept}})
             except ClusterError as error:
-                if error.status != 404 or isinstance(error, NotServed):
+                if not error.absent:
                     raise
             _log.info("finalizer released", extra={"order": inputs.ref.workflow_id})
 
@@ -139,6 +138,7 @@ class Orders:
         delay = every if wait.refresh is None else max(1.0, min(every, wait.refresh - age))
         raise ApplicationError(
             f"{wait.words} (next look in {delay:.0f} s)",
+            wait.words,
             type="Settling",
             category=ApplicationErrorCategory.BENIGN,
             next_retry_delay=timedelta(seconds=delay),
@@ -215,7 +215,9 @@ class Orders:
         if raw is None:
             return Admitted(state=State.GONE), None, home
         order = _seen(raw, kind.finalizer)
-        if ref.cluster and (served := (await self._registered.names(ref, order.uid))[0]) != ref.cluster:
+        names = await self._registered.names(ref, order.uid) if ref.cluster else [ref.cluster]
+        served = names[0]
+        if served != ref.cluster:
             text = "skipped: cluster %s was first registered as %s, and the order is served under that name"
             _log.info(text, ref.cluster, served, extra={"order": ref.workflow_id, "cluster": ref.cluster})
             return Admitted(state=State.GONE, unknown=True), None, home
@@ -226,12 +228,14 @@ class Orders:
         if gated and (gate := gates.cluster_name(ref) or gates.order_name(ref)):
             return read.model_copy(update={"refused": kind.refused(order.spec, gate)}), raw, home
         try:
-            read = read.model_copy(update={"plane": _for_namespace(await self._plane(order), ref.namespace)})
+            read = read.model_copy(update={"plane": await self._plane(order, ref.namespace)})
         except ClusterError as error:
             if another_attempt(error):
                 raise
             return read.model_copy(update={"trouble": str(error)}), raw, home
-        return await self._gated(ref, read, home) if gated else _with_plane_pause(read), raw, home
+        if gated:
+            return await self._gated(ref, read, home), raw, home
+        return _with_plane_pause(read), raw, home
 
     async def _gated(self, ref: OrderRef, read: Admitted, home: Cluster) -> Admitted:
         """Adds the refusal of the first gate, or else the namespace's uid for owner references."""
@@ -249,9 +253,9 @@ class Orders:
     def _owes_finalizer(self, ref: OrderRef, admitted: Admitted) -> bool:
         """True if the finalizer must be set now: before the first possible child, and never on a paused order."""
         kind, order, plane = self._kinds[ref.kind], admitted.order, admitted.plane
-        if order.finalized or order.paused or gates.cluster_name(ref) or gates.order_name(ref):
+        if kind.removal is None or order.finalized or order.paused or gates.cluster_name(ref) or gates.order_name(ref):
             return False
-        return kind.finalizer_first or kind.consent(ref, order.plane_key, plane) is None
+        return kind.removal.when_frozen or kind.consent(ref, order.plane_key, plane) is None
 
     async def _home(self, ref: OrderRef) -> Cluster:
         try:
@@ -259,10 +263,11 @@ class Orders:
         except BadKubeconfig as error:
             raise ApplicationError(str(error), type="BadKubeconfig", non_retryable=True) from None
 
-    async def _plane(self, order: OrderSeen) -> ControlPlane | None:
+    async def _plane(self, order: OrderSeen, own_namespace: str) -> ControlPlane | None:
+        """The plane without the consents of other namespaces, because each step's input is stored in the history."""
         namespace, _, name = order.plane_key.partition("/")
-        raw = await reads.since_scheduled(self._clusters.management, CONTROL_PLANE, namespace, name) if name else None
-        return ControlPlane.model_validate(raw).lean() if raw else None
+        raw = await self._clusters.management.reads.since_scheduled(CONTROL_PLANE, namespace, name) if name else None
+        return without_other_namespaces(ControlPlane.model_validate(raw).lean(), own_namespace) if raw else None
 
 
 def _broken(kind: OrderKind, result: CheckResult) -> bool:
@@ -277,14 +282,6 @@ def _unreported(kind: OrderKind, order: OrderSeen, result: CheckResult) -> bool:
     return all(verdict.status for verdict in verdicts) and bool(
         conditions.changes(order.status, order.generation, kind.condition_types, verdicts, fields, "", now)
     )
-
-
-def _for_namespace(plane: ControlPlane | None, namespace: str) -> ControlPlane | None:
-    """Omits the consents of other namespaces, because each step's input would store them in the history."""
-    if plane is None:
-        return None
-    entries = [each for each in plane.spec.namespace_assignments if each.namespace == namespace]
-    return narrowed(plane, entries, {namespace}.intersection(plane.spec.korc.service_registrations.allowed_namespaces))
 
 
 def _with_plane_pause(read: Admitted) -> Admitted:

@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from activities.clients.errors import Conflict
 from activities.clients.kube.cluster import Cluster
 from workflows.api.kinds import LEASE
+from workflows.reconcile.decision import Write
 from workflows.reconcile.naming import EXACT
 
 
@@ -33,12 +34,14 @@ async def holder_of(cluster: Cluster, namespace: str, name: str) -> str | None:
     return str((live.get("spec") or {}).get("holderIdentity") or "") if live else None
 
 
-async def holder_of_all(cluster: Cluster, namespace: str, name: str) -> str | None:
-    """The holder of a claim on all spellings of a name. None if the claim is absent or covers only one spelling."""
-    live = await cluster.get(LEASE, namespace, name)
+async def rival_of_all_spellings(cluster: Cluster, wanted: Write, claimant: str) -> str | None:
+    """Another order whose claim, made by an earlier release, covers every spelling of the wanted name."""
+    folded = wanted.body.get("folded", wanted.name)
+    live = await cluster.get(LEASE, wanted.namespace, folded) if folded != wanted.name else None
     if live is None or EXACT in (live["metadata"].get("labels") or {}):
         return None
-    return str((live.get("spec") or {}).get("holderIdentity") or "")
+    holder = str((live.get("spec") or {}).get("holderIdentity") or "")
+    return None if holder == claimant else holder
 
 
 async def relabel(cluster: Cluster, namespace: str, name: str, labels: Mapping[str, str | None]) -> None:

@@ -9,15 +9,24 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable
+from typing import NamedTuple
 
-from activities.clients.errors import Moved, StepExpired
-from activities.clients.kube import reads
 from activities.clients.kube.cluster import Cluster, Object
+from activities.projection.errors import Moved, StepExpired
 from workflows.api.controlplane import PAUSED, ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.reconcile.gates import Gate
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import STEP_DEADLINE
+
+
+class _Expected(NamedTuple):
+    """The order as the step's input has it."""
+
+    uid: str
+    generation: int
+    deleting: bool
+    gone: bool
 
 
 class WriteGuard:
@@ -52,27 +61,23 @@ class WriteGuard:
         self._home = home
         self._kind = kind
         self._ref = ref
-        self._uid = uid
-        self._deleting = deleting
-        self._gone = gone
-        self._generation = generation
+        self._expected = _Expected(uid, generation, deleting, gone)
         self._verified = False
         self._planes = planes
         self._plane = plane
         self._consent = consent
         self._begun = begun
-        self._until = begun + STEP_DEADLINE.total_seconds()
 
     @property
     def left(self) -> float:
         """Seconds until the deadline."""
-        return self._until - time.monotonic()
+        return self._begun + STEP_DEADLINE.total_seconds() - time.monotonic()
 
     async def check(self) -> None:
         """Raises `Moved` if the step is obsolete, and `StepExpired` after the deadline."""
         if not self._verified:
             order, plane = await asyncio.gather(
-                reads.after(self._begun, self._home, self._kind, self._ref.namespace, self._ref.name),
+                self._home.reads.after(self._begun, self._kind, self._ref.namespace, self._ref.name),
                 self._read_plane(),
             )
             self._compare(order["metadata"] if order else {})
@@ -87,22 +92,22 @@ class WriteGuard:
             raise StepExpired(f"the step for {self._ref.key} took longer than its deadline")
 
     def _compare(self, meta: Object) -> None:
-        if self._gone:
+        if self._expected.gone:
             if meta:
                 raise Moved(f"{self._ref.key} is there again")
             return
-        if meta.get("uid") != self._uid:
+        if meta.get("uid") != self._expected.uid:
             raise Moved(f"{self._ref.key} is gone")
-        if not meta.get("deletionTimestamp") and 0 < self._generation < meta.get("generation", 0):
+        if not meta.get("deletionTimestamp") and 0 < self._expected.generation < meta.get("generation", 0):
             raise Moved(f"the spec of {self._ref.key} has changed")
-        if bool(meta.get("deletionTimestamp")) != self._deleting:
-            raise Moved(f"{self._ref.key} is {'not ' if self._deleting else ''}being deleted")
+        if bool(meta.get("deletionTimestamp")) != self._expected.deleting:
+            raise Moved(f"{self._ref.key} is {'not ' if self._expected.deleting else ''}being deleted")
 
     async def _read_plane(self) -> Object | None:
         namespace, _, name = self._plane.partition("/")
         if self._planes is None or not name:
             return None
-        return await reads.after(self._begun, self._planes, CONTROL_PLANE, namespace, name)
+        return await self._planes.reads.after(self._begun, CONTROL_PLANE, namespace, name)
 
 
 def _paused(found: Object | None) -> bool:

@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Collection
 from dataclasses import dataclass, field, fields
-from typing import Any, Self
+from typing import Self
 
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
+from activities.projection.cache import Cache
 from activities.projection.guard import WriteGuard
 from activities.projection.projection import Projection
+from activities.projection.reader import Elsewhere, Reader
+from activities.projection.writes import Fill
 from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import Kind
+from workflows.children.declared import Beside, Children
 from workflows.children.manifests import Manifests
 from workflows.declaration.kind import OrderKind
-from workflows.keystone.child import Seen
+from workflows.reconcile.observed import Seen
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.payloads import StepInput
-
-Functions = Mapping[str, Callable[..., Awaitable[Any]]]
-"""The functions that declarations name: steps, stages of a removal and rotations. Each receives the context."""
 
 
 @dataclass(frozen=True)
@@ -65,24 +67,38 @@ class StepContext:
     def log(self) -> dict[str, str]:
         return {"order": self.inputs.ref.workflow_id}
 
-    def projection(
-        self,
-        elsewhere: Mapping[str, Cluster] | None = None,
-        *,
-        fill: Callable[[Object], Object] = lambda body: body,
-        may_lack: Collection[str] = (),
+    @property
+    def plane_is_gone(self) -> bool:
+        return self.kind.plane is not None and self.inputs.plane is None
+
+    def namespace_of(self, children: Children) -> str:
+        """Without the plane, Keystone is assumed to have been in the plane's namespace."""
+        if children.beside is Beside.ORDER:
+            return self.inputs.ref.namespace
+        if children.beside is Beside.KEYSTONE and self.inputs.plane is not None:
+            return self.inputs.plane.keystone_namespace
+        return self.inputs.order.plane_namespace
+
+    async def projection(self, *, fill: Fill = lambda body: body, may_lack: Collection[Kind] = ()) -> Projection:
+        """An empty view that reaches each declared child on its own cluster.
+
+        may_lack  kinds that count as empty if they are not served, besides the optional children
+        """
+        ref, plane = self.inputs.ref, self.inputs.plane
+        clusters = {Beside.ORDER: ref.cluster, Beside.KEYSTONE: plane.keystone_cluster if plane else ""}
+        elsewhere: dict[Kind | tuple[Kind, str], Cluster] = {}
+        for children in self.kind.children:
+            if cluster := clusters.get(children.beside):
+                key = (children.resource, children.name(ref)) if children.name else children.resource
+                elsewhere[key] = await self.clusters.get(cluster)
+        return self.projection_over(elsewhere, fill=fill, may_lack=may_lack)
+
+    def projection_over(
+        self, elsewhere: Elsewhere, *, fill: Fill = lambda body: body, may_lack: Collection[Kind] = ()
     ) -> Projection:
-        """An empty view of the order's children. `Projection` describes the parameters."""
-        order, children = self.inputs.order, self.kind.children
-        return Projection(
-            self.management,
-            self.inputs.ref,
-            self.marks,
-            self.guard,
-            fill,
-            elsewhere,
-            may_lack={*may_lack, *(each.resource.kind for each in children if each.optional)},
-            uid=order.uid,
-            ids=self.kind.ids(order.status),
-            resources=[each.resource for each in children],
-        )
+        """Like `projection`, for a step that connects to the other clusters itself."""
+        order, marks = self.inputs.order, self.marks
+        optional = {children.resource for children in self.kind.children if children.optional}
+        cache = Cache(order.uid, self.kind.identity.ids(order.status))
+        reader = Reader(self.management, elsewhere, cache, marks.labels, {*optional, *may_lack})
+        return Projection(reader, self.inputs, marks, self.guard, fill)

@@ -6,16 +6,15 @@ Label sets are closed and name no order. A refusal or a wait is a result, so it 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 
 from opentelemetry import metrics
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
-from activities.clients.errors import Moved
-from workflows.declaration.kind import ConditionType
-
-BUCKETS = (0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
+from activities.clients.metrics import BUCKETS
+from activities.projection.errors import Moved
+from workflows.declaration.steps import ConditionType
 
 _meter = metrics.get_meter("c5c3.steps")
 _seconds = _meter.create_histogram(
@@ -26,11 +25,6 @@ _seconds = _meter.create_histogram(
 _errors = _meter.create_counter(
     "c5c3_operator_reconcile_errors_total",
     description="Errors of a reconciliation step. Refusals and waits are not errors.",
-)
-_openbao = metrics.get_meter("c5c3.openbao").create_histogram(
-    "c5c3_openbao_request_duration_seconds",
-    description="Requests to OpenBao, by method and status. The status is `none` if there was no response.",
-    explicit_bucket_boundaries_advisory=BUCKETS,
 )
 
 
@@ -51,21 +45,6 @@ def instrument(condition: ConditionType) -> Iterator[None]:
 def observe(block: str, seconds: float) -> None:
     """Records the duration of one step."""
     _seconds.record(seconds, {"sub_reconciler": block})
-
-
-@contextmanager
-def openbao_request(method: str) -> Iterator[Callable[[int], None]]:
-    """Times one request. Yields a function to call with the response's status."""
-    begun, code = time.perf_counter(), "none"
-
-    def answered(status: int) -> None:
-        nonlocal code
-        code = str(status)
-
-    try:
-        yield answered
-    finally:
-        _openbao.record(time.perf_counter() - begun, {"method": method, "code": code})
 
 
 def _expected(error: Exception) -> bool:

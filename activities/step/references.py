@@ -10,9 +10,10 @@ from activities.clients.errors import ClusterError, NotServed, doing
 from activities.clients.kube.cluster import Object
 from activities.step.context import StepContext
 from workflows.api.kinds import Kind
-from workflows.declaration.kind import Reference, Registry
+from workflows.declaration.kind import Registry
+from workflows.declaration.references import Reference
 from workflows.reconcile.concurrency import side_by_side
-from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, false
+from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, not_ready
 
 _NAME = re.compile("[a-z0-9][a-z0-9.-]*")
 
@@ -40,7 +41,7 @@ async def holds(ctx: StepContext, registry: Registry) -> tuple[Verdict, ...]:
                 f"Deletion waits: {reference.source.kind}s in namespace {ref.namespace} name this order as their"
                 f" {reference.noun}: {', '.join(map(repr, names))}. Delete them first. {reference.why}"
             )
-            return (false(ctx.kind.condition_types[0], reference.hold, message.strip(), FROZEN_SECONDS),)
+            return (not_ready(ctx.kind.condition_types[0], reference.hold, message.strip(), FROZEN_SECONDS),)
     return ()
 
 

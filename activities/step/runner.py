@@ -9,22 +9,25 @@ from __future__ import annotations
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from temporalio import activity
 
 from activities.clients import slots
-from activities.clients.errors import at_boundary
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
 from activities.projection.guard import WriteGuard
-from activities.step import declared, removal
-from activities.step.context import Functions, StepContext
+from activities.step import removal
+from activities.step.context import StepContext
+from activities.step.errors import at_boundary
+from activities.step.functions import Functions
 from activities.step.instrument import instrument
-from workflows.declaration.kind import OrderKind, Registry, Step
+from workflows.declaration.kind import OrderKind, Registry
 from workflows.declaration.sequence import run_steps
-from workflows.reconcile.payloads import Removal, RotationRequest, StepInput
-from workflows.reconcile.verdict import Decision, Outcome
+from workflows.declaration.steps import Rotation, Stage, Step
+from workflows.reconcile.payloads import Remains, RotationRequest, StepInput
+from workflows.reconcile.verdict import Outcome
 
 
 @dataclass(frozen=True)
@@ -53,49 +56,55 @@ class StepRunner:
 
         async def execute(step: Step, inputs: StepInput) -> Outcome:
             nonlocal due
-            decision = await self._decide(step, replace(ctx, inputs=inputs))
+            decision = await self._functions[step](replace(ctx, inputs=inputs))
             due = due or bool(decision.do)
             return decision.outcome
 
         outcome = await run_steps(ctx.kind, inputs, execute)
         return CheckResult(outcome, due)
 
-    async def check_removal(self, inputs: StepInput) -> Removal:
+    async def check_removal(self, inputs: StepInput) -> Remains:
         """Checks a deleted order without writing."""
         return await removal.remove(await self._context(inputs), self.registry, self._functions)
 
     def _define(self, kind: OrderKind) -> None:
-        async def remove(inputs: StepInput) -> Removal:
-            with at_boundary():
-                if inputs.order.paused:
-                    return Removal(left=(inputs.order.paused,))
-                return await removal.remove(await self._writing(inputs, deleting=True), self.registry, self._functions)
-
-        async def rotate(request: RotationRequest) -> None:
-            with at_boundary():
-                await self._functions[kind.rotation](await self._writing(request.inputs), request.generation)
-
+        stages = kind.removal.stages if kind.removal else ()
+        for declaration in (*kind.steps, *stages, kind.rotation):
+            if isinstance(declaration, Step | Stage | Rotation) and declaration not in self._functions:
+                raise ValueError(f"{kind.name}: no function in activities/registry.py implements {declaration}")
         defined: dict[str, Callable[..., Any]] = {step.name: self._step(step) for step in kind.steps}
-        defined[kind.removal] = remove
+        if kind.removal:
+            defined[kind.removal.activity] = self._removal()
         if kind.rotation:
-            defined[kind.rotation] = rotate
+            defined[kind.rotation.activity] = self._rotation(kind.rotation)
         for name, function in defined.items():
             if name in self.activities:
                 raise ValueError(f"{kind.name} declares the activity type {name!r}, which another kind has")
             self.activities[name] = activity.defn(name=name)(function)
 
     def _step(self, step: Step) -> Callable[[StepInput], Awaitable[Outcome]]:
-        if step.decide is None and step.name not in self._functions:
-            raise ValueError(f"step {step.name!r} needs `decide`, or a function in activities/registry.py")
-
         async def run(inputs: StepInput) -> Outcome:
             with at_boundary(), instrument(step.condition):
-                return (await self._decide(step, await self._writing(inputs))).outcome
+                decision = await self._functions[step](await self._writing(inputs))
+                return decision.outcome
 
         return run
 
-    def _decide(self, step: Step, ctx: StepContext) -> Awaitable[Decision]:
-        return declared.run(ctx, step.reads, step.decide) if step.decide else self._functions[step.name](ctx)
+    def _removal(self) -> Callable[[StepInput], Awaitable[Remains]]:
+        async def remove(inputs: StepInput) -> Remains:
+            with at_boundary():
+                if inputs.order.paused:
+                    return Remains(left=(inputs.order.paused,))
+                return await removal.remove(await self._writing(inputs, deleting=True), self.registry, self._functions)
+
+        return remove
+
+    def _rotation(self, rotation: Rotation) -> Callable[[RotationRequest], Awaitable[None]]:
+        async def rotate(request: RotationRequest) -> None:
+            with at_boundary():
+                await self._functions[rotation](await self._writing(request.inputs), request.generation)
+
+        return rotate
 
     async def _context(self, inputs: StepInput) -> StepContext:
         home = await self._clusters.get(inputs.ref.cluster)
@@ -125,6 +134,6 @@ class StepRunner:
             begun=begun,
             planes=ctx.management,
             plane=key if rereads else "",
-            consent=(lambda plane: ctx.kind.consent(inputs.ref, key, plane)) if rereads and not deleting else None,
+            consent=partial(ctx.kind.consent, inputs.ref, key) if rereads and not deleting else None,
         )
         return replace(ctx, guard=guard)

@@ -84,6 +84,10 @@ class PartError(Exception):
     """A part failed. The message is one sentence with the remedy."""
 
 
+class NotRun(PartError):
+    """A part was skipped because a dependency failed. The dependency reports the failure."""
+
+
 def full_disk(home: Path, needed: int) -> str:
     """The message for a disk with fewer free bytes than needed, otherwise empty."""
     if (free := shutil.disk_usage(home).free) >= needed:

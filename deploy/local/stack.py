@@ -22,7 +22,7 @@ import psutil
 
 from deploy.local import ports, processes
 from deploy.local.files import alone
-from deploy.local.part import Part, PartError, Stack, _saying, full_disk
+from deploy.local.part import NotRun, Part, PartError, Stack, _saying, full_disk
 from deploy.local.parts import registry
 from deploy.local.provide import programs
 
@@ -47,10 +47,6 @@ class Status:
     memory: int | None = None
     ports: Mapping[str, int] | None = None
     seconds: float = 0
-
-
-class NotRun(PartError):
-    """A part was skipped because a dependency failed. The dependency reports the failure."""
 
 
 def home() -> Path:

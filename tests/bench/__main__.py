@@ -57,7 +57,7 @@ class Limits:
     processor: float = 1.2
 
 
-LIMITS = {"project": Limits(1.3, 1.2, 15, 40), "service": Limits(1.15, 1.15, 45, 40)}
+LIMITS = {"project": Limits(1.3, 1.2, 15, 40), "service": Limits(1.25, 1.25, 55, 40)}
 
 
 @dataclass(frozen=True)

@@ -18,11 +18,14 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import connect_management
 from deploy.local import kube
 from deploy.local.part import Stack
-from workflows.api.child import KorcObject
+from tests.support.kinds import KINDS
+from tests.support.things import probe_name, project_manifests, project_name
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KINDS, KORC_PROJECT, LEASE, SECRET, Kind
+from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET, Kind
 from workflows.keystone import adoption, korc
 from workflows.keystoneproject import manifests
+from workflows.reconcile.observed import child_of
 from workflows.reconcile.order import OrderRef
 
 USER = "bench"
@@ -147,7 +150,7 @@ class Desk:
         labels = {LABEL: batch}
         async with AsyncExitStack() as stack:
             sights = {
-                kind.kind: await stack.enter_async_context(Snapshot(self.cluster, kind, namespace, labels).open())
+                kind: await stack.enter_async_context(Snapshot(self.cluster, kind, namespace, labels).open())
                 for kind, namespace in self.places()
             }
             return list(await asyncio.gather(*(self._timed(name, labels, sights) for name in names)))
@@ -176,28 +179,31 @@ class Desk:
         await snapshot.until(name, ready)
         return time.perf_counter() - began
 
-    async def _timed(self, name: str, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> float:
+    async def _timed(self, name: str, labels: Mapping[str, str], sights: Mapping[Kind, Snapshot]) -> float:
         began = time.perf_counter()
         await self.make(name, labels, sights)
         return time.perf_counter() - began
 
-    async def make(self, name: str, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
+    async def make(self, name: str, labels: Mapping[str, str], sights: Mapping[Kind, Snapshot]) -> None:
         """Creates the probe, waits, deletes the probe, creates the Project, waits."""
         ref = self.reference(name)
         await self.gated(
-            manifests.probe(ref, self.plane, name), manifests.project(ref, self.plane, name), labels, sights
+            manifests.probe(project_manifests(ref, self.plane), name),
+            manifests.project(project_manifests(ref, self.plane), name),
+            labels,
+            sights,
         )
 
     async def gated(
-        self, probe: Object, child: Object, labels: Mapping[str, str], sights: Mapping[str, Snapshot]
+        self, probe: Object, child: Object, labels: Mapping[str, str], sights: Mapping[Kind, Snapshot]
     ) -> Object:
         """Probes, creates the managed child and returns it once it is Available."""
         seen = await self.wrote(probe, labels, sights, _answered)
-        if korc.read_probe(KorcObject.model_validate(seen)) is not korc.Probe.ABSENT:
+        if korc.read_probe(child_of(probe["kind"], seen)) is not korc.Probe.ABSENT:
             raise Unexpected(f"what {probe['metadata']['name']} asks for exists already")
         meta = seen["metadata"]
         async with self._writing:
-            await self.cluster.delete(KINDS[probe["kind"]], meta["namespace"], meta["name"], meta["uid"])
+            await self.cluster.delete(probe["kind"], meta["namespace"], meta["name"], meta["uid"])
         first = adoption.declared(child, None, child["metadata"]["name"], adopt=self._plain)
         made = await self.wrote(first, labels, sights, available)
         if first["spec"]["resource"]["name"] == child["spec"]["resource"]["name"]:
@@ -205,18 +211,18 @@ class Desk:
         # As for an order, a user or service gets its name once it exists. Otherwise K-ORC could adopt a foreign one.
         name = made["metadata"]["name"]
         async with self._writing:
-            await self.cluster.patch(KINDS[child["kind"]], meta["namespace"], name, {"spec": child["spec"]})
+            await self.cluster.patch(child["kind"], meta["namespace"], name, {"spec": child["spec"]})
         return await sights[child["kind"]].until(
             name, lambda live: live["metadata"]["generation"] > 1 and available(live)
         )
 
     async def wrote(
-        self, body: Object, labels: Mapping[str, str], sights: Mapping[str, Snapshot], holds: Callable[[Object], bool]
+        self, body: Object, labels: Mapping[str, str], sights: Mapping[Kind, Snapshot], holds: Callable[[Object], bool]
     ) -> Object:
         """Creates a child with the batch label instead of ownership marks, so that no order is signalled."""
         meta = {key: value for key, value in body["metadata"].items() if key != "ownerReferences"}
         async with self._writing:
-            await self.cluster.create(KINDS[body["kind"]], {**body, "metadata": {**meta, "labels": dict(labels)}})
+            await self.cluster.create(body["kind"], {**body, "metadata": {**meta, "labels": dict(labels)}})
         return await sights[body["kind"]].until(body["metadata"]["name"], holds)
 
     # -- cleanup ------------------------------------------------------------------------------------------------
@@ -268,8 +274,8 @@ class Desk:
         for name in names:
             ref = self.reference(name, namespace)
             found |= {
-                manifests.project_name(ref),
-                manifests.probe_name(ref),
+                project_name(ref),
+                probe_name(ref),
                 manifests.claim(self.plane, name),
             }
         return found
@@ -301,12 +307,16 @@ def ready(order: Object) -> bool:
     )  # fmt: skip
 
 
+def parsed(found: Object) -> Child:
+    return child_of(KINDS[found["kind"]], found)
+
+
 def _answered(probe: Object) -> bool:
-    return korc.read_probe(KorcObject.model_validate(probe)) is not korc.Probe.PENDING
+    return korc.read_probe(parsed(probe)) is not korc.Probe.PENDING
 
 
 def available(child: Object) -> bool:
-    seen = KorcObject.model_validate(child)
+    seen = parsed(child)
     if words := korc.terminal(seen):
         raise Unexpected(f"K-ORC has given up on {seen.metadata.name}: {words}")
     return korc.up_to_date(seen)

@@ -8,8 +8,7 @@ from collections.abc import Mapping, Sequence
 
 from activities.clients.kube.cluster import Object
 from activities.delivery.backup import with_values
-from tests.bench.desk import NAMESPACE, Desk, Snapshot, available
-from workflows.api.child import KorcObject
+from tests.bench.desk import NAMESPACE, Desk, Snapshot, available, parsed
 from workflows.api.keystoneservice import KeystoneServiceSpec
 from workflows.api.kinds import (
     EXTERNAL_SECRET,
@@ -25,7 +24,7 @@ from workflows.api.kinds import (
 )
 from workflows.api.meta import is_true
 from workflows.keystoneservice import delivery, manifests
-from workflows.keystoneservice.manifests import Registration
+from workflows.keystoneservice.manifests import ServiceOrder
 
 
 class ServiceDesk(Desk):
@@ -44,10 +43,10 @@ class ServiceDesk(Desk):
         }
 
     async def make(self, name: str, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
-        reg = Registration(order=self.reference(name), uid="", plane=self.plane)
+        reg = ServiceOrder(ref=self.reference(name), uid="", plane=self.plane)
         await asyncio.gather(self._catalog(reg, labels, sights), self._account(reg, labels, sights))
 
-    async def _catalog(self, reg: Registration, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
+    async def _catalog(self, reg: ServiceOrder, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
         catalog = self._declared(reg).catalog
         assert catalog is not None
         probe, service = manifests.service_probe(reg, catalog), manifests.service(reg, catalog)
@@ -55,7 +54,7 @@ class ServiceDesk(Desk):
         endpoints = (manifests.endpoint(reg, each) for each in catalog.endpoints)
         await asyncio.gather(*(self.wrote(body, labels, sights, available) for body in endpoints))
 
-    async def _account(self, reg: Registration, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
+    async def _account(self, reg: ServiceOrder, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
         account = self._declared(reg).account
         assert account is not None
         password = secrets.token_urlsafe(32)
@@ -73,7 +72,7 @@ class ServiceDesk(Desk):
         await self._deliver(reg, password, labels, sights)
 
     async def _deliver(
-        self, reg: Registration, password: str, labels: Mapping[str, str], sights: Mapping[str, Snapshot]
+        self, reg: ServiceOrder, password: str, labels: Mapping[str, str], sights: Mapping[str, Snapshot]
     ) -> None:
         account = self._declared(reg).account
         assert account is not None
@@ -90,7 +89,7 @@ class ServiceDesk(Desk):
         """The names of the orders and their claims. All other names contain one of them."""
         found = set(names)
         for name in names:
-            reg = Registration(order=self.reference(name, namespace), uid="", plane=self.plane)
+            reg = ServiceOrder(ref=self.reference(name, namespace), uid="", plane=self.plane)
             catalog, account = self._declared(reg).catalog, self._declared(reg).account
             assert catalog is not None
             assert account is not None
@@ -101,10 +100,10 @@ class ServiceDesk(Desk):
             }
         return found
 
-    def _declared(self, reg: Registration) -> KeystoneServiceSpec:
+    def _declared(self, reg: ServiceOrder) -> KeystoneServiceSpec:
         plane = {"controlPlaneRef": {"name": self.plane.metadata.name}}
-        return KeystoneServiceSpec.model_validate({**plane, **self.spec(reg.order.name)})
+        return KeystoneServiceSpec.model_validate({**plane, **self.spec(reg.ref.name)})
 
 
 def _ready(found: Object) -> bool:
-    return is_true(KorcObject.model_validate(found).status.conditions, "Ready")
+    return is_true(parsed(found).status.conditions, "Ready")

@@ -22,11 +22,11 @@ from deploy.local import kube
 from tests.support.fakes.conditions import set_ready
 from tests.support.fakes.external_secrets import FakeExternalSecrets, version
 from tests.support.fakes.korc_status import NO_CONNECTION, KorcStatus
+from tests.support.kinds import KINDS
 from tests.support.stack.stage import condition
-from workflows.api.child import GROUP
-from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, KINDS, PUSH_SECRET, Kind
+from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, KORC_GROUP, PUSH_SECRET, Kind
 
-_KORC = tuple(kind for kind in KINDS.values() if kind.group == GROUP)
+_KORC = tuple(kind for kind in KINDS.values() if kind.group == KORC_GROUP)
 _RETRY_SECONDS = 1.0
 
 

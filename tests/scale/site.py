@@ -30,8 +30,10 @@ from tests.scale.clones import Original, ref_of
 from tests.scale.simulators import Simulators
 from tests.support.audit import OPERATOR, Audit, Request
 from tests.support.fakes.conditions import set_ready
-from workflows.api.kinds import CONTROL_PLANE, KINDS, MARIADB, SECRET_STORE, Kind
-from workflows.mariadbdatabase import manifests, schema
+from tests.support.kinds import KINDS
+from workflows.api.kinds import CONTROL_PLANE, MARIADB, SECRET_STORE, Kind
+from workflows.api.openbao import CLIENT, ENGINE
+from workflows.mariadbdatabase import schema
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
@@ -165,7 +167,7 @@ class Site:
         (status,) = (live["status"] for live in original.objects if live["kind"] == "MariaDBDatabase")
         for stem in stems:
             name, database = (original.renamed(status[key], stem) for key in ("roleName", "databaseName"))
-            self.simulators.bao.write_data(f"{manifests.ENGINE}/roles/{name}", data=schema.role(database, plane))
+            self.simulators.bao.write_data(f"{ENGINE}/roles/{name}", data=schema.role(database, plane))
 
     async def serve_originals(self) -> None:
         stems = {plane: f"{_ORIGINAL}{number}" for number, plane in enumerate(PLANES)}
@@ -193,7 +195,7 @@ class Site:
         plane = planes.Plane("cp", namespace, {**managed.spec, **_assignments(tenant)}, (tenant,))
         pair, authority = openbao.client_pair(here), openbao.authority_pair(here)
         files = {"tls_crt": pair.certificate, "tls_key": pair.key, "ca_crt": authority.certificate}
-        client = planes.secret(namespace, manifests.CLIENT, **{key: file.read_text() for key, file in files.items()})
+        client = planes.secret(namespace, CLIENT, **{key: file.read_text() for key, file in files.items()})
         stores = [tenant_store(each, openbao.url(here))[-1] for each in (namespace, tenant)]
         await kube.apply(here, "management", [*planes.supplied(here, plane), client, *stores])
         for meta in (store["metadata"] for store in stores):

@@ -24,7 +24,7 @@ class _Shared(Transport):
 async def borrow(kubeconfig: Path, name: str = "") -> Cluster:
     """A client whose connections stay open when it, or a wrapper of it, is closed."""
     if kubeconfig not in _open:
-        login = (await connect_management(kubeconfig))._api
+        login = (await connect_management(kubeconfig)).connection.transport
         if login.tls:  # each watch needs a handshake, and larger curves cost several times more
             login.tls.set_ecdh_curve("prime256v1")
         _open[kubeconfig] = _Shared(**{each.name: getattr(login, each.name) for each in fields(login) if each.init})

@@ -32,12 +32,11 @@ from workflows.api.kinds import (
     SECRET,
     VAULT_DYNAMIC_SECRET,
 )
+from workflows.api.openbao import CLIENT, CLIENT_KEYS
 from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import OrderSeen, StepInput
-
-CLIENT = manifests.CLIENT
 
 
 class Ordering:
@@ -186,7 +185,7 @@ class Ordering:
                 await playing
 
     async def certificate(self, *keys: str) -> None:
-        await cert_manager.issue(self.admin, self.world.plane_ns, CLIENT, keys or manifests.CLIENT_KEYS)
+        await cert_manager.issue(self.admin, self.world.plane_ns, CLIENT, keys or CLIENT_KEYS)
 
     async def issue(self, name: str) -> str:
         """Fetches a new user for the ExternalSecret. Returns the user's name."""

@@ -1,124 +1,202 @@
-"""ExampleGroup: a Keystone group, whose id is delivered in a Secret. docs/adding-a-kind.md uses it as its example.
+"""ExampleAccount: a login at an imaginary broker, rotated with an overlap. docs/adding-a-kind.md uses it as an example.
 
-The group has the name of its K-ORC object, which carries the order's hash, so it needs no probe and no claim.
+The broker's operator has a kind `User`, like K-ORC. Each generation of the login is one such User.
 """
 
 from __future__ import annotations
 
 import sys
-from base64 import b64encode
-from datetime import datetime
+from collections.abc import Mapping
 from functools import partial
+from typing import Any
 
 from temporalio import workflow
 
+from activities import registry
+from activities.delivery.backup import deliver, read_value, with_password
+from activities.delivery.rotation import request_generation
+from activities.step.context import StepContext
+from activities.step.functions import Functions, implements
+from activities.step.references import targets
 from workflows.api.controlplane import ControlPlaneRef
 from workflows.api.kinds import SECRET, Kind
-from workflows.api.meta import Model
-from workflows.declaration.kind import Beside, Children, ConditionType, Delete, OrderKind, Reference, Registry, Step
-from workflows.delivery.secret import delivered_name, delivered_secret, delivering_marks
-from workflows.keystone.child import Body, Seen, decide_child, decide_declared
-from workflows.reconcile.payloads import StepInput
-from workflows.reconcile.verdict import Decision, Verdict, false
-from workflows.run.phases import Serving, Teardown
+from workflows.api.meta import Model, NameRef, is_true
+from workflows.api.rotation import CredentialStatus, Schedule
+from workflows.children.controller import Controller
+from workflows.children.declared import Children
+from workflows.children.manifests import requested
+from workflows.children.removal import decide_removal
+from workflows.children.state import ChildState, Phase, decide_declared
+from workflows.declaration.kind import Identity, OrderKind, Registry
+from workflows.declaration.plane import PlaneUse
+from workflows.declaration.references import Reference
+from workflows.declaration.steps import ConditionType, Delete, Removal, Rotation, Step
+from workflows.delivery import backup
+from workflows.delivery.overlap import CREDENTIAL, VALUE, Overlap, Terms
+from workflows.delivery.removal import BACKUPS
+from workflows.delivery.secret import DELIVERED_SECRET, delivered_reference, delivering_marks
+from workflows.reconcile.decision import Act, Decision, write
+from workflows.reconcile.observed import Seen, mention
+from workflows.reconcile.verdict import WAIT_SECONDS, Verdict, not_ready
+from workflows.run.phases import Teardown
+from workflows.run.rotating import Rotating
 from workflows.run.state import RunState
 
-RESOURCE = Kind("c5c3.io", "v1alpha1", "examplegroups", "ExampleGroup")
-KORC_GROUP = Kind("openstack.k-orc.cloud", "v1alpha1", "groups", "Group")
+RESOURCE = Kind("c5c3.io", "v1alpha1", "exampleaccounts", "ExampleAccount")
+BROKER_USER = Kind("broker.example.org", "v1", "users", "User")
 
-PROVISIONED, DELIVERED = "GroupProvisioned", "Delivered"
-WAITING, WAITING_FOR_PARENT, EXPIRED = "WaitingForGroup", "WaitingForParent", "Expired"
-ERROR, REFERENCED = "GroupError", "ReferencedByGroups"
+PROVISIONED, WAITING, WAITING_FOR_PARENT = "AccountProvisioned", "WaitingForAccount", "WaitingForParent"
+ERROR, REFERENCED = "AccountError", "ReferencedByAccounts"
 
-GROUP_READY = ConditionType("GroupReady", metric="ExampleGroupProvision", error=ERROR)
-DELIVERY_READY = ConditionType("DeliveryReady", metric="ExampleGroupDelivery", error=ERROR)
-GROUPS = Children(KORC_GROUP)
-DELIVERED_SECRET = Children(SECRET, Beside.ORDER, name=delivered_name)
-marks = partial(delivering_marks, "group")
+BROKER_USERS = Children(BROKER_USER, controller=Controller("the broker's operator"))
+VALUES = Children(SECRET)
+LAYOUT = backup.Layout(
+    keys=("username", "password"),
+    digest_key="password",
+    path="openstack/keystone/{namespace}/{order}/service-accounts/broker",  # where the store's policy allows writes
+    waiting=WAITING,
+)
 
 
 class Spec(Model):
-    """A higher `revision` replaces the group. After `expires` the order is no longer Ready."""
-
     control_plane_ref: ControlPlaneRef
-    parent_ref: dict[str, str] | None = None
-    revision: int = 1
-    expires: datetime | None = None
+    parent_ref: NameRef | None = None
+    rotation: Schedule = Schedule()
 
 
-def group(inputs: StepInput) -> Body:
-    plane, ours = inputs.admitted_plane, marks(inputs.ref, inputs.order.uid)
-    name = f"{ours.prefix}v{Spec.model_validate(inputs.order.spec).revision}"
-    return {
-        "kind": "Group",
-        "metadata": {"name": name, "namespace": plane.namespace, "labels": ours.labels},
-        "spec": {"cloudCredentialsRef": plane.managed_cred_ref, "resource": {"domainRef": plane.domain_handle}},
-    }
+# -- decisions ----------------------------------------------------------------------------------------------------
 
 
-def secret(inputs: StepInput) -> Body:
-    data = {"group_id": b64encode(inputs.order.status["groupID"].encode()).decode()}
-    return {
-        **delivered_secret(inputs.ref, inputs.order.uid, inputs.order.namespace_uid, inputs.order.inherited),
-        "data": data,
-    }
+class Logins(Overlap):
+    kind = BROKER_USER
+    id_key = "username"
+    value_key = "password"
+
+    @property
+    def declared(self) -> int:
+        """`rotate` records its request on the source Secret."""
+        return max(1, requested(self.terms.children.own(SECRET, "source", self.seen)))
 
 
-def decide_group(inputs: StepInput, seen: Seen) -> Decision:
-    spec = Spec.model_validate(inputs.order.spec)
-    if spec.parent_ref and not any(each.get("status", {}).get("groupID") for each in seen.references["parent"]):
-        # No poll is needed: the watcher signals every change of the parent's status.
-        return Decision(verdict=false(GROUP_READY.type, WAITING_FOR_PARENT, "The parent has no group yet.", None))
-    if spec.expires and spec.expires <= seen.now:
-        return Decision(verdict=false(GROUP_READY.type, EXPIRED, "spec.expires has passed.", None))
-    state = decide_child(group(inputs), marks(inputs.ref, inputs.order.uid), seen)
-    if not state.ready or state.child is None:
-        return Decision(verdict=false(GROUP_READY.type, WAITING, state.message), do=state.do, stays=True)
-    verdict = Verdict(
-        type=GROUP_READY.type, status=True, reason=PROVISIONED, message="The group exists.", until=spec.expires
+def decide(terms: Terms, status: CredentialStatus, seen: Seen) -> Decision:
+    logins = Logins(terms, status, seen).recovered()
+    wanted = logins.wanted
+    state = _generation(logins, wanted)
+    if state.ready and wanted != logins.live:
+        logins = logins.switched(wanted, seen.now)
+    kept = {terms.children.name(f"{stem}{number}") for number in logins.kept(wanted) for stem in (CREDENTIAL, VALUE)}
+    kept |= {terms.children.name("source"), terms.delivered["metadata"]["name"]}
+    removing = decide_removal(
+        (BROKER_USERS, VALUES), terms.children.marks, terms.children.plane, seen, kept.__contains__
     )
-    return Decision(verdict=verdict, fields={"groupID": state.child.status.id})
+    if logins.defect:
+        verdict = not_ready(ACCOUNT_READY.type, WAITING, state.message)
+    else:
+        message = f"Generation {logins.live} logs in."
+        # The overlap also ends with a delivery, which changes no child that this step would be signalled for.
+        pending = logins.previous and not logins.in_grace
+        verdict = Verdict(
+            type=ACCOUNT_READY.type,
+            status=True,
+            reason=PROVISIONED,
+            message=message,
+            until=logins.next_date,
+            requeue_after=WAIT_SECONDS if pending or not state.ready else None,
+        )
+    fields = logins.reported().model_dump(mode="json", by_alias=True)
+    return Decision(
+        verdict=verdict, do=(*state.do, *removing.do), fields=fields, stays=not state.ready or removing.stays
+    )
 
 
-def decide_secret(inputs: StepInput, seen: Seen) -> Decision:
-    state = decide_declared(secret(inputs), marks(inputs.ref, inputs.order.uid), seen)
-    if not state.ready:
-        return Decision(verdict=false(DELIVERY_READY.type, WAITING, state.message), do=state.do)
-    return Decision(verdict=Verdict(type=DELIVERY_READY.type, status=True, reason=DELIVERED, message="It has the id."))
+def _generation(logins: Logins, number: int) -> ChildState:
+    """Makes the generation's Secret, and then its User."""
+    children = logins.terms.children
+    secret = children.child(SECRET, f"{VALUE}{number}")
+    if not logins.has_secret(number):
+        return ChildState(phase=Phase.WAITING, message="The password is made.", do=(write(Act.CREATE, secret),))
+    user = {**children.child(BROKER_USER, f"{CREDENTIAL}{number}"), "spec": {"secretName": secret["metadata"]["name"]}}
+    state = decide_declared(user, children.marks, logins.seen)
+    if state.ready and state.child and not is_true(state.child.status.conditions, "Ready"):
+        return ChildState(phase=Phase.WAITING, message=f"{mention(user)} is not Ready yet.")
+    return state
 
 
-PROVISION = Step(
-    "provision_group",
-    "provision the group of {order}",
-    GROUP_READY,
-    reads=lambda inputs, _: [GROUPS, group(inputs)],
-    decide=decide_group,
-)
-DELIVER = Step(
-    "deliver_group",
-    "deliver the id of {order}",
-    DELIVERY_READY,
-    after=PROVISION,
-    skipped=lambda before: false(DELIVERY_READY.type, WAITING, "There is no group to deliver.", before.requeue_after),
-    reads=lambda inputs, _: [secret(inputs)],
-    decide=decide_secret,
-)
+# -- declaration --------------------------------------------------------------------------------------------------
+
+ACCOUNT_READY = ConditionType("AccountReady", metric="ExampleAccountProvision", error=ERROR)
+DELIVERY_READY = ConditionType(backup.DELIVERY_READY, metric="ExampleAccountDelivery", error=backup.DELIVERY_ERROR)
+PROVISION = Step("provision_example", "provision the account of {order}", ACCOUNT_READY)
+DELIVER = Step("deliver_example", "deliver the login of {order}", DELIVERY_READY, PROVISION, LAYOUT.skipped)
+ROTATION = Rotation("rotate_example")
 KIND = OrderKind(
     resource=RESOURCE,
     spec=Spec,
     reasons=sys.modules[__name__],
+    plane=PlaneUse(),
     references=(Reference(RESOURCE, ("parentRef",), RESOURCE, hold=REFERENCED, noun="parent"),),
     steps=(PROVISION, DELIVER),
-    children=(GROUPS, DELIVERED_SECRET),
-    marks=marks,
-    keeps=lambda inputs, _: lambda name: name.endswith((f"-v{inputs.order.spec.get('revision', 1)}", "-credentials")),
-    removal="remove_group",
-    stages=(Delete((GROUPS,)), Delete((DELIVERED_SECRET,))),
+    children=(BACKUPS, BROKER_USERS, VALUES, DELIVERED_SECRET),
+    identity=Identity(marks=partial(delivering_marks, "account")),
+    removal=Removal("remove_example", (Delete((BACKUPS, BROKER_USERS)), Delete((VALUES, DELIVERED_SECRET)))),
+    rotation=ROTATION,
 )
 
 
+# -- functions ----------------------------------------------------------------------------------------------------
+
+
+@implements(PROVISION)
+async def provision_example(ctx: StepContext) -> Decision:
+    order = ctx.inputs.order
+    spec, parents = Spec.model_validate(order.spec), (await targets(ctx))["parent"]
+    if spec.parent_ref and not any(parent.get("status", {}).get("credentialID") for parent in parents):
+        # No poll is needed, because the watcher signals every change of the parent's status.
+        return Decision(verdict=not_ready(ACCOUNT_READY.type, WAITING_FOR_PARENT, "The parent has no login yet.", None))
+    terms = Terms(
+        children=ctx.children,
+        delivered=delivered_reference(ctx.inputs.ref),
+        schedule=spec.rotation,
+        paused=bool(order.paused),
+    )
+
+    async with await ctx.projection(fill=with_password) as projection:
+        await projection.list(ctx.plane.namespace, (BROKER_USER, SECRET), contents=True)
+        await projection.get(terms.delivered)
+        return await projection.drive(partial(decide, terms, CredentialStatus.model_validate(order.status)))
+
+
+@implements(DELIVER)
+async def deliver_example(ctx: StepContext) -> Decision:
+    status = CredentialStatus.model_validate(ctx.inputs.order.status)
+    password = await read_value(ctx, ctx.children, f"{VALUE}{status.generation}", "password")
+    if not (status.id and password):
+        return Decision(verdict=not_ready(DELIVERY_READY.type, WAITING, "The password is lost, and is replaced."))
+    return await deliver(ctx, LAYOUT, {"username": status.id, "password": password})
+
+
+@implements(ROTATION)
+async def rotate_example(ctx: StepContext, generation: int) -> None:
+    await request_generation(ctx, SECRET, "source", generation + 1)
+
+
+# -- workflows ----------------------------------------------------------------------------------------------------
+
+
 @workflow.defn(failure_exception_types=[workflow.NondeterminismError])
-class ExampleGroup(Serving):
+class ExampleAccount(Rotating):
+    kind = KIND
+
+    @workflow.run
+    async def run(self, run_state: RunState | None = None) -> None:
+        await self.reconcile_loop()
+
+    def generation(self, status: Mapping[str, Any]) -> int:
+        return status.get("credentialGeneration") or 0
+
+
+@workflow.defn(failure_exception_types=[workflow.NondeterminismError])
+class ExampleAccountTeardown(Teardown):
     kind = KIND
 
     @workflow.run
@@ -126,13 +204,5 @@ class ExampleGroup(Serving):
         await self.reconcile_loop()
 
 
-@workflow.defn(failure_exception_types=[workflow.NondeterminismError])
-class ExampleGroupTeardown(Teardown):
-    kind = KIND
-
-    @workflow.run
-    async def run(self, run_state: RunState | None = None) -> None:
-        await self.reconcile_loop()
-
-
-REGISTRY = Registry(ExampleGroup, ExampleGroupTeardown)
+REGISTRY = Registry(ExampleAccount, ExampleAccountTeardown)
+FUNCTIONS = Functions(*registry.FUNCTIONS.modules, sys.modules[__name__])

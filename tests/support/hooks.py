@@ -40,7 +40,7 @@ class Meddled(Cluster):
     """A cluster whose requests pass a test's hooks. `calls` lists what was sent, in order."""
 
     def __init__(self, inner: Cluster) -> None:
-        super().__init__(inner.name, inner._api)
+        super().__init__(inner.name, inner.connection.transport)
         self.calls: list[Call] = []
         self.before: Hook | None = None
         self.after: Hook | None = None

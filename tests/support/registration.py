@@ -9,7 +9,7 @@ from tests.support.things import plane
 from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneservice import Account, Catalog, KeystoneServiceSpec
 from workflows.keystoneservice import delivery, manifests
-from workflows.keystoneservice.manifests import Registration
+from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile.order import OrderRef
 
 # printf %s team-a/images | sha256sum
@@ -25,8 +25,8 @@ def order(name: str = "images", namespace: str = "team-a") -> OrderRef:
     return OrderRef(kind="KeystoneService", cluster="", namespace=namespace, name=name)
 
 
-def registration(name: str = "images", namespace: str = "team-a", over: ControlPlane | None = None) -> Registration:
-    return Registration(order=order(name, namespace), uid="u-1", plane=over or plane())
+def registration(name: str = "images", namespace: str = "team-a", over: ControlPlane | None = None) -> ServiceOrder:
+    return ServiceOrder(ref=order(name, namespace), uid="u-1", plane=over or plane())
 
 
 def catalog(**more: Any) -> Catalog:
@@ -37,7 +37,7 @@ def account(*roles: str, create: bool = False, project: str = "service", **more:
     return Account.model_validate({"project": {"name": project, "create": create}, "roles": roles, **more})
 
 
-def everything(reg: Registration, blocks: tuple[Catalog, Account]) -> list[dict[str, Any]]:
+def everything(reg: ServiceOrder, blocks: tuple[Catalog, Account]) -> list[dict[str, Any]]:
     """Every child there can be, of each kind and policy."""
     entry, user = blocks
     imported = manifests.domain(reg, user)

@@ -9,12 +9,12 @@ from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
 from activities.registry import FUNCTIONS
 from activities.step.runner import StepRunner
-from workflows.reconcile.payloads import Removal, RotationRequest, StepInput
+from workflows.reconcile.payloads import Remains, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY
 
 _Step = Callable[[StepInput], Coroutine[Any, Any, Outcome]]
-_Removal = Callable[[StepInput], Coroutine[Any, Any, Removal]]
+_Removal = Callable[[StepInput], Coroutine[Any, Any, Remains]]
 
 
 class Runner(StepRunner):

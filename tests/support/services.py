@@ -30,8 +30,8 @@ from workflows.api.kinds import (
     SECRET,
     SECRET_STORE,
 )
-from workflows.declaration.kind import Step
 from workflows.declaration.sequence import run_steps
+from workflows.declaration.steps import Step
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.kind import KIND
 from workflows.reconcile.order import OrderRef

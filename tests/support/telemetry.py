@@ -33,7 +33,7 @@ class OwnSpans(InMemorySpanExporter):
 class Told:
     """The telemetry of this process and the spans it ended."""
 
-    providers: providers.Telemetry
+    telemetry: providers.Telemetry
     exporter: OwnSpans
 
     def text(self) -> str:

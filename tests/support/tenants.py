@@ -24,7 +24,7 @@ from tests.support.world import TARGET, World, run
 from workflows.api import kinds
 from workflows.api.kinds import SECRET, Kind
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import Removal, RotationRequest
+from workflows.reconcile.payloads import Remains, RotationRequest
 from workflows.reconcile.verdict import Verdict
 from workflows.registry import REGISTRY
 
@@ -226,9 +226,9 @@ class Order:
     async def rotate(self, generation: int) -> None:
         """The activity of the update `rotate`."""
         request = RotationRequest(inputs=await self.world.inputs(self.ref), generation=generation)
-        await run(self.world.steps.activities[self.kind.rotation], request)
+        await run(self.world.steps.activities[self.kind.rotation.activity], request)
 
-    async def tear_down(self) -> Removal:
+    async def tear_down(self) -> Remains:
         """Runs the activities of one reconciliation of a deleted order."""
         return await self.world.torn_down(self.ref)
 

@@ -5,8 +5,11 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import KORC_PROJECT
+from workflows.children.manifests import Manifests
+from workflows.keystoneproject.manifests import marks
 from workflows.reconcile.order import OrderRef
 
 NOW = datetime(2026, 11, 30, 12, 0, 0, tzinfo=UTC)
@@ -40,6 +43,19 @@ def plane(
     )
 
 
+def project_manifests(ref: OrderRef, over: ControlPlane) -> Manifests:
+    return Manifests(marks(ref), over)
+
+
+def project_name(ref: OrderRef) -> str:
+    """The name of a KeystoneProject's managed child."""
+    return f"{marks(ref).prefix}project"
+
+
+def probe_name(ref: OrderRef) -> str:
+    return f"{project_name(ref)}-probe"
+
+
 def condition(
     type_: str,
     status: str,
@@ -63,11 +79,15 @@ def korc(
     finalizers: tuple[str, ...] | None = None,
     labels: dict[str, str] | None = None,
     annotations: dict[str, str] | None = None,
-) -> KorcObject:
+) -> Child:
     """A K-ORC object at generation 3; `body` is what was applied. It has K-ORC's finalizer unless others are named."""
-    body = body or {"metadata": {"name": "child", "namespace": "openstack", "labels": {}}, "spec": {}}
+    body = body or {
+        "kind": KORC_PROJECT,
+        "metadata": {"name": "child", "namespace": "openstack", "labels": {}},
+        "spec": {},
+    }
     if finalizers is None:
-        finalizers = (f"openstack.k-orc.cloud/{body.get('kind', 'Project').lower()}",)
+        finalizers = (f"openstack.k-orc.cloud/{body['kind'].kind.lower()}",)
     meta = {
         **body["metadata"],
         "uid": "0c7f6f0e-5d0b-4a53-8bd8-1a0e1a1b2c3d",
@@ -79,7 +99,7 @@ def korc(
         **({"deletionTimestamp": NOW.isoformat()} if deleting else {}),
     }
     status = {"conditions": conditions, **({"id": id_, "resource": {"enabled": True}} if id_ else {})}
-    return KorcObject.model_validate({"metadata": meta, "spec": body["spec"], "status": status})
+    return Child.model_validate({"kind": body["kind"], "metadata": meta, "spec": body["spec"], "status": status})
 
 
 AVAILABLE = condition("Available", "True", "Success", "OpenStack resource is available")

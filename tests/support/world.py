@@ -31,26 +31,27 @@ from tests.support import connections
 from tests.support.audit import Audit
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL, ADMIN_PASSWORD, DOMAIN
 from tests.support.fakes.korc import FakeKorc
+from tests.support.kinds import KINDS
 from tests.support.runner import Runner
+from tests.support.things import probe_name, project_name
 from tests.support.waiting import until
 from workflows.api.kinds import (
     CONTROL_PLANE,
     KEYSTONE_APPLICATION_CREDENTIAL,
     KEYSTONE_PROJECT,
     KEYSTONE_ROLE_ASSIGNMENT,
-    KINDS,
     KORC_DOMAIN,
     KORC_PROJECT,
     LEASE,
     SECRET,
     Kind,
 )
-from workflows.declaration.kind import Step
 from workflows.declaration.sequence import run_steps
-from workflows.keystoneproject import manifests, reasons
+from workflows.declaration.steps import Step
+from workflows.keystoneproject import reasons
 from workflows.reconcile import conditions
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import Admitted, Removal, Report, State, StepInput
+from workflows.reconcile.payloads import Admitted, Remains, Report, State, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 from workflows.registry import REGISTRY
 
@@ -376,10 +377,10 @@ class World:
             while await self.find(ref) is not None:
                 await self.torn_down(ref)
 
-    async def torn_down(self, ref: OrderRef) -> Removal:
+    async def torn_down(self, ref: OrderRef) -> Remains:
         """Runs the teardown once and returns the remains. Releases the order if there are none."""
         inputs = await self.removal(ref)
-        removal = await retried(self.steps.activities[REGISTRY[ref.kind].removal], inputs)
+        removal = await retried(self.steps.activities[REGISTRY[ref.kind].removal.activity], inputs)
         if removal.held:
             await self.report(ref, await run(self.orders.examine, ref), Outcome(verdicts=removal.held))
         elif not removal.left:
@@ -387,10 +388,10 @@ class World:
         return removal
 
     def project_of(self, ref: OrderRef) -> str:
-        return manifests.project_name(ref)
+        return project_name(ref)
 
     def probe_of(self, ref: OrderRef) -> str:
-        return manifests.probe_name(ref)
+        return probe_name(ref)
 
 
 @asynccontextmanager

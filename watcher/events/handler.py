@@ -9,69 +9,46 @@ from __future__ import annotations
 import logging
 import sys
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from typing import Any, NamedTuple, Protocol
+from functools import partial
+from typing import Any, NamedTuple, Protocol, TypeVar
 from weakref import WeakValueDictionary
 
 from activities.clients.kube.cluster import Object
 from watcher import changes, metrics
 from watcher.events.mapping import Source, keystone_of, references_of, wants_us
-from watcher.index.orders import Dependency, Index, Place
+from watcher.events.snapshots import Name, Snapshot, is_routine
+from watcher.index.orders import Index
 from watcher.index.tally import Total
 from workflows.api.kinds import CONTROL_PLANE
-from workflows.declaration.kind import Keeps
-from workflows.keystone.adoption import KEYSTONE_ID
+from workflows.declaration.plane import Awaited
 from workflows.reconcile.order import OrderRef, plane_of
 
 _log = logging.getLogger(__name__)
+T = TypeVar("T")
 
 _SHARED: WeakValueDictionary[tuple[OrderRef, ...], frozenset[OrderRef]] = WeakValueDictionary()
 """One set for all objects that name the same orders. A copy would be twice as large as the rest of a snapshot."""
-
-
-class Listener(Protocol):
-    """Receives a stream's lists and events."""
-
-    def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
-        """One page of a list. `begins` marks the first page and `ends` the last. An interrupted list starts over."""
-
-    def on_event(self, type_: str, found: Object) -> None:
-        """One event: ADDED, MODIFIED or DELETED."""
 
 
 class Enqueue(Protocol):
     """Enqueues orders. `WorkQueue.enqueue` describes the parameters."""
 
     def __call__(
-        self, orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, of: Hashable | None = None
+        self, orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, origin: Hashable | None = None
     ) -> None: ...
 
 
-class _Snapshot(NamedTuple):
-    """The stored state of one object.
+class _Event(NamedTuple):
+    """An object of a list or an event, parsed once.
 
-    facts    digest of the fields that count as a change
-    written  digest of the fields that its author writes
-    ids      its Keystone ids
-    orders   the orders that it names
-    ours     for an order, whether it has our finalizer and conditions
-    unnamed  a User or Service that has yet to get its name
+    named      the orders that it names
+    looked_up  the orders that depend on it without being named
     """
 
-    facts: bytes
-    written: bytes
-    ids: tuple[str, ...]
-    orders: frozenset[OrderRef]
-    ours: tuple[bool, ...] = ()
-    unnamed: bool = False
-
-    @property
-    def number(self) -> int:
-        """Its share of an order's fingerprint."""
-        return int.from_bytes(self.facts[:7]) + sum(self.ours)
-
-    def lost_ours(self, before: _Snapshot) -> bool:
-        """True if our finalizer or the conditions were removed."""
-        return any(had and not has for had, has in zip(before.ours, self.ours, strict=False))
+    key: Name
+    found: Object
+    named: frozenset[OrderRef]
+    looked_up: frozenset[OrderRef]
 
 
 class EventHandler:
@@ -94,9 +71,9 @@ class EventHandler:
         self._index = index
         self._enqueue = enqueue
         self._cold = cold
-        self._known: dict[tuple[str, str], _Snapshot] = {}
+        self._known: dict[Name, Snapshot] = {}
         self._first = True
-        self._present: set[tuple[str, str]] = set()
+        self._present: set[Name] = set()
         self._changed: set[OrderRef] = set()
         self._unfinished: set[OrderRef] = set()
 
@@ -107,26 +84,28 @@ class EventHandler:
 
     def orphans(self, listed: Callable[[OrderRef], bool]) -> int:
         """Counts the objects whose orders are all gone. An order counts as gone only if `listed` is true for it."""
-        suspects = (
-            (key, each) for key, each in self._known.items() if any(ref not in self._index for ref in each.orders)
-        )
-        named = (self._concerned(key, each.orders) for key, each in suspects)
-        return sum(bool(orders) and all(listed(ref) and ref not in self._index for ref in orders) for orders in named)
+        count = 0
+        for key, snapshot in self._known.items():
+            if any(ref not in self._index for ref in snapshot.orders):
+                orders = self._concerned(key, snapshot.orders)
+                if orders and all(listed(ref) and ref not in self._index for ref in orders):
+                    count += 1
+        return count
 
     def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
         """Collects changes until a list completes, because a restarted list would not detect them again."""
         if begins:
             self._present = set()
-        for item in items:
-            if key := _key(item):
-                self._present.add(key)
-            self._changed |= self._seen(item)
-            if self._first and self._source.is_order and not changes.converged(item):
-                self._unfinished |= self._named(item)
+        for event in filter(None, map(self._parsed, items)):
+            self._present.add(event.key)
+            self._changed |= self._seen(event)
+            if self._first and self._source.is_order and not changes.converged(event.found):
+                self._unfinished |= event.named
         if not ends:
             return
-        for key in self._known.keys() - self._present:
-            self._changed |= self._gone(key)
+        for namespace, name in self._known.keys() - self._present:
+            if vanished := self._parsed({"metadata": {"namespace": namespace, "name": name}}):
+                self._changed |= self._gone(vanished)
         first, changed, unfinished = self._first, self._changed, self._unfinished
         self._first, self._changed, self._unfinished, self._present = False, set(), set(), set()
         if not first:
@@ -135,146 +114,124 @@ class EventHandler:
             self._cold(_sorted(unfinished & changed), _sorted(changed - unfinished))
 
     def on_event(self, type_: str, found: Object) -> None:
-        key = _key(found)
-        if key is None:
-            self._unreadable(found)
-        elif type_ == "DELETED":
-            self._enqueue(
-                self._gone(key, found), irrelevant_when_ready=self._source.irrelevant_when_ready(_finally_gone(found))
-            )
+        event = self._parsed(found)
+        if event is None:
+            return
+        if type_ == "DELETED":
+            # The last event of a forced deletion lacks the timestamp.
+            terminating = {**found, "metadata": {**found["metadata"], "deletionTimestamp": True}}
+            self._enqueue(self._gone(event), irrelevant_when_ready=self._source.irrelevant_when_ready(terminating))
+            return
+        before = self._known.get(event.key)
+        orders = self._seen(event)
+        if is_routine(type_, found, before, self._known.get(event.key)) and not self._undeclared(event):
+            origin = (self._source.kind, self._cluster, *event.key)
+            self._enqueue(orders, irrelevant_when_ready=self._source.irrelevant_when_ready(found), origin=origin)
         else:
-            before = self._known.get(key)
-            orders = self._seen(found)
-            untouched = self._created(type_, found) if before is None else self._untouched(before, key, found)
-            routine = untouched and not self._undeclared(found)
-            of = (self._source.kind.kind, self._cluster, *key) if routine else None
-            self._enqueue(orders, irrelevant_when_ready=routine and self._source.irrelevant_when_ready(found), of=of)
-            if waiting := self._safely(found, lambda: self._source.awaited_by(self._cluster, found, self._index)):
-                self._enqueue(waiting)
+            self._enqueue(orders)
+        if waiting := self._orders(event.key, lambda: self._source.awaited_by(self._cluster, found, self._index)):
+            self._enqueue(waiting)
 
     def close(self) -> None:
         """Takes the snapshots out of the index's tally when the stream ends."""
         for key in list(self._known):
             self._forget(key)
 
-    def _remember(self, key: tuple[str, str], now: _Snapshot, version: int) -> None:
-        before = self._known.get(key)
-        if before is None or (before.number, before.orders) != (now.number, now.orders):
-            self._forget(key)
-            self._index.tally.add(now.orders or [(self._cluster, *key)], Total(1, now.number, version))
-        self._known[key] = now
+    def _parsed(self, found: Any) -> _Event | None:
+        """None for an object without a name."""
+        key = _unless_malformed(lambda: _name_of(found))
+        if key is None:
+            self._unreadable(None)
+            return None
+        named = self._orders(key, lambda: self._source.names(self._cluster, found))
+        looked_up = self._orders(key, lambda: self._source.looked_up(self._cluster, found, self._index))
+        return _Event(key, found, _SHARED.setdefault(tuple(named), named), looked_up)
 
-    def _forget(self, key: tuple[str, str]) -> _Snapshot | None:
-        if before := self._known.pop(key, None):
-            self._index.tally.add(before.orders or [(self._cluster, *key)], Total(-1, -before.number))
-        return before
+    def _seen(self, event: _Event) -> set[OrderRef]:
+        """Records the object and returns the affected orders. A malformed object is logged and skipped."""
+        orders = _unless_malformed(lambda: self._record(event))
+        return self._unreadable(event.key) if orders is None else orders
 
-    def _created(self, type_: str, found: Object) -> bool:
-        """True for the creation of an object without status, which cannot harm a Ready order."""
-        return type_ == "ADDED" and changes.without_status(found)
-
-    def _untouched(self, before: _Snapshot, key: tuple[str, str], found: Object) -> bool:
-        """True if only the object's controller has changed it since the last event, and its ids are the same.
-
-        A resource re-created in Keystone is healthy, but its new id breaks the resources that refer to it. A deletion
-        raises the generation but does not count here, because `Source.irrelevant_when_ready` handles it.
-        """
-        now = self._known.get(key)
-        if now is None or now.orders != before.orders or now.lost_ours(before):
-            return False
-        if any(was and was != is_ for was, is_ in zip(before.ids, now.ids, strict=True)):
-            return False
-        named_by_us = before.unnamed and KEYSTONE_ID in (found["metadata"].get("annotations") or {})
-        return now.written == before.written or named_by_us or not changes.not_deleted(found)
-
-    def _seen(self, found: Object) -> set[OrderRef]:
-        """Records the object and returns the affected orders. An unreadable object is logged and skipped."""
-        key = _key(found)
-        try:
-            return self._record(key, found) if key else self._unreadable(found)
-        except (AttributeError, KeyError, TypeError, ValueError, RecursionError):
-            return self._unreadable(found)
-
-    def _record(self, key: tuple[str, str], found: Object) -> set[OrderRef]:
+    def _record(self, event: _Event) -> set[OrderRef]:
         """Updates the snapshot. If the object moved between orders, the result includes the previous ones."""
-        before = self._known.get(key)
-        named = self._named(found)
-        if self._source.kind is CONTROL_PLANE:
-            self._index.place(key, self._place(found))
-            self._index.refer(key, self._references(found))
-        if not named and not self._source.kept(key[1]) and not self._looked_up(found):
+        key, found, before = event.key, event.found, self._known.get(event.key)
+        former = before.orders if before else frozenset()
+        if not (event.named or event.looked_up or self._source.kept(key[1])):
             self._forget(key)
-            return self._count("news" if before else "foreign", self._concerned(key, before.orders) if before else ())
-        facts, written = self._source.facts(found), changes.written(found)
-        ours = changes.ours(found) if self._source.is_order and changes.not_deleted(found) else ()
-        now = _Snapshot(
-            changes.digest(facts), changes.digest(written), changes.ids(found), named, ours, changes.unnamed(found)
-        )
-        self._remember(key, now, changes.version(found))
+            return self._count("news" if before else "foreign", self._concerned(key, former))
+        now = self._remember(event)
         if self._source.is_order:
-            self._update_index(found, named)
+            self._index_order(event)
         if before is not None and before.facts == now.facts and not now.lost_ours(before):
             return self._count("unchanged")
-        if self._source.kind is CONTROL_PLANE:
+        if self._source.kind == CONTROL_PLANE:
+            self._index.place(key, _unless_malformed(lambda: keystone_of(found)))
+            self._index.refer(key, _unless_malformed(lambda: references_of(found, self._index.registry)) or frozenset())
             return self._count("news", self._index.edit(key, found))
-        if (
-            before is None
-            and self._source.ignores_creation
-            and changes.without_status(found)
-            and not self._undeclared(found)
-        ):
-            orders = self._looked_up(found) - named  # the order that created it needs no signal
+        just_created = before is None and self._source.is_child and changes.without_status(found)
+        if just_created and not self._undeclared(event):
+            orders = event.looked_up - event.named  # the order that created it needs no signal
             return self._count("news" if orders else "unspoken", orders)
-        orders = self._concerned(key, named | (before.orders if before else frozenset())) | self._looked_up(found)
+        orders = self._concerned(key, event.named | former) | event.looked_up
         return self._count("news" if orders else "foreign", orders)
 
-    def _undeclared(self, found: Object) -> bool:
-        """True for a live child that its order does not declare. A reconciliation must remove it."""
-        if not self._source.is_child or not changes.not_deleted(found):
-            return False
-        name = str(found["metadata"]["name"])
-        return not all(self._index.declares(ref, name) for ref in self._named(found))
-
-    def _gone(self, key: tuple[str, str], found: Object | None = None) -> set[OrderRef]:
-        found = found or {"metadata": {"namespace": key[0], "name": key[1]}}
-        before = self._forget(key)
-        if self._source.kind is CONTROL_PLANE:
-            self._index.planes.pop(key, None)
-            self._index.place(key, None)
-            self._index.refer(key, frozenset())
-        orders = self._concerned(key, self._named(found) | (before.orders if before else frozenset()))
-        orders |= self._looked_up(found)
+    def _gone(self, event: _Event) -> set[OrderRef]:
+        before = self._forget(event.key)
+        if self._source.kind == CONTROL_PLANE:
+            self._index.drop_plane(event.key)
+        former = before.orders if before else frozenset()
+        orders = self._concerned(event.key, event.named | former) | event.looked_up
         if self._source.is_order:
             for ref in orders:
                 self._link(ref, None)
                 self._drop(ref)
         return self._count("deleted" if orders else "foreign", orders)
 
-    def _update_index(self, found: Object, orders: Iterable[OrderRef]) -> None:
-        for ref in orders:
+    def _remember(self, event: _Event) -> Snapshot:
+        key, found = event.key, event.found
+        now = Snapshot(
+            facts=changes.digest(self._source.facts(found)),
+            written=changes.digest(changes.written(found)),
+            ids=changes.ids(found),
+            orders=event.named,
+            ours=changes.ours(found) if self._source.is_order and changes.not_deleted(found) else (),
+            unnamed=changes.unnamed(found),
+        )
+        before = self._known.get(key)
+        if before is None or (before.number, before.orders) != (now.number, now.orders):
+            self._forget(key)
+            self._index.tally.add(now.orders or [(self._cluster, *key)], Total(1, now.number, changes.version(found)))
+        self._known[key] = now
+        return now
+
+    def _forget(self, key: Name) -> Snapshot | None:
+        if before := self._known.pop(key, None):
+            self._index.tally.add(before.orders or [(self._cluster, *key)], Total(-1, -before.number))
+        return before
+
+    def _index_order(self, event: _Event) -> None:
+        found = event.found
+        for ref in event.named:
             if wants_us(self._source.kind, found):
-                ready, keeps = changes.converged(found), self._keeps(ref, found)
-                uid, unreported = str(found["metadata"].get("uid") or ""), changes.unreported(found)
                 self._index.put(
                     ref,
                     plane_of(found),
-                    uid=uid,
-                    ready=ready,
-                    unreported=unreported,
-                    keeps=keeps,
+                    uid=str(found["metadata"].get("uid") or ""),
+                    ready=changes.converged(found),
+                    unreported=changes.unreported(found),
+                    keeps=_unless_malformed(partial(self._source.keeps, ref, found)),
                     unmet=changes.unmet(found),
                 )
                 self._index.statistics.put(ref, found)
-                self._link(ref, found)
             else:
                 self._drop(ref)
-                self._link(ref, found)  # it holds its targets until it is gone
+            self._link(ref, found)  # even an order that is not served holds its targets until it is gone
 
     def _drop(self, ref: OrderRef) -> None:
         """Also enqueues the plane's orders whose name is taken, because this order has released its claims."""
-        plane, colliding = self._index.plane(ref), self._index.waiting(_is_collision)
+        plane, colliding = self._index.plane(ref), self._index.waiting(Awaited.NAME)
         self._index.drop(ref)
-        if others := [each for each in colliding - {ref} if self._index.plane(each) == plane]:
+        if others := [other for other in colliding - {ref} if self._index.plane(other) == plane]:
             self._enqueue(others)
 
     def _link(self, ref: OrderRef, found: Object | None) -> None:
@@ -282,46 +239,24 @@ class EventHandler:
         if (others := self._index.links.update(ref, found)) and not self._first:
             self._enqueue(others)
 
-    def _keeps(self, ref: OrderRef, found: Object) -> Keeps | None:
-        try:
-            return self._source.keeps(ref, found)
-        except (AttributeError, KeyError, TypeError, ValueError):
-            return None
+    def _undeclared(self, event: _Event) -> bool:
+        """True for a live child that its order does not declare. A reconciliation must remove it."""
+        if not self._source.is_child or not changes.not_deleted(event.found):
+            return False
+        return not all(self._index.declares(ref, event.key[1]) for ref in event.named)
 
-    def _place(self, found: Object) -> Place | None:
-        try:
-            return keystone_of(found)
-        except (AttributeError, KeyError, TypeError, ValueError):
-            return None
-
-    def _references(self, found: Object) -> frozenset[Dependency]:
-        try:
-            return references_of(found)
-        except (AttributeError, KeyError, TypeError, ValueError):
-            return frozenset()
-
-    def _named(self, found: Object) -> frozenset[OrderRef]:
-        named = self._safely(found, lambda: self._source.names(self._cluster, found))
-        return _SHARED.setdefault(tuple(named), named)
-
-    def _concerned(self, key: tuple[str, str], named: Iterable[OrderRef]) -> frozenset[OrderRef]:
+    def _concerned(self, key: Name, named: Iterable[OrderRef]) -> frozenset[OrderRef]:
         """The named orders that can have children in the object's namespace, according to the index."""
         place = self._cluster, key[0]
         return frozenset(ref for ref in named if self._source.near(ref, place, self._index))
 
-    def _looked_up(self, found: Object) -> frozenset[OrderRef]:
-        return self._safely(found, lambda: self._source.looked_up(self._cluster, found, self._index))
+    def _orders(self, key: Name, mapping: Callable[[], Iterable[OrderRef]]) -> frozenset[OrderRef]:
+        """Evaluates a mapping. A malformed object is logged, and affects no order."""
+        orders = _unless_malformed(lambda: frozenset(mapping()))
+        return frozenset(self._unreadable(key)) if orders is None else orders
 
-    def _safely(self, found: Object, ask: Callable[[], Iterable[OrderRef]]) -> frozenset[OrderRef]:
-        """Evaluates a mapping. Foreign objects can be malformed; those are logged and affect no order."""
-        try:
-            return frozenset(ask())
-        except (AttributeError, KeyError, TypeError, ValueError):
-            self._unreadable(found)
-            return frozenset()
-
-    def _unreadable(self, found: Any) -> set[OrderRef]:
-        _log.warning("an object of kind %s cannot be read: %s", self._source.kind.kind, _key(found))
+    def _unreadable(self, key: Name | None) -> set[OrderRef]:
+        _log.warning("an object of kind %s cannot be read: %s", self._source.kind, key)
         return self._count("unreadable")
 
     def _count(self, outcome: str, orders: Iterable[OrderRef] = ()) -> set[OrderRef]:
@@ -329,22 +264,17 @@ class EventHandler:
         return set(orders)
 
 
-def _is_collision(reason: str) -> bool:
-    """True for every kind's reason for a taken name."""
-    return reason.endswith("Collision") and reason != "ProbingForCollision"
-
-
-def _finally_gone(found: Object) -> Object:
-    """The object marked as terminating, because the last event of a forced deletion lacks the timestamp."""
-    return {**found, "metadata": {**found["metadata"], "deletionTimestamp": True}}
-
-
-def _key(found: Any) -> tuple[str, str] | None:
+def _unless_malformed(read: Callable[[], T]) -> T | None:
+    """The result, or None if the object does not have the expected shape. Anybody may have written it."""
     try:
-        meta = found["metadata"]
-        return sys.intern(str(meta.get("namespace") or "")), str(meta["name"])
-    except (AttributeError, KeyError, TypeError):
+        return read()
+    except (AttributeError, KeyError, TypeError, ValueError, RecursionError):
         return None
+
+
+def _name_of(found: Object) -> Name:
+    meta = found["metadata"]
+    return sys.intern(str(meta.get("namespace") or "")), str(meta["name"])
 
 
 def _sorted(orders: Iterable[OrderRef]) -> list[OrderRef]:

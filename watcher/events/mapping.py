@@ -12,21 +12,21 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
     SECRET,
     SECRET_STORE,
+    STORE_KINDS,
     Kind,
 )
-from workflows.declaration.kind import Keeps
-from workflows.keystoneservice.reasons import STORE_NOT_READY
-from workflows.mariadbdatabase.delivery import ca_secret
-from workflows.mariadbdatabase.manifests import CLIENT
-from workflows.mariadbdatabase.reasons import OPENBAO_ERROR, WAITING_FOR_CERTIFICATE
+from workflows.api.openbao import CLIENT
+from workflows.children.controller import Keeps
+from workflows.declaration.kind import Registry
+from workflows.declaration.plane import Awaited
 from workflows.reconcile.naming import order_named
 from workflows.reconcile.order import OrderRef, finalizer
 
-Mapping = Callable[[str, Object], Iterable[OrderRef]]
+Mapper = Callable[[str, Object], Iterable[OrderRef]]
 """From the cluster's name and the object to the orders that it names."""
 
 Lookup = Callable[[str, Object, Index], Iterable[OrderRef]]
-"""Like `Mapping`, but finds the indexed orders that depend on an object without being named by it."""
+"""Like `Mapper`, but finds the indexed orders that depend on an object without being named by it."""
 
 
 Near = Callable[[OrderRef, Place, Index], bool]
@@ -71,8 +71,6 @@ class Source:
     awaited_by             the orders whose wait an event of the object may end, even if `facts` are unchanged
     kept                   whether to track an object of this name that names no order, to detect its deletion
     on_targets             the kind is watched on target clusters too
-    metadata_only          only metadata is watched
-    ignores_creation       a new object without status does not signal the orders that it names
     is_child               the objects are created for the orders that they affect
     irrelevant_when_ready  whether a Ready order can ignore this state, if only the controller changed the object
     keeps                  an order's declared children; others with its labels may come from a restored backup
@@ -80,21 +78,24 @@ class Source:
 
     kind: Kind
     facts: Callable[[Object], object]
-    names: Mapping = no_orders
+    names: Mapper = no_orders
     near: Near = beside_plane_or_order
     looked_up: Lookup = no_orders
     awaited_by: Lookup = no_orders
     kept: Callable[[str], bool] = never
     on_targets: bool = False
-    metadata_only: bool = False
-    ignores_creation: bool = False
     is_order: bool = False
     is_child: bool = False
     irrelevant_when_ready: Callable[[Object], bool] = never
     keeps: Callable[[OrderRef, Object], Keeps | None] = keeps_all
 
+    @property
+    def metadata_only(self) -> bool:
+        """The watcher never receives the data of a Secret."""
+        return self.kind == SECRET
 
-def itself(kind: Kind) -> Mapping:
+
+def itself(kind: Kind) -> Mapper:
     """Maps an order to itself."""
 
     def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
@@ -103,7 +104,7 @@ def itself(kind: Kind) -> Mapping:
     return orders
 
 
-def either(*mappings: Mapping) -> Mapping:
+def either(*mappings: Mapper) -> Mapper:
     """The union of these mappings."""
 
     def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
@@ -112,7 +113,7 @@ def either(*mappings: Mapping) -> Mapping:
     return orders
 
 
-def by_labels(kind: Kind, *, at_home: bool = False) -> Mapping:
+def by_labels(kind: Kind, *, at_home: bool = False) -> Mapper:
     """Maps a child to the order in its labels.
 
     The labels for name, namespace and cluster are all required, though the cluster may be empty. With `at_home`, the
@@ -126,7 +127,7 @@ def by_labels(kind: Kind, *, at_home: bool = False) -> Mapping:
     return orders
 
 
-def at_home(mapping: Mapping) -> Mapping:
+def at_home(mapping: Mapper) -> Mapper:
     """Limits a mapping to the management cluster, because tenants can write any label on a target cluster."""
 
     def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
@@ -142,7 +143,7 @@ def keystone_of(found: Object) -> Place:
     return cluster, (keystone.get("namespace") or {}).get("name") or _namespace(found)
 
 
-def by_owner(kind: Kind) -> Mapping:
+def by_owner(kind: Kind) -> Mapper:
     """Maps a child to the order in its controller owner reference, in any API version."""
 
     def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
@@ -161,10 +162,13 @@ def by_plane(_: str, found: Object, index: Index) -> Iterable[OrderRef]:
 
 def awaiting_store(_: str, found: Object, index: Index) -> Iterable[OrderRef]:
     """The orders that wait for this store, once it is Ready."""
-    for ref in index.waiting(STORE_NOT_READY.__eq__) if changes.delivered(found) else ():
+    if not changes.delivered(found):
+        return
+    for ref in index.waiting(Awaited.STORE):
         views = index.planes.get(index.plane(ref) or ("", ""))
-        near = views and _namespace(found) in ("", ref.namespace, views.plane.namespace)
-        if views and near and views.plane.store_ref["name"] == found["metadata"]["name"]:
+        if views is None or views.plane.store_ref["name"] != found["metadata"]["name"]:
+            continue
+        if _namespace(found) in ("", ref.namespace, views.plane.namespace):
             yield ref
 
 
@@ -172,7 +176,7 @@ def awaiting_certificate(cluster: str, found: Object, index: Index) -> Iterable[
     """The orders that cannot reach OpenBao, if this Secret is their plane's client certificate."""
     if cluster or found["metadata"]["name"] != CLIENT:
         return ()
-    waiting = index.waiting(lambda reason: reason in (WAITING_FOR_CERTIFICATE, OPENBAO_ERROR))
+    waiting = index.waiting(Awaited.CLIENT_CERTIFICATE)
     return (ref for ref in waiting if (plane := index.plane(ref)) and plane[0] == _namespace(found))
 
 
@@ -185,24 +189,19 @@ def by_reference(kind: Kind) -> Lookup:
     """Maps an object to the orders of all planes that name it in their spec."""
 
     def orders(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
-        return index.built_from((kind.kind, cluster, _namespace(found), found["metadata"]["name"]))
+        return index.built_from((kind, cluster, _namespace(found), found["metadata"]["name"]))
 
     return orders
 
 
-def references_of(found: Object) -> frozenset[Dependency]:
-    """The objects that a plane names and its orders depend on: the store, and the Secrets with CAs."""
+def references_of(found: Object, registry: Registry) -> frozenset[Dependency]:
+    """The objects that a plane names and its orders depend on: the store, and the Secrets that the kinds read."""
     plane = ControlPlane.model_validate(found)
-    store = plane.store_ref
-    where = plane.namespace if store["kind"] == SECRET_STORE.kind else ""
-    named = {
-        (store["kind"], "", where, store["name"]),
-        (SECRET.kind, "", plane.namespace, plane.cred_ref["secretName"]),
-    }
-    if bundle := plane.keystone_bundle[1].name:
-        named.add((SECRET.kind, "", plane.namespace, bundle))
-    if authority := ca_secret(plane):
-        named.add((SECRET.kind, plane.keystone_cluster, plane.keystone_namespace, authority))
+    named: set[Dependency] = set()
+    if store := STORE_KINDS.get(plane.store_ref["kind"]):
+        named.add((store, "", plane.namespace if store == SECRET_STORE else "", plane.store_ref["name"]))
+    for kind in registry:
+        named.update((SECRET, *location) for location in (kind.plane.secrets(plane) if kind.plane else ()))
     return frozenset(named)
 
 

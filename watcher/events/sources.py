@@ -4,20 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from datetime import UTC, datetime
 from functools import partial
 
 from activities.clients.kube.cluster import Object
 from watcher import changes
 from watcher.events import mapping
-from watcher.events.mapping import Mapping, Source
+from watcher.events.mapping import Mapper, Source
 from workflows.api import kinds
-from workflows.api.child import GROUP
-from workflows.api.kinds import Kind
-from workflows.declaration.kind import Beside, Children, Keeps, OrderKind, Registry
-from workflows.keystone.child import Seen
+from workflows.api.kinds import KORC_GROUP, Kind
+from workflows.children.controller import Keeps
+from workflows.children.declared import Beside, Children
+from workflows.declaration.kind import OrderKind, Registry
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen, StepInput
+from workflows.reconcile.payloads import OrderSeen
 
 _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]] = {
     kinds.KORC_USER: (changes.user, changes.healthy),
@@ -31,7 +30,6 @@ _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]
 
 def sources_of(registry: Registry) -> tuple[Source, ...]:
     """Orders, planes, secret stores and children."""
-    children = dict.fromkeys(each.resource for kind in registry for each in kind.children)
     return (
         *map(_orders, registry),
         Source(kinds.CONTROL_PLANE, changes.plane, looked_up=mapping.by_plane, kept=lambda _: True),
@@ -45,7 +43,7 @@ def sources_of(registry: Registry) -> tuple[Source, ...]:
             )
             for store in kinds.STORE_KINDS.values()
         ),
-        *(_children(registry, resource) for resource in children),
+        *(_children(registry, resource) for resource in registry.child_kinds),
     )
 
 
@@ -56,17 +54,17 @@ def _orders(kind: OrderKind) -> Source:
 
 def _keeps(kind: OrderKind, ref: OrderRef, found: Object) -> Keeps | None:
     """The names that a reconciliation would not delete: declared children, and names that no child can have."""
-    if kind.keeps is None:
+    if kind.identity.keeps is None:
         return None
-    order = OrderSeen(spec=found.get("spec") or {}, status=found.get("status") or {})
-    declared, marks = kind.keeps(StepInput(ref=ref, order=order), Seen(now=datetime.now(UTC))), kind.marks(ref, "")
-    prefix, others = marks.prefix, tuple(each.partition("/")[2] for each in marks.also)
+    declared = kind.identity.keeps(ref, OrderSeen(spec=found.get("spec") or {}, status=found.get("status") or {}))
+    marks = kind.marks(ref, "")
+    prefix, others = marks.prefix, tuple(name for _, name in marks.also)
     return lambda name: declared(name) or not (name.startswith(prefix) or name in others)
 
 
 def _children(registry: Registry, resource: Kind) -> Source:
     declared = [(kind, each) for kind in registry for each in kind.children if each.resource == resource]
-    default = (changes.child, changes.healthy) if resource.group == GROUP else (changes.served, changes.delivered)
+    default = (changes.child, changes.healthy) if resource.group == KORC_GROUP else (changes.served, changes.delivered)
     facts, healthy = _SPECIAL.get(resource, default)
     keystone = any(each.beside is Beside.KEYSTONE for _, each in declared)
     places = {
@@ -79,7 +77,6 @@ def _children(registry: Registry, resource: Kind) -> Source:
         mapping.either(*(one for kind, each in declared for one in _mappings(kind, each))),
         near=lambda *where: any(near(*where) for near in places),
         on_targets=keystone or any(kind.on_targets and each.beside is Beside.ORDER for kind, each in declared),
-        ignores_creation=True,
         is_child=True,
         irrelevant_when_ready=healthy,
     )
@@ -91,11 +88,10 @@ def _children(registry: Registry, resource: Kind) -> Source:
         looked_up=by_name,
         awaited_by=mapping.awaiting_certificate,
         kept=mapping.has_consumer_name,
-        metadata_only=True,
     )
 
 
-def _mappings(kind: OrderKind, children: Children) -> Iterator[Mapping]:
+def _mappings(kind: OrderKind, children: Children) -> Iterator[Mapper]:
     """On a target cluster tenants can write any label, so labels count there only beside Keystone."""
     labels = mapping.by_labels(kind.resource, at_home=not kind.on_targets)
     yield labels if children.beside is Beside.KEYSTONE else mapping.at_home(labels)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from typing import NamedTuple
 
 from activities.clients.kube.cluster import Object
 from watcher.index.aliases import Names
@@ -10,7 +11,10 @@ from watcher.index.planes import PlaneViews
 from watcher.index.references import References
 from watcher.index.statistics import OrderStatistics
 from watcher.index.tally import Tally
-from workflows.declaration.kind import Keeps, Registry
+from workflows.api.kinds import Kind
+from workflows.children.controller import Keeps
+from workflows.declaration.kind import Registry
+from workflows.declaration.plane import Awaited, Server
 from workflows.reconcile.order import OrderRef
 
 Plane = tuple[str, str]
@@ -19,8 +23,17 @@ Plane = tuple[str, str]
 Place = tuple[str, str]
 """A cluster's name and a namespace there."""
 
-Dependency = tuple[str, str, str, str]
+Dependency = tuple[Kind, str, str, str]
 """Kind, cluster, namespace and name of an object that a plane names."""
+
+
+class _Entry(NamedTuple):
+    """An order at its last event."""
+
+    plane: Plane
+    ready: bool
+    unreported: bool
+    keeps: Keeps | None
 
 
 class Index:
@@ -32,59 +45,60 @@ class Index:
         self.names = Names()
         self.tally = Tally()
         self.planes: dict[Plane, PlaneViews] = {}
-        self._registry = registry
+        self.registry = registry
         self._waiting: dict[str, set[OrderRef]] = {}
         self._keystones: dict[Plane, Place] = {}
         self._references: dict[Plane, frozenset[Dependency]] = {}
-        self._ready: set[OrderRef] = set()
-        self._unreported: set[OrderRef] = set()
-        self._keeps: dict[OrderRef, Keeps] = {}
-        self._plane_of: dict[OrderRef, Plane] = {}
+        self._entries: dict[OrderRef, _Entry] = {}
         self._orders_of: dict[Plane, set[OrderRef]] = {}
 
     def __contains__(self, ref: OrderRef) -> bool:
-        return ref in self._plane_of
+        return ref in self._entries
 
     def __iter__(self) -> Iterator[OrderRef]:
-        return iter(self._plane_of)
+        return iter(self._entries)
 
-    def waiting(self, matches: Callable[[str], bool]) -> set[OrderRef]:
-        """The orders that have a False condition with a matching reason."""
-        return {ref for reason, orders in self._waiting.items() if matches(reason) for ref in orders}
+    def waiting(self, dependency: Awaited | Server) -> set[OrderRef]:
+        """The orders that report a reason with which their kind waits for this dependency."""
+        found: set[OrderRef] = set()
+        for kind in self.registry:
+            for reason in kind.plane.awaits.get(dependency, ()) if kind.plane else ():
+                found.update(ref for ref in self._waiting.get(reason, ()) if ref.kind == kind.name)
+        return found
 
     def view(self, ref: OrderRef) -> bytes:
         """A digest of a known order's view of its plane; empty without the plane."""
-        views = self.planes.get(self._plane_of[ref])
+        views = self.planes.get(self._entries[ref].plane)
         return views.view(ref) if views else b""
 
     def edit(self, plane: Plane, found: Object) -> frozenset[OrderRef]:
         """Records a new version of a plane, and returns the orders that it changes."""
         before = self.planes.pop(plane, None)
         try:
-            now = self.planes[plane] = PlaneViews(found, self._registry)
+            now = self.planes[plane] = PlaneViews(found, self.registry)
         except ValueError:
             return self.of_plane(plane)
         return now.changed(before, self.of_plane(plane)) if before else self.of_plane(plane)
 
     def of_kind(self, kind: str) -> frozenset[OrderRef]:
         """The orders of a kind, each by the name under which it is served."""
-        return frozenset(self.names.served(ref) for ref in self._plane_of if ref.kind == kind)
+        return frozenset(self.names.served(ref) for ref in self._entries if ref.kind == kind)
 
     def plane(self, ref: OrderRef) -> Plane | None:
         """The plane that a known order names."""
-        return self._plane_of.get(ref)
+        return self._entries[ref].plane if ref in self._entries else None
 
     def is_ready(self, ref: OrderRef) -> bool:
         """True if the order was Ready at its last event. The run of any other order polls by itself."""
-        return ref in self._ready
+        return ref in self._entries and self._entries[ref].ready
 
     def is_unreported(self, ref: OrderRef) -> bool:
         """True if the order had no status for its current generation at its last event."""
-        return ref in self._unreported
+        return ref in self._entries and self._entries[ref].unreported
 
     def declares(self, ref: OrderRef, name: str) -> bool:
         """True if the order declares a child of this name, or if its declared children are unknown."""
-        keeps = self._keeps.get(ref)
+        keeps = self._entries[ref].keeps if ref in self._entries else None
         return keeps is None or keeps(name)
 
     def put(
@@ -103,13 +117,7 @@ class Index:
             self._waiting.setdefault(reason, set()).add(ref)
         if ref.cluster and uid:
             self.names.put(ref, uid)
-        if ready:
-            self._ready.add(ref)
-        if unreported:
-            self._unreported.add(ref)
-        if keeps is not None:
-            self._keeps[ref] = keeps
-        self._plane_of[ref] = plane
+        self._entries[ref] = _Entry(plane, ready, unreported, keeps)
         self._orders_of.setdefault(plane, set()).add(ref)
 
     def with_keystone_on(self, cluster: str) -> frozenset[OrderRef]:
@@ -128,11 +136,8 @@ class Index:
             orders.discard(ref)
             if not orders:
                 del self._waiting[reason]
-        self._ready.discard(ref)
-        self._unreported.discard(ref)
-        self._keeps.pop(ref, None)
-        plane = self._plane_of.pop(ref, None)
-        if plane is not None:
+        if ref in self._entries:
+            plane = self._entries.pop(ref).plane
             self._orders_of[plane].discard(ref)
             if not self._orders_of[plane]:
                 del self._orders_of[plane]
@@ -140,9 +145,14 @@ class Index:
     def drop_cluster(self, cluster: str) -> list[OrderRef]:
         """Forgets the cluster's orders; returns those that are served under another name of it from now on."""
         freed = self.names.deregister(cluster)
-        for ref in [ref for ref in self._plane_of if ref.cluster == cluster]:
+        for ref in [ref for ref in self._entries if ref.cluster == cluster]:
             self.drop(ref)
         return freed
+
+    def drop_plane(self, plane: Plane) -> None:
+        self.planes.pop(plane, None)
+        self.place(plane, None)
+        self.refer(plane, frozenset())
 
     def place(self, plane: Plane, keystone: Place | None) -> None:
         """Records the place of a plane's Keystone, or with None the plane's deletion."""

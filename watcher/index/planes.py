@@ -2,7 +2,7 @@
 
 An order's view of its plane is the part that its reconciliation reads: pause, consent, gates, the entry of its own
 namespace, and the shared fields that its kind uses. The order is signalled if its view differs. A field that
-`ControlPlane` gains counts for every kind until it is listed here.
+`ControlPlane` gains counts for every kind whose `PlaneUse` does not ignore it.
 """
 
 from __future__ import annotations
@@ -12,10 +12,8 @@ from typing import Any
 
 from activities.clients.kube.cluster import Object
 from watcher import changes
-from workflows.api.controlplane import ControlPlane, NamespaceAssignment
-from workflows.api.kinds import DATABASE, KEYSTONE_ROLE_ASSIGNMENT
+from workflows.api.controlplane import ControlPlane, NamespaceAssignment, narrowed
 from workflows.declaration.kind import OrderKind, Registry
-from workflows.reconcile.consents import narrowed
 from workflows.reconcile.order import OrderRef
 
 
@@ -60,7 +58,7 @@ class PlaneViews:
         if refusal := kind.consent(ref, self.plane.key, narrowed(self.plane, entries, allowed)):
             return refusal.message
         own = [each for each, entry in zip(raw, entries, strict=True) if entry.target_cluster_ref.name == ref.cluster]
-        if KEYSTONE_ROLE_ASSIGNMENT not in (kind.resource, *(each.target for each in kind.references)):
+        if not (kind.plane and kind.plane.reads_roles):
             own = [{**each, "allowedRoles": None} for each in own]
         needs_entry = kind.consent(ref, self.plane.key, narrowed(self.plane, (), allowed)) is not None
         return [self._shared[ref.kind, ref.cluster != self.plane.keystone_cluster], needs_entry and own]
@@ -68,18 +66,14 @@ class PlaneViews:
 
 def _shared(plane: ControlPlane, kind: OrderKind, *, remote: bool) -> object:
     """The gates and fields that a kind reads. A `remote` order is not on Keystone's cluster."""
+    if kind.plane is None:
+        return None
     spec: dict[str, Any] = plane.spec.model_dump()
-    keystone = spec.pop("services")["keystone"]  # the other services only affect the consent
-    database = any(each.resource == DATABASE for each in kind.children)
-    if database:
-        del spec["region"], spec["korc"]
-    else:
-        del spec["infrastructure"]["database"]
-        del keystone["database_credentials_mode"], keystone["dedicated_backing_services"]
-    if not (database and remote):
-        del spec["infrastructure"]["published_database_endpoint"]
-    if database or not (kind.delivers and remote):
-        del keystone["public_endpoint"], keystone["gateway"]
-    if not kind.delivers:
-        del spec["secret_store_ref"]
-    return [spec, keystone, kind.gate(plane), database or plane.admin_credential_ready]
+    spec["services"] = {"keystone": spec["services"]["keystone"]}  # the other services only affect the consent
+    for path in kind.plane.ignores if remote else (*kind.plane.ignores, *kind.plane.remote_only):
+        *parents, field = path.split(".")
+        part = spec
+        for parent in parents:
+            part = part[parent]
+        del part[field]
+    return [spec, kind.gate(plane)]

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from activities.clients.kube.cluster import Object
 from watcher import changes
-from workflows.declaration.kind import Reference
+from workflows.declaration.references import Reference
 from workflows.reconcile.order import OrderRef
 
 

@@ -17,6 +17,7 @@ from watcher import changes, metrics
 from workflows.declaration.kind import Registry
 from workflows.delivery import backup
 from workflows.keystone import consumers, korc, membership
+from workflows.logins import delivery
 from workflows.reconcile import gates, payloads
 from workflows.reconcile.conditions import ALL_READY, NOT_ALL_READY, PAUSED
 from workflows.reconcile.order import OrderRef
@@ -29,7 +30,7 @@ OTHER = "Other"
 
 def reasons_of(registry: Registry) -> frozenset[str]:
     """Every value of the metrics' label `reason`, except `OTHER`."""
-    modules = (gates, backup, consumers, membership, *(kind.reasons for kind in registry))
+    modules = (gates, backup, consumers, delivery, membership, *(kind.reasons for kind in registry))
     declared = (
         value for each in modules for name, value in vars(each).items() if name.isupper() and isinstance(value, str)
     )
@@ -109,7 +110,9 @@ class OrderStatistics:
     def _note_rotation(self, ref: OrderRef, found: Object) -> None:
         """Records when the next rotation is due. A raised generation is due from the first event that shows it."""
         before = self._rotations.pop(ref, None)
-        upcoming = self._registry[ref.kind].next_rotation(found.get("spec") or {}, found.get("status") or {})
+        if (rotation := self._registry[ref.kind].rotation) is None:
+            return
+        upcoming = rotation.upcoming(found.get("spec") or {}, found.get("status") or {})
         dates = [_seconds(date) for date in upcoming.dates if date]
         if upcoming.requested:
             dates += [time.time(), before or time.time()]

@@ -12,13 +12,14 @@ import asyncio
 import logging
 import random
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import Any, Protocol
 
 from activities.clients.errors import ClusterError, NotServed, Overloaded
-from activities.clients.kube.cluster import SILENT, Cluster, Object
+from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.connection import SILENT
 from watcher import metrics
-from watcher.events.handler import Listener
 from workflows.api.kinds import Kind
 from workflows.reconcile.pace import RECENT_SECONDS
 from workflows.reconcile.times import doubled
@@ -43,6 +44,25 @@ class Pace:
     longest_pause: float = 30.0
     unserved_pause: float = 60.0
     outage: float = RECENT_SECONDS
+
+
+class Listener(Protocol):
+    """Receives a stream's lists and events."""
+
+    def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
+        """One page of a list. `begins` marks the first page and `ends` the last. An interrupted list starts over."""
+
+    def on_event(self, type_: str, found: Object) -> None:
+        """One event: ADDED, MODIFIED or DELETED."""
+
+
+@dataclass
+class _Trouble:
+    """A stream's current problem. Problems of the same `sort` are logged once. `failures` counts short watches."""
+
+    sentence: str = ""
+    sort: str = ""
+    failures: int = 0
 
 
 class Stream:
@@ -70,20 +90,24 @@ class Stream:
         self.served: bool | None = None
         self.fresh_at = time.monotonic()
         self.answered = asyncio.Event()
-        self.trouble = ""
-        self._sort = ""
+        self._trouble = _Trouble()
         self.listener = listener
-        self._labels = labels
-        self._counted_as = {"cluster": metrics.cluster_label(cluster.name), "kind": kind.kind}
-        self._metadata_only = metadata_only
+        self._selection: dict[str, Any] = {"labels": labels, "metadata_only": metadata_only}
         self._pace = pace or Pace()
         self._recovered = recovered
         self._version = ""
-        self._failures = 0
 
     def __str__(self) -> str:
         where = f" in namespace {self.namespace}" if self.namespace else ""
         return f"{self.kind.plural}{where} on {cluster_name(self.cluster.name)}"
+
+    @property
+    def trouble(self) -> str:
+        return self._trouble.sentence
+
+    @property
+    def _counted_as(self) -> dict[str, str]:
+        return {"cluster": metrics.cluster_label(self.cluster.name), "kind": self.kind.kind}
 
     @property
     def age(self) -> float:
@@ -124,14 +148,14 @@ class Stream:
                 self._log_trouble(f"{self}: its answer cannot be read; listing again ({error!r:.200})", "unreadable")
             metrics.RECONNECTS.add(1, self._counted_as)
             if time.monotonic() - began >= self._pace.lived_long:
-                self._failures = 0
+                self._trouble.failures = 0
             else:
                 await asyncio.sleep(self._pace.unserved_pause * random.uniform(0.9, 1.1) if unserved else self._pause())
 
     async def _list(self) -> None:
         """Passes the list on page by page, because whole lists of all kinds would exceed the pod's memory."""
         version, begins, ends = "", True, False
-        pages = self.cluster.pages(self.kind, self.namespace, labels=self._labels, metadata_only=self._metadata_only)
+        pages = self.cluster.pages(self.kind, self.namespace, **self._selection)
         while not ends:
             async with self.cluster.paging:
                 page = await anext(pages)
@@ -153,9 +177,8 @@ class Stream:
     async def _watch(self) -> None:
         seconds = int(self._pace.watch * random.uniform(1, 1.5)) or 1
         events = self.cluster.watch(
-            self.kind, self.namespace, self._version, labels=self._labels, seconds=seconds,
-            silence=self._pace.silence, metadata_only=self._metadata_only,
-        )  # fmt: skip
+            self.kind, self.namespace, self._version, seconds=seconds, silence=self._pace.silence, **self._selection
+        )
         async for event in events:
             found: Object = event["object"]
             if event["type"] != "BOOKMARK":
@@ -170,12 +193,12 @@ class Stream:
         self.fresh_at = time.monotonic()
         if self.trouble:
             _log.info("%s: recovered", self)
-            self.trouble = ""
+            self._trouble.sentence = ""
 
     def _pause(self) -> float:
         """Exponential backoff with full jitter, so that streams do not all reconnect at once."""
-        limit = doubled(self._pace.first_pause, self._failures, self._pace.longest_pause)
-        self._failures += 1
+        limit = doubled(self._pace.first_pause, self._trouble.failures, self._pace.longest_pause)
+        self._trouble.failures += 1
         return random.uniform(0, limit)
 
     def _unserved(self, error: NotServed) -> None:
@@ -200,8 +223,8 @@ class Stream:
 
     def _log_trouble(self, sentence: str, sort: str, level: int = logging.WARNING) -> None:
         """Logs a problem. Repetitions of the same `sort` are logged at debug level, even if the text differs."""
-        _log.log(logging.DEBUG if self.trouble and sort == self._sort else level, "%s", sentence)
-        self.trouble, self._sort = sentence, sort
+        _log.log(logging.DEBUG if self.trouble and sort == self._trouble.sort else level, "%s", sentence)
+        self._trouble.sentence, self._trouble.sort = sentence, sort
 
 
 def cluster_name(name: str) -> str:

@@ -20,10 +20,9 @@ from activities.clients.kube.cluster import Cluster
 from watcher import changes
 from watcher.index.orders import Index, Plane
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import MARIADB, SECRET, SECRET_STORE, STORE_KINDS
-from workflows.api.mariadbdatabase import Bao
-from workflows.mariadbdatabase.manifests import CLIENT
-from workflows.mariadbdatabase.reasons import CLUSTER_NOT_READY, OPENBAO_ERROR
+from workflows.api.kinds import SECRET, SECRET_STORE, STORE_KINDS
+from workflows.api.openbao import CLIENT, Bao
+from workflows.declaration.plane import Awaited, Server
 from workflows.reconcile import pace
 from workflows.reconcile.order import OrderRef
 
@@ -56,8 +55,9 @@ class Probes:
         self._index = index
         self._clusters = clusters
         self._enqueue = enqueue
-        self._probes = {OPENBAO_ERROR: self._openbao, CLUSTER_NOT_READY: self._mariadb}
-        self._available: dict[tuple[str, Plane], _Available] = {}
+        awaited = {dependency for kind in index.registry if kind.plane for dependency in kind.plane.awaits}
+        self._probed = [each for each in awaited if each is Awaited.OPENBAO or isinstance(each, Server)]
+        self._available: dict[tuple[Awaited | Server, Plane], _Available] = {}
 
     async def run(self) -> None:
         while True:
@@ -66,34 +66,36 @@ class Probes:
 
     async def round(self) -> None:
         """Probes each awaited dependency once."""
-        waiting: dict[tuple[str, Plane], set[OrderRef]] = {}
-        for reason in self._probes:
-            for ref in self._index.waiting(reason.__eq__):
+        waiting: dict[tuple[Awaited | Server, Plane], set[OrderRef]] = {}
+        for dependency in self._probed:
+            for ref in self._index.waiting(dependency):
                 if plane := self._index.plane(ref):
-                    waiting.setdefault((reason, plane), set()).add(ref)
+                    waiting.setdefault((dependency, plane), set()).add(ref)
         self._available = {key: each for key, each in self._available.items() if key in waiting}
         await asyncio.gather(*(self._probe(*key, frozenset(orders)) for key, orders in waiting.items()))
 
-    async def _probe(self, reason: str, plane: Plane, orders: frozenset[OrderRef]) -> None:
-        before = self._available.pop((reason, plane), None)
+    async def _probe(self, dependency: Awaited | Server, plane: Plane, orders: frozenset[OrderRef]) -> None:
+        before = self._available.pop((dependency, plane), None)
         try:
-            if not await self._probes[reason](self._index.planes[plane].plane):
+            if not await self._is_available(dependency, self._index.planes[plane].plane):
                 return
         except Exception as error:  # the order's own step reports the cause
-            _log.debug("no probe for %s of ControlPlane %s: %s", reason, "/".join(plane), type(error).__name__)
+            _log.debug("no probe for %s of ControlPlane %s: %s", dependency, "/".join(plane), type(error).__name__)
         if before is None or not before.orders <= orders:
-            self._available[reason, plane] = _Available(orders)
+            self._available[dependency, plane] = _Available(orders)
             self._enqueue(orders)
             return
         now = before._replace(orders=orders, age=before.age + PROBE_SECONDS)
         if now.age - now.trial_at >= pace.error_interval(now.trial_at):
             now = now._replace(trials=now.trials + 1, trial_at=now.age)
             self._enqueue([sorted(orders, key=lambda ref: ref.workflow_id)[now.trials % len(orders)]])
-        self._available[reason, plane] = now
+        self._available[dependency, plane] = now
 
-    async def _mariadb(self, plane: ControlPlane) -> bool:
-        name = plane.database.cluster_ref.name if plane.database else ""
-        server = await self._clusters[plane.keystone_cluster].get(MARIADB, plane.keystone_namespace, name)
+    async def _is_available(self, dependency: Awaited | Server, plane: ControlPlane) -> bool:
+        if not isinstance(dependency, Server):
+            return await self._openbao(plane)
+        cluster, namespace, name = dependency.location(plane)
+        server = await self._clusters[cluster].get(dependency.resource, namespace, name)
         return server is not None and changes.delivered(server)
 
     async def _openbao(self, plane: ControlPlane) -> bool:

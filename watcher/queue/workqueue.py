@@ -7,9 +7,6 @@ Events of children are folded for longer, because a step that has just written a
 reason they are held while the order has no status for its current generation. A signal is dropped if the order is Ready
 when it is due and all its events are irrelevant to a Ready order.
 
-The last signal to a deleted order is delayed briefly if its removal has caused events. Its run has usually ended by
-then, and does not read the order once more.
-
 Planes take turns among the signals that are due, so an edit of a large plane does not delay the others.
 """
 
@@ -21,12 +18,12 @@ import itertools
 import logging
 import random
 import time
-from collections import OrderedDict
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from watcher import metrics
-from watcher.index.orders import Index, Plane
+from watcher.index.orders import Index
+from watcher.queue.backlog import Backlog, Turns
 from watcher.queue.signals import NotTaken, Signaller
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.times import doubled
@@ -47,7 +44,6 @@ class Rates:
     fold        minimum interval between two signals to an order
     fold_child  the same for events of children; each signal costs a run four history events and a workflow task
     hold        how long events of children wait at most for their order's status
-    end         how long the last signal to a deleted order waits for the end of its run
     per_second  signals per second in total, with a burst of one second's worth
     cold        signals per second to converged orders at a cold start
     """
@@ -55,7 +51,6 @@ class Rates:
     fold: float = 0.2
     fold_child: float = 5.0
     hold: float = 20.0
-    end: float = 2.0
     per_second: float = 50.0
     concurrency: int = 10
     cold: float = 10.0
@@ -68,10 +63,8 @@ class _Wanted:
     """A pending signal.
 
     of_child               all its events came from children
-    irrelevant_when_ready  a Ready order can ignore all its events that have no `of` key
-    unhealthy              the `of` keys whose latest event matters to a Ready order
-    in_step                a child changed while the order had no current status
-    gone_at                when the order was first missing from the index
+    irrelevant_when_ready  a Ready order can ignore all its events that have no `origin` key
+    unhealthy              the `origin` keys whose latest event matters to a Ready order
     refused_at             when Temporal last rejected it
     alone                  Temporal rejects this order but accepts others
     """
@@ -82,20 +75,18 @@ class _Wanted:
     of_child: bool = True
     irrelevant_when_ready: bool = True
     unhealthy: set[Hashable] = field(default_factory=set)
-    in_step: bool = False
-    gone_at: float = 0.0
     attempts: int = 0
     refused_at: float = 0.0
     alone: bool = False
 
-    def add(self, *, of_child: bool, irrelevant_when_ready: bool, of: Hashable | None) -> None:
+    def add(self, *, of_child: bool, irrelevant_when_ready: bool, origin: Hashable | None) -> None:
         self.of_child = self.of_child and of_child
-        if of is None:
+        if origin is None:
             self.irrelevant_when_ready = self.irrelevant_when_ready and irrelevant_when_ready
         elif irrelevant_when_ready:
-            self.unhealthy.discard(of)
+            self.unhealthy.discard(origin)
         else:
-            self.unhealthy.add(of)
+            self.unhealthy.add(origin)
 
     def merge(self, other: _Wanted) -> None:
         """Folds the other signal's events into this signal."""
@@ -117,12 +108,9 @@ class WorkQueue:
         self._signalled_at: dict[OrderRef, float] = {}
         self._queue: list[tuple[float, int, OrderRef]] = []
         self._count = itertools.count()
-        self._due = _Turns()
-        self._urgent = _Turns()
-        self._backlog: OrderedDict[OrderRef, None] = OrderedDict()
+        self._due = Turns()
+        self._backlog = Backlog()
         self._wake = asyncio.Event()
-        self._more = asyncio.Event()
-        self._slots = asyncio.Semaphore(self._rates.concurrency)
         self._refused = ""
         self._taken_at = 0.0
 
@@ -132,7 +120,7 @@ class WorkQueue:
 
     @property
     def backlog(self) -> int:
-        return len(self._urgent) + len(self._backlog)
+        return len(self._backlog)
 
     @property
     def unsent(self) -> set[OrderRef]:
@@ -140,7 +128,7 @@ class WorkQueue:
         return {*self._wanted, *self._in_flight}
 
     def in_backlog(self, ref: OrderRef) -> bool:
-        return ref in self._backlog or ref in self._urgent
+        return ref in self._backlog
 
     @property
     def oldest(self) -> float:
@@ -161,29 +149,28 @@ class WorkQueue:
         *,
         of_child: bool = False,
         irrelevant_when_ready: bool = False,
-        of: Hashable | None = None,
+        origin: Hashable | None = None,
     ) -> None:
         """Schedules a signal for each order.
 
         of_child               the event came from a child
         irrelevant_when_ready  a Ready order can ignore the event
-        of                     a key for the object; a later event with the same key supersedes this event
+        origin                 a key for the object; a later event with the same key supersedes this event
         """
         now = time.monotonic()
         fold = self._rates.fold_child if of_child else self._rates.fold
         for ref in map(self._index.names.served, orders):
-            if not irrelevant_when_ready and of is None:  # any other signal may be dropped later
-                self._backlog.pop(ref, None)
-                self._urgent.discard(ref)
+            if not irrelevant_when_ready and origin is None:  # any other signal may be dropped later
+                self._backlog.discard(ref)
             due = max(now, self._signalled_at.get(ref, 0.0) + fold)
             wanted = self._wanted.get(ref)
             if wanted is None:
-                wanted = _Wanted(now, due, fold, in_step=of_child and self._index.is_unreported(ref))
-                wanted.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, of=of)
+                wanted = _Wanted(now, due, fold)
+                wanted.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin)
                 self._want(ref, wanted)
                 continue
             metrics.SIGNALS.add(1, {"outcome": "folded"})
-            wanted.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, of=of)
+            wanted.add(of_child=of_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin)
             if fold < wanted.fold:
                 wanted.fold = fold
                 if not wanted.attempts and due < wanted.due:
@@ -192,29 +179,24 @@ class WorkQueue:
 
     def cold(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
         """Adds a first list's orders to the backlog. Unconverged ones go first, the others at `Rates.cold`."""
-        for ref in sorted(unconverged, key=lambda ref: not self._index.is_unreported(ref)):
-            self._urgent.add(ref, self._index.plane(ref))
-            self._backlog.pop(ref, None)
-        self._backlog.update((ref, None) for ref in converged if ref not in self._urgent)
-        self._more.set()
+        urgent = sorted(unconverged, key=lambda ref: not self._index.is_unreported(ref))
+        self._backlog.add({ref: self._index.plane(ref) for ref in urgent}, converged)
 
     def prefer(self, orders: Sequence[OrderRef]) -> None:
         """Moves these orders to the front of the converged ones in the backlog."""
-        for ref in reversed(orders):
-            if ref in self._backlog:
-                self._backlog.move_to_end(ref, last=False)
+        self._backlog.prefer(orders)
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
             group.create_task(self._feed())
-            bucket = _Bucket(self._rates.per_second)
+            bucket, slots = _Bucket(self._rates.per_second), asyncio.Semaphore(self._rates.concurrency)
             while True:
                 ref = await self._next()
                 await bucket.take()
-                await self._slots.acquire()
+                await slots.acquire()
                 self._in_flight[ref] = self._wanted.pop(ref)
                 self._due.discard(ref)
-                group.create_task(self._send(ref))
+                group.create_task(self._send(ref)).add_done_callback(lambda _: slots.release())
 
     async def _next(self) -> OrderRef:
         """Waits until a signal is due. It stays in `_wanted`, so that further events fold into it."""
@@ -246,9 +228,6 @@ class WorkQueue:
                 self._due.add(ref, self._index.plane(ref))
 
     def _waits(self, ref: OrderRef, wanted: _Wanted) -> bool:
-        if wanted.in_step and ref not in self._index:
-            wanted.gone_at = wanted.gone_at or time.monotonic()
-            return time.monotonic() - wanted.gone_at < self._rates.end
         held = time.monotonic() - wanted.since < self._rates.hold
         return wanted.of_child and held and self._index.is_unreported(ref)
 
@@ -263,7 +242,6 @@ class WorkQueue:
             metrics.SIGNAL_LATENCY.record(time.monotonic() - wanted.since)
             self._taken(outcome)
         finally:
-            self._slots.release()
             del self._in_flight[ref]
             self._signalled_at[ref] = signalled_at
             self._forget_later(ref, signalled_at)
@@ -320,51 +298,18 @@ class WorkQueue:
         while True:
             self._collect_due()
             if not self.backlog:
-                self._more.clear()
-                await self._more.wait()
+                self._backlog.filled.clear()
+                await self._backlog.filled.wait()
             elif len(self._due) >= self._rates.concurrency:
                 await asyncio.sleep(0.05)
-            elif ref := self._urgent.pop():
+            elif ref := self._backlog.urgent.pop():
                 self.enqueue([ref])
             else:
                 if time.monotonic() - asked_at >= 1:
                     busy, asked_at = await self._signaller.queued_tasks() > _BUSY_TASKS, time.monotonic()
                 await asyncio.sleep(max(1 / self._rates.cold, 1 if busy else 0))
-                if self._backlog:
-                    self.enqueue([self._backlog.popitem(last=False)[0]])
-
-
-class _Turns:
-    """A set of orders. Planes take turns, and the orders of one plane leave in the sequence of their arrival."""
-
-    def __init__(self) -> None:
-        self._planes: dict[OrderRef, Plane | None] = {}
-        self._lines: OrderedDict[Plane | None, OrderedDict[OrderRef, None]] = OrderedDict()
-
-    def __len__(self) -> int:
-        return len(self._planes)
-
-    def __contains__(self, ref: OrderRef) -> bool:
-        return ref in self._planes
-
-    def add(self, ref: OrderRef, plane: Plane | None) -> None:
-        self._lines.setdefault(self._planes.setdefault(ref, plane), OrderedDict())[ref] = None
-
-    def discard(self, ref: OrderRef) -> None:
-        if ref in self._planes:
-            plane = self._planes.pop(ref)
-            del self._lines[plane][ref]
-            if not self._lines[plane]:
-                del self._lines[plane]
-
-    def pop(self) -> OrderRef | None:
-        if not self._lines:
-            return None
-        plane, line = next(iter(self._lines.items()))
-        self._lines.move_to_end(plane)
-        ref = next(iter(line))
-        self.discard(ref)
-        return ref
+                if self._backlog.converged:
+                    self.enqueue([self._backlog.converged.popitem(last=False)[0]])
 
 
 class _Bucket:

@@ -30,7 +30,7 @@ from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.mariadbdatabase import REFRESH
 from workflows.api.meta import Model
-from workflows.keystoneservice.workflow import Rotated
+from workflows.client import Rotated
 from workflows.reconcile.order import RESYNC, OrderRef, plane_of
 from workflows.run.state import Described
 

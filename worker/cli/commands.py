@@ -15,6 +15,7 @@ from worker.cli.arguments import MANAGEMENT, Goal
 from worker.cli.errors import NotDone
 from worker.cli.explain import report
 from worker.cli.reach import Reach, cause, settings
+from worker.runtime.start import allow_deep_objects
 from worker.settings import BadSettings
 from workflows.api.kinds import MARIADB_DATABASE
 from workflows.declaration.kind import Registry
@@ -33,6 +34,7 @@ def run(name: str, registry: Registry | None, given: dict[str, Any]) -> Any:
     except BadSettings as error:
         raise NotDone(str(error), 2) from None
     logging.basicConfig(level=logging.ERROR, format="%(message)s")
+    allow_deep_objects()
     logging.getLogger("worker.cli").setLevel(loaded.log_level.upper())
     ui = given.pop("temporal_ui", None) or ""
     reach = Reach(registry or REGISTRY, loaded, given.pop("kubeconfig"), given.pop("context"), ui)

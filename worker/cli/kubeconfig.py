@@ -21,10 +21,8 @@ _FILES = ("certificate-authority", "client-certificate", "client-key", "tokenFil
 
 async def connect(kubeconfig: Path | None, context: str | None) -> Cluster:
     """Connects by `kubeconfig`, else KUBECONFIG or ~/.kube/config, else the pod's ServiceAccount."""
-    from activities.clients.kube.clusters import (
-        connect_management,
-        connect_person,  # slow, and `namespace` does not need it
-    )
+    # Slow to import, and `namespace` does not need it.
+    from activities.clients.kube.clusters import connect_management, connect_person
 
     paths = _paths(kubeconfig)
     if content := merged(paths):

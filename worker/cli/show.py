@@ -27,8 +27,12 @@ COLOURS = {"ok": "green", "warn": "yellow", "fail": "red", "True": "green", "Fal
 def console(*, uncut: bool = False) -> Console:
     """Stdout: as wide as the terminal, or COLUMNS; into a pipe or a file nothing is cut and nothing coloured."""
     columns = os.environ.get("COLUMNS", "")
-    width = int(columns) if columns.isdigit() else None if sys.stdout.isatty() else _UNCUT
-    return Console(width=_UNCUT if uncut else width, highlight=False, markup=False, soft_wrap=False)
+    width: int | None = _UNCUT
+    if columns.isdigit() and not uncut:
+        width = int(columns)
+    elif sys.stdout.isatty() and not uncut:
+        width = None
+    return Console(width=width, highlight=False, markup=False, soft_wrap=False)
 
 
 def json(model: BaseModel) -> None:
@@ -42,7 +46,8 @@ def said(text: str, style: str = "") -> Text:
 
 def beside(out: Console, text: str, more: str) -> Text:
     """Both in one cell: on one line where there is room for it, else one below the other."""
-    return said(text).append(f"{'  ' if out.width >= _WIDE else chr(10)}{plain(more)}" if more else "")
+    separator = "  " if out.width >= _WIDE else "\n"
+    return said(text).append(separator + plain(more) if more else "")
 
 
 def put(out: Console, table: Table) -> None:

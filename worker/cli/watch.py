@@ -125,10 +125,12 @@ class Watch:
             self._known[order.ref] = order
         elif before is None:
             return
-        if deleted or before is None or before.model_dump() != order.model_dump():
-            self._events.put_nowait(
-                Event(type="DELETED" if deleted else "MODIFIED" if before else "ADDED", order=order)
-            )
+        if deleted:
+            self._events.put_nowait(Event(type="DELETED", order=order))
+        elif before is None:
+            self._events.put_nowait(Event(type="ADDED", order=order))
+        elif before.model_dump() != order.model_dump():
+            self._events.put_nowait(Event(type="MODIFIED", order=order))
 
     def _failed(self, unread: Unread) -> None:
         if not unread.forbidden and unread.cluster not in self._failing:

@@ -18,8 +18,14 @@ from worker.runtime.release import version
 from worker.settings import BadSettings, S, describe, load
 
 
+def allow_deep_objects() -> None:
+    """Any user can store an object nested 10,000 levels deep. It must not break the lists and watches of its kind."""
+    sys.setrecursionlimit(max(sys.getrecursionlimit(), 25_000))
+
+
 def configure(settings: type[S], argv: Sequence[str] | None, prog: str, purpose: str) -> S:
     """Returns the settings. Exits with 0 after --help or --version, 1 for bad settings, and 2 for other arguments."""
+    allow_deep_objects()
     parser = argparse.ArgumentParser(
         prog,
         description=purpose,

@@ -1,4 +1,4 @@
-"""The fields that are read of a K-ORC object. All kinds share this envelope."""
+"""The fields that decisions read of a child. All kinds share this envelope."""
 
 from __future__ import annotations
 
@@ -6,14 +6,15 @@ from typing import Any
 
 from pydantic import Field, model_validator
 
+from workflows.api.kinds import Kind
 from workflows.api.meta import Condition, Meta, Model
 
-GROUP = "openstack.k-orc.cloud"
 
+class ChildStatus(Model):
+    """`status`, as far as the child's controller has these fields.
 
-class KorcStatus(Model):
-    """`status`. `id` is the resource's OpenStack id, once known. A RoleAssignment never has one.
-
+    id                       the id of the external resource, once known
+    resource                 the external resource as the controller has read it
     synced_resource_version  the version of the object that External Secrets processed last
     refresh_time             an ExternalSecret's last fetch, unparsed
     """
@@ -31,16 +32,17 @@ class KorcStatus(Model):
         return {key: value for key, value in raw.items() if value is not None} if isinstance(raw, dict) else raw
 
 
-class KorcObject(Model):
-    """A live child of any kind, not only of K-ORC's kinds.
+class Child(Model):
+    """A live child of any kind. `workflows.reconcile.observed.child_of` parses it.
 
     data     the `fingerprint` of each value of a Secret, never the value
     partial  only the metadata was read
     """
 
+    kind: Kind
     metadata: Meta
     spec: dict[str, Any] = Field(default_factory=dict)
-    status: KorcStatus = Field(default_factory=KorcStatus)  # pydantic would copy an instance deeply
+    status: ChildStatus = Field(default_factory=ChildStatus)  # pydantic would copy an instance deeply
     data: dict[str, str] = Field(default_factory=dict)
     immutable: bool = False
     partial: bool = False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 from pydantic import ConfigDict, Field, model_validator
@@ -376,3 +377,18 @@ class ControlPlane(Model):
 
 PAUSED = "c5c3.io/paused"
 """Annotation of an order or a plane that stops all writes except the status."""
+
+
+def narrowed(plane: ControlPlane, entries: Iterable[NamespaceAssignment], allowed: Iterable[str]) -> ControlPlane:
+    """The plane with only these `namespaceAssignments` and `allowedNamespaces`."""
+    registrations = plane.spec.korc.service_registrations.model_copy(update={"allowed_namespaces": tuple(allowed)})
+    korc = plane.spec.korc.model_copy(update={"service_registrations": registrations})
+    spec = plane.spec.model_copy(update={"korc": korc, "namespace_assignments": tuple(entries)})
+    return plane.model_copy(update={"spec": spec})
+
+
+def without_other_namespaces(plane: ControlPlane, namespace: str) -> ControlPlane:
+    """The plane with the consents of this namespace only."""
+    entries = [entry for entry in plane.spec.namespace_assignments if entry.namespace == namespace]
+    allowed = {namespace}.intersection(plane.spec.korc.service_registrations.allowed_namespaces)
+    return narrowed(plane, entries, allowed)

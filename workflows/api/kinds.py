@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+
+KORC_GROUP = "openstack.k-orc.cloud"
 
 
 @dataclass(frozen=True)
 class Kind:
-    """A kind and its API path."""
+    """A kind and its API path. Group and kind identify it, because K-ORC is not the only operator with a `User`."""
 
     group: str
-    version: str
-    plural: str
+    version: str = field(compare=False)
+    plural: str = field(compare=False)
     kind: str
+
+    def __str__(self) -> str:
+        return self.kind
 
     @property
     def api_version(self) -> str:
@@ -37,16 +42,14 @@ MARIADB_DATABASE = Kind("c5c3.io", "v1alpha1", "mariadbdatabases", "MariaDBDatab
 MARIADB = Kind("k8s.mariadb.com", "v1alpha1", "mariadbs", "MariaDB")
 DATABASE = Kind("k8s.mariadb.com", "v1alpha1", "databases", "Database")
 CERTIFICATE = Kind("cert-manager.io", "v1", "certificates", "Certificate")
-KORC_APPLICATION_CREDENTIAL = Kind(
-    "openstack.k-orc.cloud", "v1alpha1", "applicationcredentials", "ApplicationCredential"
-)
-KORC_DOMAIN = Kind("openstack.k-orc.cloud", "v1alpha1", "domains", "Domain")
-KORC_ENDPOINT = Kind("openstack.k-orc.cloud", "v1alpha1", "endpoints", "Endpoint")
-KORC_PROJECT = Kind("openstack.k-orc.cloud", "v1alpha1", "projects", "Project")
-KORC_ROLE = Kind("openstack.k-orc.cloud", "v1alpha1", "roles", "Role")
-KORC_ROLE_ASSIGNMENT = Kind("openstack.k-orc.cloud", "v1alpha1", "roleassignments", "RoleAssignment")
-KORC_SERVICE = Kind("openstack.k-orc.cloud", "v1alpha1", "services", "Service")
-KORC_USER = Kind("openstack.k-orc.cloud", "v1alpha1", "users", "User")
+KORC_APPLICATION_CREDENTIAL = Kind(KORC_GROUP, "v1alpha1", "applicationcredentials", "ApplicationCredential")
+KORC_DOMAIN = Kind(KORC_GROUP, "v1alpha1", "domains", "Domain")
+KORC_ENDPOINT = Kind(KORC_GROUP, "v1alpha1", "endpoints", "Endpoint")
+KORC_PROJECT = Kind(KORC_GROUP, "v1alpha1", "projects", "Project")
+KORC_ROLE = Kind(KORC_GROUP, "v1alpha1", "roles", "Role")
+KORC_ROLE_ASSIGNMENT = Kind(KORC_GROUP, "v1alpha1", "roleassignments", "RoleAssignment")
+KORC_SERVICE = Kind(KORC_GROUP, "v1alpha1", "services", "Service")
+KORC_USER = Kind(KORC_GROUP, "v1alpha1", "users", "User")
 EXTERNAL_SECRET = Kind("external-secrets.io", "v1", "externalsecrets", "ExternalSecret")
 PUSH_SECRET = Kind("external-secrets.io", "v1alpha1", "pushsecrets", "PushSecret")
 VAULT_DYNAMIC_SECRET = Kind("generators.external-secrets.io", "v1alpha1", "vaultdynamicsecrets", "VaultDynamicSecret")
@@ -59,27 +62,3 @@ SERVICE_ACCOUNT = Kind("", "v1", "serviceaccounts", "ServiceAccount")
 SECRET = Kind("", "v1", "secrets", "Secret")
 NAMESPACE = Kind("", "v1", "namespaces", "Namespace")
 EVENT = Kind("", "v1", "events", "Event")
-
-KINDS: Mapping[str, Kind] = {
-    kind.kind: kind
-    for kind in (
-        KORC_APPLICATION_CREDENTIAL,
-        KORC_DOMAIN,
-        KORC_ENDPOINT,
-        KORC_PROJECT,
-        KORC_ROLE,
-        KORC_ROLE_ASSIGNMENT,
-        KORC_SERVICE,
-        KORC_USER,
-        EXTERNAL_SECRET,
-        PUSH_SECRET,
-        VAULT_DYNAMIC_SECRET,
-        MARIADB,
-        DATABASE,
-        CERTIFICATE,
-        SERVICE_ACCOUNT,
-        LEASE,
-        SECRET,
-    )
-}
-"""The kinds of an order's children, by name."""

@@ -6,9 +6,10 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.keystone.child import Body, Seen, key
+from workflows.api.kinds import Kind
+from workflows.reconcile.observed import Body, Key, Seen
 from workflows.reconcile.ownership import Marks
 
 REQUESTED = "c5c3.io/requested-generation"
@@ -28,7 +29,7 @@ class Manifests(NamedTuple):
     def name(self, suffix: str) -> str:
         return f"{self.marks.prefix}{suffix}"
 
-    def child(self, kind: str, suffix: str, annotations: Mapping[str, str] | None = None) -> dict[str, Any]:
+    def child(self, kind: Kind, suffix: str, annotations: Mapping[str, str] | None = None) -> dict[str, Any]:
         """A manifest without a spec."""
         meta = {
             "name": self.name(suffix),
@@ -39,29 +40,20 @@ class Manifests(NamedTuple):
         }
         return {"kind": kind, "metadata": {field: value for field, value in meta.items() if value}}
 
-    def imported(self, kind: str, suffix: str, filter_: Body) -> dict[str, Any]:
-        spec = {"cloudCredentialsRef": self.plane.cred_ref, "managementPolicy": "unmanaged"}
-        return {**self.child(kind, suffix), "spec": {**spec, "import": {"filter": filter_}}}
-
-    def managed(
-        self, kind: str, suffix: str, resource: Body, annotations: Mapping[str, str] | None = None
-    ) -> dict[str, Any]:
-        spec = {"cloudCredentialsRef": self.plane.managed_cred_ref, "managementPolicy": "managed", "resource": resource}
-        return {**self.child(kind, suffix, annotations), "spec": spec}
-
-    def own(self, kind: str, suffix: str, seen: Seen) -> KorcObject | None:
+    def own(self, kind: Kind, suffix: str, seen: Seen) -> Child | None:
         """The live child, unless it is missing or foreign."""
-        live = seen.children.get(key(kind, self.plane.namespace, self.name(suffix)))
+        live = seen.children.get(Key(kind, self.plane.namespace, self.name(suffix)))
         return live if live is not None and self.marks.own(live.metadata) else None
 
-    def generations(self, kind: str, stem: str, seen: Seen) -> dict[int, KorcObject]:
+    def generations(self, kind: Kind, stem: str, seen: Seen) -> dict[int, Child]:
         """The order's children whose suffix is `stem` and a number, by that number."""
-        start = key(kind, self.plane.namespace, self.name(stem))
-        return {
-            number: child
-            for name, child in seen.children.items()
-            if (number := generation(name.removeprefix(start))) and self.marks.own(child.metadata)
-        }
+        found = {}
+        for child in seen.of_kind(kind):
+            meta = child.metadata
+            number = generation(meta.name.removeprefix(self.name(stem)))
+            if number and meta.namespace == self.plane.namespace and self.marks.own(meta):
+                found[number] = child
+        return found
 
 
 def generation(text: str) -> int:
@@ -69,6 +61,6 @@ def generation(text: str) -> int:
     return int(text) if re.fullmatch("[0-9]{1,19}", text) else 0
 
 
-def requested(child: KorcObject | None) -> int:
+def requested(child: Child | None) -> int:
     """The generation that `rotate` has requested, or 0."""
     return generation(child.metadata.annotations.get(REQUESTED, "")) if child else 0

@@ -1,4 +1,4 @@
-"""The types in which a kind of order is declared, and the registry of declarations.
+"""The declaration of a kind of order, and the registry of declarations.
 
 A declaration is data, in `workflows/<kind>/kind.py`. The workflows run its steps, the worker derives its activities
 from it, the watcher its event sources, and the command line its kinds. docs/adding-a-kind.md has a complete example.
@@ -6,196 +6,69 @@ from it, the watcher its event sources, and the command line its kinds. docs/add
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from enum import Enum
 from types import ModuleType
 from typing import Any, ClassVar, Protocol
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import SECRET, Kind
 from workflows.api.meta import Model
-from workflows.keystone.child import Body, Seen
-from workflows.reconcile.gates import Gate, admin_credential, assignment
+from workflows.children.controller import Keeps
+from workflows.children.declared import Beside, Children
+from workflows.declaration.plane import PlaneUse
+from workflows.declaration.references import Reference, Spec
+from workflows.declaration.steps import ConditionType, Removal, Rotation, Step
+from workflows.reconcile.gates import Gate
+from workflows.reconcile.naming import child_prefix, ownership_labels
 from workflows.reconcile.order import OrderRef, finalizer
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.payloads import OrderSeen, StepInput
-from workflows.reconcile.verdict import Decision, Outcome, Verdict
-
-Spec = Mapping[str, Any]
-Keeps = Callable[[str], bool]
-"""True if the child of this name stays."""
+from workflows.reconcile.payloads import OrderSeen
+from workflows.reconcile.verdict import Outcome, Verdict
 
 
-class Beside(Enum):
-    """Where a child lives."""
-
-    PLANE = "the plane's namespace on the management cluster"
-    KEYSTONE = "Keystone's namespace on Keystone's cluster"
-    ORDER = "the order's namespace on the order's cluster"
-
-
-@dataclass(frozen=True)
-class Children:
-    """An order's children of one kind in one place. A change to any of them requests a reconciliation.
-
-    name      of a single child that is found by name; otherwise children are found by the order's labels
-    optional  the cluster need not serve the kind, and then has no such children
-    possible  False if the order cannot have any, which saves a request
-    """
-
-    resource: Kind
-    beside: Beside = Beside.PLANE
-    name: Callable[[OrderRef], str] | None = None
-    optional: bool = False
-    possible: Callable[[StepInput, Seen], bool] = lambda _inputs, _seen: True
-
-
-@dataclass(frozen=True)
-class ConditionType:
-    """A condition of the order's status. `Ready` is True when all of them are.
-
-    metric      the label `sub_reconciler` of the steps that report on it
-    error       its reason when a step fails
-    invalid     its reason when the order's name cannot be served; `error` by default
-    undeclared  its outcome if the spec leaves out the block that it is about, else None
-    """
-
-    type: str
-    metric: str
-    error: str
-    invalid: str = ""
-    undeclared: Callable[[Spec], Outcome | None] = lambda _spec: None
-
-
-@dataclass(frozen=True)
-class Step:
-    """One activity of a reconciliation: `reads` and `decide`, or else the function of its name in `activities`.
-
-    name     the activity type. Histories store it, so it never changes
-    summary  its line in the Temporal UI, with `{order}` for namespace and name
-    after    the step whose condition has to be True first. Steps without one run side by side
-    skipped  its verdict while that step is not True; not needed if both report on one condition
-    despite  True if it runs although that step is not True
-    when     False if the order does not need it; the steps after it then follow the step before it
-    errors   the error types that `condition` reports, by default all. `Ready` reports the others
-    reads    the objects to read. It is called again with the result until it names no new ones
-    decide   the verdict and the next writes. It is called again after every write until it wants none
-    """
-
-    name: str
-    summary: str
-    condition: ConditionType
-    after: Step | None = None
-    skipped: Callable[[Verdict], Verdict] | None = None
-    despite: Callable[[StepInput], bool] = lambda _inputs: False
-    when: Callable[[StepInput], bool] = lambda _inputs: True
-    errors: tuple[str, ...] | None = None
-    reads: Callable[[StepInput, Seen], Iterable[Body | Children]] = lambda _inputs, _seen: ()
-    decide: Callable[[StepInput, Seen], Decision] | None = None
-
-
-@dataclass(frozen=True)
-class Delete:
-    """A stage of a removal that deletes these children, dependents first, and waits until they are gone.
-
-    spares  the children that are left to a later stage, by name
-    """
-
-    children: tuple[Children, ...]
-    spares: Keeps = lambda _name: False
-
-
-@dataclass(frozen=True)
-class Call:
-    """A stage of a removal that runs the function of this name in `activities`."""
-
-    function: str
-
-
-AWAIT_CONSUMERS = Call("await_consumers")
-"""The first stage of a kind that delivers a Keystone login."""
-
-RELEASE_CLAIMS = Call("release_claims")
-"""The last stage of a kind that claims names in Keystone."""
-
-
-@dataclass(frozen=True)
-class Reference:
-    """A reference from one order to another in the same namespace.
-
-    fields  one field of the spec that names the target, or several whose values both orders have in common
-    hold    the reason on the target's first condition while its deletion waits; empty if it does not wait
-    noun    the target in that message: "their project"
-    why     a sentence for that message
-    only    True if the target of this name is held, given all targets with the same key. By default each is held
-    """
-
-    source: Kind
-    fields: tuple[str, ...]
-    target: Kind
-    hold: str
-    noun: str
-    why: str = ""
-    only: Callable[[str, Sequence[Body]], bool] | None = None
-
-    def source_key(self, spec: Spec) -> tuple[str, ...]:
-        """Equals the `target_key` of the orders that this spec refers to."""
-        refs = (spec.get(field) for field in self.fields)
-        return tuple(str(ref.get("name") or "") if isinstance(ref, Mapping) else "" for ref in refs)
-
-    def target_key(self, name: str, spec: Spec) -> tuple[str, ...]:
-        return (name,) if len(self.fields) == 1 else self.source_key(spec)
-
-
-@dataclass(frozen=True)
-class NextRotation:
-    """An order's next rotation, as far as spec and status show it.
-
-    dates      the scheduled times, as the status has them
-    requested  the spec declares a later generation than the live one
-    """
-
-    dates: tuple[str | None, ...] = ()
-    requested: bool = False
+def _default_marks(order: OrderRef, _uid: str) -> Marks:
+    return Marks(labels=ownership_labels(order), prefix=child_prefix(order, order.kind.lower()))
 
 
 @dataclass(frozen=True, kw_only=True)
+class Identity:
+    """How an order recognizes what it has made.
+
+    marks  the labels and name prefix of the children, given the order and its uid
+    keeps  the children that spec and status declare. Any other child of the order requests a reconciliation
+    ids    the external ids in an order's status, by the kind of their child
+    claim  the Lease for the identity in an order's status; it finds the children after a cluster is renamed
+    """
+
+    marks: Callable[[OrderRef, str], Marks] = _default_marks
+    keeps: Callable[[OrderRef, OrderSeen], Keeps] | None = None
+    ids: Callable[[Mapping[str, Any]], Mapping[Kind, str]] = lambda _status: {}
+    claim: Callable[[OrderRef, OrderSeen, ControlPlane | None], str] = lambda _ref, _order, _plane: ""
+
+
+@dataclass(frozen=True, kw_only=True, eq=False)
 class OrderKind:
     """The declaration of one kind of order.
 
-    reasons          the module whose constants are the kind's reasons; metrics report any other as `Other`
-    on_targets       orders may live on target clusters too
-    consent          the first gate. An order without consent is frozen
-    gates            the gates after it, in order
-    finalizer_first  a frozen order gets the finalizer too
-    marks            the labels and name prefix of the children, given the order and its uid
-    keeps            the children that stay while the order exists. A step that reads `Children` deletes the others
-    ids              the Keystone ids in an order's status, by the kind of their child
-    claim            the Lease for the identity in an order's status; it finds the children after a cluster is renamed
-    removal          the activity type of the removal, which runs `stages` in order
-    rotation         the activity type that requests the next credential, if the kind has the update `rotate`
-    next_rotation    for the metric of overdue rotations, given spec and status
+    reasons     the module whose constants are the kind's reasons; metrics report any other as `Other`
+    on_targets  orders may live on target clusters too
+    plane       None if its orders name no ControlPlane
+    removal     None if a deletion leaves everything as it is. The orders then get no finalizer and no teardown
+    rotation    None if the kind does not have the update `rotate`
     """
 
     resource: Kind
     spec: type[Model]
     reasons: ModuleType
     on_targets: bool = True
-    consent: Callable[[OrderRef, str, ControlPlane | None], Gate | None] = assignment
-    gates: tuple[Callable[[ControlPlane], Gate | None], ...] = (admin_credential,)
-    finalizer_first: bool = False
+    plane: PlaneUse | None
     references: tuple[Reference, ...] = ()
     steps: tuple[Step, ...]
-    children: tuple[Children, ...]
-    marks: Callable[[OrderRef, str], Marks]
-    keeps: Callable[[StepInput, Seen], Keeps] | None = None
-    ids: Callable[[Mapping[str, Any]], Mapping[str, str]] = lambda _status: {}
-    claim: Callable[[OrderRef, OrderSeen, ControlPlane | None], str] = lambda _ref, _order, _plane: ""
-    removal: str
-    stages: tuple[Delete | Call, ...]
-    rotation: str = ""
-    next_rotation: Callable[[Spec, Mapping[str, Any]], NextRotation] = lambda _spec, _status: NextRotation()
+    children: tuple[Children, ...] = ()
+    identity: Identity = Identity()
+    removal: Removal | None
+    rotation: Rotation | None = None
 
     def __post_init__(self) -> None:
         """Children without a name reach their cluster by their kind, so that kind can be on one cluster only."""
@@ -227,9 +100,19 @@ class OrderKind:
         """True if the kind delivers a Secret beside the order."""
         return any(each.resource is SECRET and each.beside is Beside.ORDER for each in self.children)
 
+    def marks(self, order: OrderRef, uid: str) -> Marks:
+        return self.identity.marks(order, uid)
+
+    def consent(self, order: OrderRef, plane_key: str, plane: ControlPlane | None) -> Gate | None:
+        """The refusal of a plane that is missing, or that does not serve the order."""
+        return self.plane.consent(order, plane_key, plane) if self.plane else None
+
     def gate(self, plane: ControlPlane) -> Gate | None:
-        """The first of `gates` that refuses."""
-        return next(filter(None, (gate(plane) for gate in self.gates)), None)
+        """The first refusal of the gates that follow the consent."""
+        for gate in self.plane.gates if self.plane else ():
+            if refusal := gate(plane):
+                return refusal
+        return None
 
     def undeclared(self, spec: Spec) -> Outcome:
         """The verdicts and status fields of the blocks that the spec leaves out."""
@@ -238,8 +121,11 @@ class OrderKind:
     def refused(self, spec: Spec, gate: Gate) -> tuple[Verdict, ...]:
         """A gate's refusal on the condition of every declared block."""
         shared = gate.model_dump(exclude={"type", "reason"})
-        every = (Verdict(type=c.type, reason=gate.reason or c.invalid or c.error, **shared) for c in self.conditions)
-        return Outcome.merged([Outcome(verdicts=tuple(every)), self.undeclared(spec)]).verdicts
+        verdicts = tuple(
+            Verdict(type=condition.type, reason=gate.reason or condition.invalid or condition.error, **shared)
+            for condition in self.conditions
+        )
+        return Outcome.merged([Outcome(verdicts=verdicts), self.undeclared(spec)]).verdicts
 
 
 class KindWorkflow(Protocol):
@@ -266,6 +152,10 @@ class Registry:
     def resources(self) -> dict[str, Kind]:
         """The resources of the served kinds, by name."""
         return {kind.name: kind.resource for kind in self}
+
+    @property
+    def child_kinds(self) -> tuple[Kind, ...]:
+        return tuple(dict.fromkeys(children.resource for kind in self for children in kind.children))
 
     def definitions(self, *, on_target: bool = False) -> tuple[Kind, ...]:
         """The resources that the management cluster, or a target cluster, has to serve."""

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-from workflows.declaration.kind import OrderKind, Step
+from workflows.declaration.kind import OrderKind
+from workflows.declaration.steps import Step
 from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
@@ -20,7 +21,9 @@ async def run_steps(kind: OrderKind, inputs: StepInput, execute: Execute) -> Out
 
     async def following(before: Step | None, inputs: StepInput, blocker: Verdict | None) -> Outcome:
         branches = [branch(step, inputs, blocker) for step in kind.steps if step.after is before]
-        return Outcome.merged(await side_by_side(*branches) if len(branches) > 1 else [await each for each in branches])
+        if len(branches) > 1:
+            return Outcome.merged(await side_by_side(*branches))
+        return Outcome.merged([await only for only in branches])
 
     async def branch(step: Step, inputs: StepInput, blocker: Verdict | None) -> Outcome:
         if not step.when(inputs):

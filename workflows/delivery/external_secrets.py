@@ -1,8 +1,8 @@
-"""The manifest of a PushSecret, the reports of External Secrets, and the preflight of a password rotation.
+"""The manifest of a PushSecret, the reports of External Secrets, and the preflight of a rotation.
 
-Keystone drops the old password as soon as it has the new one, and a store can read Ready throughout an outage. So
-before a rotation an annotation makes External Secrets sync once more. It records the version that was synced before,
-and any other synced version proves that OpenBao has responded since. The proof is valid for one generation of one User,
+A rotation without an overlap ends the old credential at once, and a store can read Ready throughout an outage. So
+before it an annotation makes External Secrets sync once more. It records the version that was synced before,
+and any other synced version proves that OpenBao has responded since. The proof is valid for one credential,
 and only briefly.
 """
 
@@ -12,18 +12,17 @@ import re
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.meta import find
-from workflows.keystone.child import Body, annotate
-from workflows.logins.passwords import generation_of
-from workflows.reconcile.verdict import Write
+from workflows.reconcile.decision import Write, annotate
+from workflows.reconcile.observed import Body
 
 SOURCE_DELETED = "SourceDeleted"
 """The reason of a PushSecret that stopped because its source was missing (External Secrets chart 2.3 and later)."""
 
 PREFLIGHT = "c5c3.io/rotation-preflight"
-"""Annotation of a PushSecret or ExternalSecret: `<User's uid>/<generation>/<Unix time>/<version synced before>`."""
+"""Annotation of a PushSecret or ExternalSecret: `<credential>/<Unix time>/<version synced before>`."""
 
 _VALID_SECONDS = 60
 
@@ -38,13 +37,13 @@ def push_spec(plane: ControlPlane, source: str, remote_key: str) -> dict[str, An
     }
 
 
-def source_deleted(pushed: KorcObject) -> bool:
+def source_deleted(pushed: Child) -> bool:
     """True if the PushSecret never reads its source again. It has nothing left in OpenBao, and can be recreated."""
     ready = find(pushed.status.conditions, "Ready")
     return ready is not None and ready.status == "False" and ready.reason == SOURCE_DELETED
 
 
-def ready_detail(child: KorcObject | None) -> str:
+def ready_detail(child: Child | None) -> str:
     """The object's `Ready` condition, as a suffix for a message."""
     ready = find(child.status.conditions, "Ready") if child else None
     if ready is None:
@@ -66,12 +65,12 @@ class Preflight(NamedTuple):
     passed: bool = False
 
 
-def preflight(body: Body, live: KorcObject, user: KorcObject, now: datetime) -> Preflight:
-    """The preflight for replacing this User's password, on a PushSecret or an ExternalSecret."""
-    subject, stamp = f"{user.metadata.uid}/{generation_of(user)}", int(now.timestamp())
+def preflight(body: Body, live: Child, subject: str, now: datetime) -> Preflight:
+    """The preflight on a PushSecret or an ExternalSecret. `subject` identifies the credential to be replaced."""
+    stamp = int(now.timestamp())
     synced, at = live.status.synced_resource_version, live.status.refresh_time
     request = annotate(body, PREFLIGHT, f"{subject}/{stamp}/{synced}")
-    asked = re.fullmatch(rf"{subject}/([0-9]{{1,12}})/(.*)", live.metadata.annotations.get(PREFLIGHT, ""))
+    asked = re.fullmatch(rf"{re.escape(subject)}/([0-9]{{1,12}})/(.*)", live.metadata.annotations.get(PREFLIGHT, ""))
     if asked is None:
         return Preflight(request)
     pending = synced == asked[2]

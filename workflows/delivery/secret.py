@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from workflows.api.kinds import SECRET
+from workflows.children.declared import Beside, Children
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.naming import child_prefix, ownership_labels
+from workflows.reconcile.observed import reference
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks, owners
 
@@ -13,6 +16,13 @@ from workflows.reconcile.ownership import Marks, owners
 def delivered_name(order: OrderRef) -> str:
     """People refer to this name, so it has no hash."""
     return f"{order.name}-credentials"
+
+
+DELIVERED_SECRET = Children(SECRET, Beside.ORDER, name=delivered_name)
+
+
+def delivered_reference(order: OrderRef) -> dict[str, Any]:
+    return reference(SECRET, order.namespace, delivered_name(order))
 
 
 def delivered_secret(order: OrderRef, uid: str, namespace_uid: str, inherited: Inherited) -> dict[str, Any]:
@@ -23,7 +33,7 @@ def delivered_secret(order: OrderRef, uid: str, namespace_uid: str, inherited: I
         "labels": _labels(order),
         "ownerReferences": owners(order.kind, order.namespace, order.name, uid, namespace_uid),
     }
-    return inherited.onto({"kind": "Secret", "metadata": meta, "type": "Opaque"})
+    return inherited.onto({"kind": SECRET, "metadata": meta, "type": "Opaque"})
 
 
 def delivering_marks(segment: str, order: OrderRef, uid: str) -> Marks:
@@ -31,7 +41,7 @@ def delivering_marks(segment: str, order: OrderRef, uid: str) -> Marks:
     return Marks(
         labels=ownership_labels(order),
         prefix=child_prefix(order, segment),
-        also=(f"Secret/{delivered_name(order)}",),
+        also=((SECRET, delivered_name(order)),),
         owner=uid,
         beside=_labels(order),
     )

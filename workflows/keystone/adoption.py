@@ -21,10 +21,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
 from workflows.keystone import korc
+from workflows.reconcile.observed import Seen
 
-BY_NAME = {"Project": ("name", "domainRef"), "User": ("name", "domainRef"), "Service": ("type", "name")}
+BY_NAME = {KORC_PROJECT: ("name", "domainRef"), KORC_USER: ("name", "domainRef"), KORC_SERVICE: ("type", "name")}
 """The kinds that K-ORC adopts and deletes by name, with the fields by which it searches."""
 
 KEYSTONE_ID = "c5c3.io/keystone-id"
@@ -41,131 +43,132 @@ ADOPTS = "c5c3.io/adopts"
 
 _TAG = "c5c3-order-"
 
-Ids = Mapping[str, str]
+Ids = Mapping[Kind, str]
 """The Keystone ids in the order's status, by the kind of their child."""
 
 
-def declared(wanted: Mapping[str, Any], live: KorcObject | None, uid: str, *, adopt: bool) -> dict[str, Any]:
+def declared(wanted: Mapping[str, Any], live: Child | None, uid: str, *, adopt: bool) -> dict[str, Any]:
     """The manifest for the child's current stage. Existing tags stay, and a disabled resource stays disabled.
 
     uid    the order's uid
     adopt  the order adopts an existing resource of the name
     """
-    resource, meta = dict(wanted["spec"]["resource"]), wanted["metadata"]
+    resource, annotations = dict(wanted["spec"]["resource"]), {}
     if live is not None and declares_disabled(live):
         resource["enabled"] = False
-    if wanted["kind"] == "Service" and (adopt or (live is not None and ADOPTS in live.metadata.annotations)):
-        meta = {**meta, "annotations": {**meta.get("annotations", {}), ADOPTS: "true" if adopt else "false"}}
-    if wanted["kind"] == "Project":
-        tags = _resource(live).get("tags") if live else [f"{_TAG}{uid}"]
-        resource |= {"tags": tags} if tags else {}
+    if wanted["kind"] == KORC_SERVICE and (adopt or (live is not None and ADOPTS in live.metadata.annotations)):
+        annotations[ADOPTS] = "true" if adopt else "false"
+    if wanted["kind"] == KORC_PROJECT:
+        if tags := _resource(live).get("tags") if live else [f"{_TAG}{uid}"]:
+            resource["tags"] = tags
     elif not adopt and (live is None or (is_nameless(live) and not live.status.id)):
         resource["name"] = f"{INTERIM}{uid}"
     elif not adopt and live is not None and is_interim(live) and not (live.status.id and korc.available(live)):
-        del resource["name"]
-        resource |= {} if is_nameless(live) else {"name": name_of(live)}
+        resource["name"] = name_of(live)
+        if is_nameless(live):
+            del resource["name"]
     elif live is not None and (is_interim(live) or KEYSTONE_ID in live.metadata.annotations):
         id_ = live.status.id or live.metadata.annotations.get(KEYSTONE_ID)
-        meta = {**meta, "annotations": {**meta.get("annotations", {}), **({KEYSTONE_ID: id_} if id_ else {})}}
+        if id_:
+            annotations[KEYSTONE_ID] = id_
+    meta = wanted["metadata"]
+    if annotations:
+        meta = {**meta, "annotations": {**meta.get("annotations", {}), **annotations}}
     return {**wanted, "metadata": meta, "spec": {**wanted["spec"], "resource": resource}}
 
 
-def declares_disabled(child: KorcObject) -> bool:
+def declares_disabled(child: Child) -> bool:
     return _resource(child).get("enabled") is False
 
 
-def renamed_to(child: KorcObject, wanted: Mapping[str, Any], probe: KorcObject) -> str:
+def renamed_to(child: Child, wanted: Mapping[str, Any], probe: Child) -> str:
     """The name that the probe has found, unless the product has given it or is about to."""
     name = str(probe.status.resource.get("name") or "")
     ours = (name_of(child), wanted["spec"]["resource"].get("name", ""))
     return "" if name.strip() in map(str.strip, ours) or is_interim_name(name, child) else name
 
 
-def only_ours(kind: str, child: KorcObject) -> bool:
+def only_ours(child: Child) -> bool:
     """True if K-ORC can find nothing but the order's own resource for the child."""
-    if kind == "Project":
+    if child.kind == KORC_PROJECT:
         return any(str(tag).startswith(_TAG) for tag in _resource(child).get("tags") or ())
-    return kind in BY_NAME and name_of(child).startswith(INTERIM)
+    return child.kind in BY_NAME and name_of(child).startswith(INTERIM)
 
 
-def gets_name(kind: str, child: KorcObject) -> bool:
+def gets_name(child: Child) -> bool:
     """True if the child's resource exists and has yet to get its name."""
-    return kind != "Project" and is_interim(child) and bool(child.status.id)
+    return child.kind != KORC_PROJECT and is_interim(child) and bool(child.status.id)
 
 
-def never_named(kind: str, child: KorcObject) -> bool:
+def never_named(child: Child) -> bool:
     """True if the child cannot be in use: it has no resource, or the resource still has its interim name."""
     if not child.status.id:
-        return only_ours(kind, child) or is_nameless(child)
-    return kind != "Project" and is_interim_name(str(child.status.resource.get("name")), child)
+        return only_ours(child) or is_nameless(child)
+    return child.kind != KORC_PROJECT and is_interim_name(str(child.status.resource.get("name")), child)
 
 
-def is_shared(kind: str, child: KorcObject, children: Mapping[str, KorcObject]) -> bool:
+def is_shared(child: Child, seen: Seen) -> bool:
     """True if another managed child has the same resource. One that has only adopted it so far does not count."""
-    return bool(child.status.id) and any(
-        name.startswith(f"{kind}/")
-        and other.metadata.uid != child.metadata.uid
-        and other.status.id == child.status.id
-        and not (is_kept(other) or is_interim(other))
-        for name, other in children.items()
-    )
+    others = (other for other in seen.of_kind(child.kind) if other.metadata.uid != child.metadata.uid)
+    owners = (other for other in others if not (is_kept(other) or is_interim(other)))
+    return bool(child.status.id) and any(other.status.id == child.status.id for other in owners)
 
 
-def known_id(kind: str, child: KorcObject, ids: Ids) -> str:
+def known_id(child: Child, ids: Ids) -> str:
     """The id in Keystone of the resource that the order made, as far as it is known."""
-    return child.metadata.annotations.get(KEYSTONE_ID) or ids.get(kind, "")
+    return child.metadata.annotations.get(KEYSTONE_ID) or ids.get(child.kind, "")
 
 
-def is_anothers(kind: str, child: KorcObject, ids: Ids) -> bool:
+def is_anothers(child: Child, ids: Ids) -> bool:
     """True if K-ORC has adopted a resource other than the one that the order created."""
-    if kind not in BY_NAME or not _managed(child) or not child.status.id or only_ours(kind, child):
+    if child.kind not in BY_NAME or not _managed(child) or not child.status.id or only_ours(child):
         return False
-    known = known_id(kind, child, ids)
+    known = known_id(child, ids)
     return bool(known) and known != child.status.id
 
 
-def reported_id(kind: str, child: KorcObject | None, ids: Ids) -> str:
+def reported_id(child: Child | None, ids: Ids) -> str:
     """The id for the order's status. The previous id stays while K-ORC reports no id or a foreign one."""
     if child is None:
         return ""
-    kept = _managed(child) and (not child.status.id or is_anothers(kind, child, ids))
-    return ids.get(kind, "") if kept else child.status.id
+    kept = _managed(child) and (not child.status.id or is_anothers(child, ids))
+    return ids.get(child.kind, "") if kept else child.status.id
 
 
-def deletable(kind: str, child: KorcObject, ids: Ids) -> bool:
+def deletable(child: Child, ids: Ids) -> bool:
     """True if K-ORC deletes nothing but the order's own resource together with the child."""
-    if kind not in BY_NAME or not _managed(child) or only_ours(kind, child):
+    if child.kind not in BY_NAME or not _managed(child) or only_ours(child):
         return True
-    return bool(child.status.id) and not is_anothers(kind, child, ids)
+    return bool(child.status.id) and not is_anothers(child, ids)
 
 
-def _managed(child: KorcObject) -> bool:
+def _managed(child: Child) -> bool:
     return bool(child.spec.get("managementPolicy", "managed") == "managed")
 
 
-def is_kept(child: KorcObject) -> bool:
+def is_kept(child: Child) -> bool:
     """True if the resource stays in Keystone when the child is deleted."""
     return not _managed(child) or (child.spec.get("managedOptions") or {}).get("onDelete") == "detach"
 
 
-def name_of(child: KorcObject) -> str:
+def name_of(child: Child) -> str:
     """The name that K-ORC gives to the resource of a managed child."""
     return str(_resource(child).get("name") or child.metadata.name)
 
 
-def is_nameless(child: KorcObject) -> bool:
+def is_nameless(child: Child) -> bool:
     return "name" not in _resource(child)
 
 
-def is_interim(child: KorcObject) -> bool:
+def is_interim(child: Child) -> bool:
     """True if a User or Service does not declare its real name yet."""
     return is_nameless(child) or name_of(child).startswith(INTERIM)
 
 
-def is_interim_name(name: str, child: KorcObject) -> bool:
+def is_interim_name(name: str, child: Child) -> bool:
     """True for a name that the child's resource can have in Keystone before it gets its real one."""
     return name.startswith(INTERIM) or name == child.metadata.name
 
 
-def _resource(child: KorcObject | None) -> dict[str, Any]:
+def _resource(child: Child | None) -> dict[str, Any]:
     return (child.spec.get("resource") or {}) if child else {}

@@ -6,14 +6,18 @@ Keystone answers, and a search that finds nothing counts only if such an import 
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
+from workflows.api.kinds import Kind
+from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc
-from workflows.keystone.child import Body, ChildState, Phase, Seen, decide_declared, write
+from workflows.keystone.child import decide_spec
+from workflows.reconcile.decision import Act, Write, write
+from workflows.reconcile.observed import Body, Seen
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.verdict import Act, Write
 
 TRUST = timedelta(seconds=30)
 """How long an import's result permits a write."""
@@ -26,7 +30,7 @@ SEARCH = "-search-probe"
 ANSWER = "-answer-probe"
 
 
-def helper(kind: str, name: str, namespace: str, marks: Marks) -> dict[str, Any]:
+def helper(kind: Kind, name: str, namespace: str, marks: Marks) -> dict[str, Any]:
     """A manifest without a spec."""
     return {"kind": kind, "metadata": {"name": name, "namespace": namespace, "labels": marks.labels}}
 
@@ -37,9 +41,9 @@ def importing(body: Body, login: Body, what: Body) -> dict[str, Any]:
 
 def decide_answer(probe: Body, message: str, marks: Marks, seen: Seen) -> ChildState:
     """READY, with the probe as its child, once this import by id has a recent result. An older one is repeated."""
-    found = decide_declared(probe, marks, seen)
+    found = decide_spec(probe, marks, seen)
     if not found.ready or found.child is None:
-        return found.model_copy(update={"message": f"{message}: {found.message}", "child": None})
+        return replace(found, message=f"{message}: {found.message}", child=None)
     if not _answered(found.child):
         message = f"{message} (K-ORC: {korc.words(found.child)})"
         return ChildState(phase=Phase.WAITING, message=message, child=found.child)
@@ -70,18 +74,18 @@ def decide_absent(search: Body, answer: Body, message: str, seen: Seen, *, empty
     return waiting(message, answered, *([write(Act.DELETE, search)] if failed else []))
 
 
-def waiting(message: str, child: KorcObject | None, *do: Write) -> ChildState:
+def waiting(message: str, child: Child | None, *do: Write) -> ChildState:
     """A wait, with K-ORC's latest message on the child."""
     words = f"{message} (K-ORC: {korc.words(child)})" if child else message
     return ChildState(phase=Phase.WAITING, message=words, do=do)
 
 
-def _answered(probe: KorcObject) -> bool:
+def _answered(probe: Child) -> bool:
     """An id alone counts, because K-ORC cannot report a resource whose description is longer than its CRD allows."""
     return korc.idle(probe) or (bool(probe.status.id) and not probe.status.conditions)
 
 
-def _answered_at_once(probe: KorcObject) -> bool:
+def _answered_at_once(probe: Child) -> bool:
     """A late answer may follow an outage in which the search has failed."""
     made, at = probe.metadata.creation_timestamp, korc.latched_since(probe)
     return _answered(probe) and not probe.deleting and (made is None or at is None or at - made <= TRUST)

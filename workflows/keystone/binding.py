@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from workflows.api.child import GROUP
-from workflows.keystone import korc
-from workflows.keystone.child import Body, ChildState, Phase, Seen, decide_child, write
-from workflows.reconcile.ownership import Marks
-from workflows.reconcile.verdict import Act
+from dataclasses import replace
 
-ASSIGNMENT = "RoleAssignment"
-"""Older versions of K-ORC lack this kind."""
+from workflows.api.kinds import KORC_GROUP
+from workflows.children.state import ChildState, Phase
+from workflows.keystone import korc
+from workflows.keystone.child import decide_child
+from workflows.reconcile.decision import Act, write
+from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.ownership import Marks
 
 UNSERVED = (
-    f"cannot be bound: the management cluster does not serve {ASSIGNMENT} ({GROUP}/v1alpha1). Install a K-ORC that has"
-    " it, with its CustomResourceDefinition"
+    f"cannot be bound: the management cluster does not serve RoleAssignment ({KORC_GROUP}/v1alpha1). Install a K-ORC"
+    " that has it, with its CustomResourceDefinition"
 )
 
 
@@ -23,13 +24,13 @@ def decide_binding(
     """The state of the import, and `assignment` unless the import forbids its writes. Every message names the role."""
     role = decide_child(imported, marks, seen)
     if role.child is not None and korc.stalled(role.child, seen.now):
-        hint = "(it has been looked for for minutes and may not exist in Keystone)"
-        role = role.model_copy(update={"message": f"{role.message} {hint}"})
+        hint = "(K-ORC has not found it for minutes, so it may not exist in Keystone)"
+        role = replace(role, message=f"{role.message} {hint}")
     lost = _lost(role, imported, assigned, marks, seen)
     # A foreign import could resolve to any role.
     states = [lost or role] if lost or role.phase is Phase.REFUSED else [role, assignment]
     name = imported["spec"]["import"]["filter"]["name"]
-    return [each.model_copy(update={"message": f"Role {name!r}: {each.message}"}) for each in states]
+    return [replace(each, message=f"Role {name!r}: {each.message}") for each in states]
 
 
 def _lost(state: ChildState, imported: Body, assigned: Body, marks: Marks, seen: Seen) -> ChildState | None:
@@ -46,4 +47,4 @@ def _lost(state: ChildState, imported: Body, assigned: Body, marks: Marks, seen:
         return None
     first = imported if bound is None else assigned
     do = () if bound is not None and bound.deleting else (write(Act.DELETE, first),)
-    return state.model_copy(update={"message": f"{state.message} (it is about to be looked for anew)", "do": do})
+    return replace(state, message=f"{state.message} (the import is about to be repeated)", do=do)

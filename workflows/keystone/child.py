@@ -1,89 +1,28 @@
 """Decides on the state of one K-ORC child and on its next writes.
 
-Each kind turns these states into its own conditions. `workflows.keystone.probe` handles the children for which K-ORC
+Each kind turns these states into its own conditions. `workflows.keystone.probing` handles the children for which K-ORC
 could adopt an existing resource.
 """
 
 from __future__ import annotations
 
-import hashlib
-from base64 import b64decode
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
-from enum import Enum
 from typing import Any
 
-from pydantic import Field
-
-from workflows.api.child import KorcObject
-from workflows.api.meta import Model
+from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER
+from workflows.children.state import ChildState, Phase, decide_declared, foreign_or_deleting
 from workflows.keystone import korc
 from workflows.keystone.adoption import BY_NAME, deletable, gets_name
-from workflows.reconcile.ownership import Marks, difference, includes, refusal
-from workflows.reconcile.verdict import Act, Write
+from workflows.reconcile.decision import Act, Decision, Write, patch, write
+from workflows.reconcile.observed import Body, Seen, mention, reference_to
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.verdict import not_ready
 
-Body = Mapping[str, Any]
-"""A child's manifest: `kind`, `metadata` and `spec`."""
-
-
-class Seen(Model):
-    """The state that a step has observed.
-
-    children    by `key`
-    claims      the holder of each claim that was read, by the Lease's name
-    absent      keys of the objects that were read by name and did not exist
-    unserved    optional kinds that the API server does not serve
-    uid         the order's uid
-    ids         the Keystone ids in the order's status, by the kind of their child
-    references  the orders that this one refers to, by the `noun` of each reference
-    """
-
-    children: dict[str, KorcObject] = Field(default_factory=dict)
-    claims: dict[str, str] = Field(default_factory=dict)
-    absent: frozenset[str] = frozenset()
-    unserved: frozenset[str] = frozenset()
-    uid: str = ""
-    ids: dict[str, str] = Field(default_factory=dict)
-    references: dict[str, list[dict[str, Any]]] = Field(default_factory=dict)
-    now: datetime
-
-    def of(self, body: Body) -> KorcObject | None:
-        meta = body["metadata"]
-        return self.children.get(key(body["kind"], meta["namespace"], meta["name"]))
-
-    def has_read(self, body: Body) -> bool:
-        """True if the object was read, whether or not it exists."""
-        meta = body["metadata"]
-        return self.of(body) is not None or key(body["kind"], meta["namespace"], meta["name"]) in self.absent
-
-
-class Phase(Enum):
-    """The phases of a child, worst first."""
-
-    REFUSED = "an object that is not ours has its name"
-    COLLISION = "what it would become exists already"
-    PROBING = "whether that is so is not known yet"
-    FAILED = "K-ORC has given up on it"
-    WAITING = "K-ORC is not done with it"
-    READY = "it is there, as declared"
-
-
-class ChildState(Model):
-    """A child's phase and message, its next writes, and the object that it waits for."""
-
-    phase: Phase
-    message: str = ""
-    do: tuple[Write, ...] = ()
-    child: KorcObject | None = None
-
-    @property
-    def ready(self) -> bool:
-        return self.phase is Phase.READY
-
-
-def key(kind: str, namespace: str, name: str) -> str:
-    """Includes the namespace, because a tenant can create objects with any name and labels beside the order."""
-    return f"{kind}/{namespace}/{name}"
+_DETACHED = "detached a resource in Keystone that may not be the order's: it stays when the child is deleted"
 
 
 def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Body] | None = None) -> ChildState:
@@ -91,114 +30,170 @@ def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Bod
 
     joins  maps each field of `status.resource` that holds a Keystone id to the child whose id it must equal
     """
-    state, joins = decide_declared(wanted, marks, seen), joins or {}
+    state, joins = decide_spec(wanted, marks, seen), joins or {}
     if state.child is None and state.do:
         return _too_early(wanted, seen, joins) or state
     if not state.ready or state.child is None:
         return state
-    if stalled := refreshed(state.child, wanted, seen.now):
+    if stalled := overdue_refresh(state.child, seen.now):
         return stalled
     if korc.transport_latched(state.child):
-        return cleared(state.child, wanted, seen.now)
-    reported = state_of(state.child, wanted)
-    outlived = _outlived(state.child, wanted, marks, seen, joins) if reported.ready else None
-    return outlived or reported
+        return retry_latched(state.child, seen.now)
+    reported = state_of(state.child)
+    if not reported.ready:
+        return reported
+    return _outlived(state.child, marks, seen, joins) or reported
 
 
-def decide_declared(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
-    """Checks that a child of any kind exists as declared. Its status is ignored."""
+def decide_spec(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
+    """Checks that the child exists as declared. Its status is ignored."""
     child = seen.of(wanted)
-    if child is None:
-        return going(wanted, marks, seen) or ChildState(
-            phase=Phase.WAITING, message=f"{the(wanted)} has yet to be created.", do=(write(Act.APPLY, wanted),)
+    obstacle = awaits_deletion(wanted, marks, seen) if child is None else state_before_spec(child, wanted, marks, seen)
+    return obstacle or decide_declared(wanted, marks, seen)
+
+
+def state_before_spec(child: Child, wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
+    """The state of a child that is foreign or being deleted. Its writes let K-ORC finish the deletion."""
+    state = foreign_or_deleting(child, marks)
+    if state is None or state.phase is Phase.REFUSED:
+        return state
+    message = state.message
+    if _held_for_others(child, seen):
+        message += (
+            " Delete the KeystoneApplicationCredentials and KeystoneRoleAssignments that refer to this order, and"
+            " create them again afterwards."
         )
-    if (early := state_before_spec(child, wanted, marks, seen)) is not None:
-        return early
-    if not as_declared(child, wanted):
-        message = f"{the(wanted)} has yet to be brought up to date."
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, wanted),), child=child)
-    return ChildState(phase=Phase.READY, child=child)
+    do = [write(Act.DELETE, reference_to(holder)) for holder in _holders(child, marks, seen)]
+    do += switch_login(child, (wanted.get("spec") or {}).get("cloudCredentialsRef"))
+    return replace(state, message=message, do=tuple(do))
 
 
-def state_before_spec(child: KorcObject, wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
-    """The state of a child that is foreign or being deleted. Both are checked before its spec."""
-    meta = child.metadata
-    if not marks.own(meta):
-        return ChildState(phase=Phase.REFUSED, message=refusal(wanted["kind"], meta.namespace, meta.name))
-    if child.deleting:
-        held = f" (held by {', '.join(meta.finalizers)})" if meta.finalizers else ""
-        message = f"{the(wanted)} is being deleted{held}; it is made anew once it is gone."
-        if _held_for_others(child, wanted["kind"], seen):
-            message += (
-                " Delete the KeystoneApplicationCredentials and KeystoneRoleAssignments that refer to this order, and"
-                " create them again afterwards."
+def awaits_deletion(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
+    """Delays a child that refers to an object in deletion, because the reference would block that deletion."""
+    for other in seen.children.values():
+        if other.deleting and _refers(wanted.get("spec") or {}, other) and marks.own(other.metadata):
+            message = (
+                f"{mention(wanted)} has yet to be created, once {other.kind} {other.metadata.name} is gone and has been"
+                " created again."
             )
-        do = tuple(write(Act.DELETE, each) for each in _held_by(child, wanted["kind"], marks, seen))
-        return ChildState(phase=Phase.WAITING, message=message, do=(*do, *credited(child, wanted)), child=child)
+            return ChildState(phase=Phase.WAITING, message=message, child=other)
     return None
 
 
-def credited(child: KorcObject, wanted: Body) -> tuple[Write, ...]:
-    """Gives the plane's current credentials to a child that is being deleted.
+def state_of(child: Child, *, there: bool | None = None) -> ChildState:
+    """The state that K-ORC reports for a child that is as declared.
 
-    K-ORC logs in before it releases any object, even an import. A renamed cloud would block the deletion forever.
+    there  overrides the test for availability, which by default requires the current generation
     """
-    ref = (wanted.get("spec") or {}).get("cloudCredentialsRef")
-    if ref is None or child.spec.get("cloudCredentialsRef") == ref:
+    named, stopped = mention(reference_to(child)), korc.terminal(child)
+    if stopped is not None:
+        return ChildState(phase=Phase.FAILED, message=f"K-ORC has given up on {named}: {stopped}", child=child)
+    if there is None:
+        there = korc.up_to_date(child)
+    if not there:
+        message = f"{named} is not Available yet: {korc.words(child)}"
+        return ChildState(phase=Phase.WAITING, message=message, child=child)
+    return ChildState(phase=Phase.READY, child=child)
+
+
+def overdue_refresh(child: Child, now: datetime) -> ChildState | None:
+    """Wakes K-ORC if it has missed the refresh that follows an update."""
+    if not (korc.refresh_overdue(child, now) and korc.unlatch_due(child, now)):
+        return None
+    message = f"{mention(reference_to(child))} was updated, and K-ORC has yet to read it again."
+    return ChildState(phase=Phase.WAITING, message=message, do=(unlatch(child, now),), child=child)
+
+
+def retry_latched(child: Child, now: datetime) -> ChildState:
+    """Clears the latched error after a pause. For a child on which K-ORC has stopped although a retry can succeed."""
+    message = f"K-ORC has stopped on {mention(reference_to(child))}: {korc.terminal(child)}"
+    if not korc.unlatch_due(child, now):
+        return ChildState(phase=Phase.FAILED, message=f"{message} (tried again after a pause)", child=child)
+    return ChildState(
+        phase=Phase.FAILED, message=f"{message} (tried again now)", do=(unlatch(child, now),), child=child
+    )
+
+
+def blocked(
+    type_: str,
+    plane: ControlPlane,
+    blocker: ChildState,
+    reasons: Mapping[Phase, str],
+    waited_on: Sequence[ChildState] = (),
+    note: str = "",
+) -> Decision:
+    """The False condition for this blocker, without writes.
+
+    On an External plane, a wait or a temporary failure is classified by the cause that K-ORC reports.
+
+    waited_on  the states to classify, by default the blocker
+    note       is appended to the message
+    """
+    waits = blocker.phase in (Phase.PROBING, Phase.WAITING)
+    outage = blocker.phase is Phase.FAILED and korc.temporary(blocker.child)
+    children = [each.child for each in waited_on or [blocker] if each.child is not None]
+    classified = korc.classify_wait(plane, children) if waits or outage else None
+    reason, message = classified or (reasons[blocker.phase], blocker.message)
+    return Decision(verdict=not_ready(type_, reason, message + note), stays=waits and classified is None)
+
+
+def unlatch(child: Child, now: datetime) -> Write:
+    """Removes the condition `Progressing`, so that K-ORC reconciles the child again, and records the time."""
+    kept = [
+        condition.model_dump(mode="json", by_alias=True, exclude_none=True)
+        for condition in child.status.conditions
+        if condition.type != "Progressing"
+    ]
+    meta = {"resourceVersion": child.metadata.resource_version, "annotations": korc.unlatched(child, now)}
+    return patch(reference_to(child), {"metadata": meta, "status": {"conditions": kept}}, act=Act.UNLATCH)
+
+
+def switch_login(child: Child, login: Body | None) -> tuple[Write, ...]:
+    """Gives the child this `cloudCredentialsRef`, unless it has it.
+
+    K-ORC logs in before it releases any object, even an import. An outdated login would block the deletion forever.
+    """
+    if login is None or child.spec.get("cloudCredentialsRef") == login:
         return ()
-    return (write(Act.PATCH, wanted).model_copy(update={"body": {"spec": {"cloudCredentialsRef": ref}}}),)
+    return (patch(reference_to(child), {"spec": {"cloudCredentialsRef": login}}),)
 
 
-def let_go(wanted: Body) -> Write:
-    """Detaches the child, so that deleting it leaves the resource in Keystone.
+def detach(child: Child) -> Write:
+    """Makes K-ORC leave the resource in Keystone when the child is deleted."""
+    spec = {"managedOptions": {"onDelete": "detach"}}
+    return patch(reference_to(child), {"spec": spec}, act=Act.DETACH, log=_DETACHED)
+
+
+def detach_without_login(child: Child, log: str = _DETACHED) -> Write:
+    """Like `detach`, for a child whose name a foreign resource may have.
 
     Any write wakes K-ORC, which would first adopt or change the resource of that name. So the same write removes the
-    child's credentials. `credited` restores them once the child is being deleted.
+    child's login. `switch_login` restores it once the child is being deleted.
     """
-    no_credentials = {"cloudCredentialsRef": {"secretName": "c5c3-let-go", "cloudName": "none"}}
-    return write(Act.DETACH, {**wanted, "spec": no_credentials})
+    no_login = {"secretName": "c5c3-let-go", "cloudName": "none"}
+    spec = {"managedOptions": {"onDelete": "detach"}, "cloudCredentialsRef": no_login}
+    return patch(reference_to(child), {"spec": spec}, act=Act.DETACH, log=log)
 
 
-def _held_by(child: KorcObject, kind: str, marks: Marks, seen: Seen) -> list[Body]:
+def _holders(child: Child, marks: Marks, seen: Seen) -> list[Child]:
     """The order's children that block this child's deletion by referring to it. They are recreated with it.
 
     Dependents of an import stay, except for a role's: deleting an import removes nothing from Keystone, but deleting
     its user would. A child whose deletion could remove a foreign resource stays too.
     """
-    if child.spec.get("managementPolicy") != "managed" and kind != "Role":
+    if child.spec.get("managementPolicy") != "managed" and child.kind != KORC_ROLE:
         return []
+    referring = (other for other in seen.children.values() if _refers(other.spec, child))
     return [
-        {
-            "kind": each.partition("/")[0],
-            "metadata": {"name": other.metadata.name, "namespace": other.metadata.namespace},
-        }
-        for each, other in seen.children.items()
-        if _refers(other.spec, kind, child.metadata.name)
-        and marks.own(other.metadata)
-        and not other.deleting
-        and deletable(each.partition("/")[0], other, seen.ids)
+        other for other in referring if marks.own(other.metadata) and not other.deleting and deletable(other, seen.ids)
     ]
 
 
-def _held_for_others(child: KorcObject, kind: str, seen: Seen) -> bool:
+def _held_for_others(child: Child, seen: Seen) -> bool:
     """True if K-ORC holds a user or a project for the children of other orders, which never give way by themselves."""
-    guards = {korc.finalizer(each) for each in ("RoleAssignment", "ApplicationCredential")}
-    own = any(_refers(other.spec, kind, child.metadata.name) for other in seen.children.values())
-    return kind in ("User", "Project") and not own and not guards.isdisjoint(child.metadata.finalizers)
-
-
-def going(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
-    """Delays a child that refers to an object in deletion, because the reference would block that deletion."""
-    for each, other in seen.children.items():
-        kind = each.partition("/")[0]
-        if (
-            other.deleting
-            and _refers(wanted.get("spec") or {}, kind, other.metadata.name)
-            and marks.own(other.metadata)
-        ):
-            message = f"{the(wanted)} has yet to be created, once {kind} {other.metadata.name} is gone and made anew."
-            return ChildState(phase=Phase.WAITING, message=message, child=other)
-    return None
+    guards = {korc.finalizer(KORC_ROLE_ASSIGNMENT), korc.finalizer(KORC_APPLICATION_CREDENTIAL)}
+    own = any(_refers(other.spec, child) for other in seen.children.values())
+    return child.kind in (KORC_USER, KORC_PROJECT) and not own and not guards.isdisjoint(child.metadata.finalizers)
 
 
 def _too_early(wanted: Body, seen: Seen, joins: Mapping[str, Body]) -> ChildState | None:
@@ -209,121 +204,33 @@ def _too_early(wanted: Body, seen: Seen, joins: Mapping[str, Body]) -> ChildStat
     for other in joins.values():
         live = seen.of(other)
         # A request that reads the resource during its rename can leave the old name in Keystone's cache.
-        if live is None or not korc.up_to_date(live) or (other["kind"] in BY_NAME and gets_name(other["kind"], live)):
-            message = f"{the(wanted)} has yet to be created, once {the(other)} is Available."
+        if live is None or not korc.up_to_date(live) or (live.kind in BY_NAME and gets_name(live)):
+            message = f"{mention(wanted)} has yet to be created, once {mention(other)} is Available."
             return ChildState(phase=Phase.WAITING, message=message)
     return None
 
 
-def _refers(spec: Mapping[str, Any], kind: str, name: str) -> bool:
+def _refers(spec: Mapping[str, Any], target: Child) -> bool:
     """True if a field of the resource refers to the object, as `defaultProjectRef` does to a Project."""
-    resource = spec.get("resource") or {}
-    return any(field.lower().endswith(f"{kind.lower()}ref") and value == name for field, value in resource.items())
+    suffix, fields = f"{target.kind.kind.lower()}ref", spec.get("resource") or {}
+    return any(field.lower().endswith(suffix) and value == target.metadata.name for field, value in fields.items())
 
 
-def state_of(child: KorcObject, wanted: Body, *, there: bool | None = None) -> ChildState:
-    """The state that K-ORC reports for a child that is as declared.
-
-    there  overrides the test for availability, which by default requires the current generation
-    """
-    stopped = korc.terminal(child)
-    if stopped is not None:
-        message = f"K-ORC has given up on {the(wanted)}: {stopped}"
-        return ChildState(phase=Phase.FAILED, message=message, child=child)
-    if not (korc.up_to_date(child) if there is None else there):
-        message = f"{the(wanted)} is not Available yet: {korc.words(child)}"
-        return ChildState(phase=Phase.WAITING, message=message, child=child)
-    return ChildState(phase=Phase.READY, child=child)
-
-
-def _outlived(
-    child: KorcObject, wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Body]
-) -> ChildState | None:
+def _outlived(child: Child, marks: Marks, seen: Seen, joins: Mapping[str, Body]) -> ChildState | None:
     """Recreates a child that refers to an outdated Keystone id. An id that is not reported yet does not count.
 
     Newer versions of K-ORC recreate a vanished resource under a new id. They do not reconcile its dependents, which
     stay Available.
     """
     for field, other in joins.items():
-        live, was = seen.of(other), child.status.resource.get(field)
-        foreign = live is not None and live.metadata.name.startswith(marks.prefix) and not marks.own(live.metadata)
-        now = live.status.id if live is not None and not foreign else ""
-        if was and now and was != now:
+        live, former_id = seen.of(other), child.status.resource.get(field)
+        if live is None or (live.metadata.name.startswith(marks.prefix) and not marks.own(live.metadata)):
+            continue
+        if former_id and live.status.id and former_id != live.status.id:
+            body = reference_to(child)
             message = (
-                f"{the(wanted)} is of a {other['kind']} that is no more in Keystone ({field} {was}), for"
-                f" {the(other)} is {now} by now; it is deleted, and made anew once it is gone."
+                f"{mention(body)} refers to a {live.kind} that is gone from Keystone ({field} {former_id})."
+                f" {mention(other)} now has the id {live.status.id}, so it is deleted and created again."
             )
-            return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, wanted),), child=child)
+            return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, body),), child=child)
     return None
-
-
-def refreshed(child: KorcObject, wanted: Body, now: datetime) -> ChildState | None:
-    """Wakes K-ORC if it has missed the refresh that follows an update."""
-    if not (korc.refresh_overdue(child, now) and korc.unlatch_due(child, now)):
-        return None
-    message = f"{the(wanted)} was updated, and K-ORC has yet to read it again."
-    return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.UNLATCH, wanted),), child=child)
-
-
-def cleared(child: KorcObject, wanted: Body, now: datetime) -> ChildState:
-    """Clears the latched error after a pause. For a child on which K-ORC has stopped although a retry can succeed."""
-    due = korc.unlatch_due(child, now)
-    return ChildState(
-        phase=Phase.FAILED,
-        message=f"K-ORC has stopped on {the(wanted)}: {korc.terminal(child)}"
-        f" (tried again {'now' if due else 'after a pause'})",
-        do=(write(Act.UNLATCH, wanted),) if due else (),
-        child=child,
-    )
-
-
-def write(act: Act, wanted: Body, *, exact: bool = False, log: str = "", doing: str = "") -> Write:
-    meta = wanted["metadata"]
-    return Write(
-        act=act,
-        kind=wanted["kind"],
-        namespace=meta["namespace"],
-        name=meta["name"],
-        body=dict(wanted),
-        exact=exact,
-        log=log,
-        doing=doing,
-    )
-
-
-def annotate(wanted: Body, annotation: str, value: str) -> Write:
-    """Sets one annotation by a patch, so that later applies leave it in place."""
-    return write(Act.PATCH, wanted).model_copy(update={"body": {"metadata": {"annotations": {annotation: value}}}})
-
-
-def fingerprint(value: bytes) -> str:
-    """The digest that replaces a Secret's value outside the Secret; empty for an empty value."""
-    return hashlib.sha256(value).hexdigest() if value else ""
-
-
-def as_declared(child: KorcObject, wanted: Body) -> bool:
-    """True if the live object has every declared value, so that an apply would change nothing."""
-    return not undeclared(child, wanted)
-
-
-def undeclared(child: KorcObject, wanted: Body) -> str:
-    """The path of the first field that is not as declared, such as `spec.resource.description`, or empty."""
-    meta = child.metadata
-    live_meta = {"name": meta.name, "namespace": meta.namespace, "labels": meta.labels, "annotations": meta.annotations}
-    declared = {key: value for key, value in wanted["metadata"].items() if key != "ownerReferences"}
-    # Others may own it as well, and an apply would leave their references there.
-    if not all(any(includes(live, owner) for live in meta.owner_references) for owner in _owners(wanted)):
-        return "metadata.ownerReferences"
-    live = {"metadata": live_meta, "spec": child.spec, "data": child.data}
-    data = wanted.get("data") or {}
-    if data and wanted["kind"] == "Secret":
-        data = {name: fingerprint(b64decode(value)) for name, value in data.items()}
-    return difference(live, {"metadata": declared, "spec": wanted.get("spec") or {}, "data": data})
-
-
-def _owners(wanted: Body) -> list[Body]:
-    return list(wanted["metadata"].get("ownerReferences") or [])
-
-
-def the(wanted: Body) -> str:
-    return f"{wanted['kind']} {wanted['metadata']['namespace']}/{wanted['metadata']['name']}"

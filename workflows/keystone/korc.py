@@ -7,10 +7,11 @@ from collections.abc import Iterable
 from datetime import datetime, timedelta
 from enum import Enum
 
-from workflows.api.child import GROUP, KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import KORC_GROUP, Kind
 from workflows.api.meta import find
-from workflows.reconcile.times import share
+from workflows.reconcile.times import rfc3339, share
 
 PENDING_EXTERNAL = "Waiting for OpenStack resource to be created externally"
 AMBIGUOUS = "found more than one matching OpenStack resource during import"
@@ -44,7 +45,7 @@ class Probe(Enum):
     RESOLVED = "resolved"
 
 
-def up_to_date(child: KorcObject) -> bool:
+def up_to_date(child: Child) -> bool:
     """True if the child is Available with its current spec.
 
     `Progressing` is checked too, because K-ORC keeps `Available` True after Keystone has refused a change.
@@ -58,18 +59,23 @@ def up_to_date(child: KorcObject) -> bool:
     )
 
 
-def available(child: KorcObject) -> bool:
+def available(child: Child) -> bool:
     """True if the child is Available at any generation, as it is during an update."""
     condition = find(child.status.conditions, "Available")
     return condition is not None and condition.status == "True"
 
 
-def finalizer(kind: str) -> str:
-    """K-ORC's own finalizer on objects of the kind; without it K-ORC has not begun with the object."""
-    return f"{GROUP}/{kind.lower()}"
+def finalizer(kind: Kind) -> str:
+    """K-ORC's own finalizer on objects of the kind."""
+    return f"{KORC_GROUP}/{kind.kind.lower()}"
 
 
-def terminal(child: KorcObject) -> str | None:
+def has_begun(child: Child) -> bool:
+    """True if the child has K-ORC's finalizer. Without it, a deletion leaves the resource in Keystone."""
+    return finalizer(child.kind) in child.metadata.finalizers
+
+
+def terminal(child: Child) -> str | None:
     """K-ORC's message if it has stopped retrying at the current generation, else None."""
     progressing = find(child.status.conditions, "Progressing")
     if progressing is None or progressing.observed_generation != child.metadata.generation:
@@ -86,7 +92,7 @@ def http_status(message: str) -> int | None:
 _ANSWERED = re.compile(r"but got (\d{3})\b")
 
 
-def login_refused(child: KorcObject) -> bool:
+def login_refused(child: Child) -> bool:
     """True if Keystone has refused to issue a token. A 401 to another request concerns only that request's token."""
     return _TOKEN_REQUEST.search(words(child)) is not None
 
@@ -94,12 +100,12 @@ def login_refused(child: KorcObject) -> bool:
 _TOKEN_REQUEST = re.compile(r"\[POST \S+/auth/tokens\], but got 401\b")
 
 
-def conflicts(child: KorcObject) -> bool:
+def conflicts(child: Child) -> bool:
     """Whether K-ORC has stopped because Keystone has the name already."""
     return http_status(terminal(child) or "") == 409
 
 
-def idle(child: KorcObject) -> bool:
+def idle(child: Child) -> bool:
     """True if K-ORC will not reconcile the object until its spec changes or `Progressing` is removed."""
     progressing = find(child.status.conditions, "Progressing")
     return (
@@ -109,13 +115,13 @@ def idle(child: KorcObject) -> bool:
     )
 
 
-def retries(child: KorcObject) -> bool:
+def retries(child: Child) -> bool:
     """True if K-ORC's last attempt has failed, and another follows."""
     progressing = find(child.status.conditions, "Progressing")
     return progressing is not None and progressing.reason == "TransientError"
 
 
-def refresh_overdue(child: KorcObject, now: datetime) -> bool:
+def refresh_overdue(child: Child, now: datetime) -> bool:
     """True if K-ORC has announced a refresh and has not made it.
 
     After an update K-ORC relies on its own status write to reconcile again. If Keystone's cache returns the old
@@ -126,20 +132,20 @@ def refresh_overdue(child: KorcObject, now: datetime) -> bool:
     return announced and since is not None and now - since > JUST
 
 
-def just_fetched(child: KorcObject, now: datetime) -> bool:
+def just_fetched(child: Child, now: datetime) -> bool:
     """Whether K-ORC has read or made the resource in Keystone within the last seconds."""
     condition = find(child.status.conditions, "Available")
     since = condition.last_transition_time if condition and condition.status == "True" else None
     return since is not None and now - since < JUST
 
 
-def vanished(child: KorcObject) -> bool:
+def vanished(child: Child) -> bool:
     """True if K-ORC has stopped because the resource was deleted in Keystone."""
     message = terminal(child)
     return bool(child.status.id) and message is not None and VANISHED in message
 
 
-def read_probe(probe: KorcObject) -> Probe:
+def read_probe(probe: Child) -> Probe:
     """The probe's result.
 
     Several matches count as resolved. So does an id alone, because K-ORC cannot report a resource whose description is
@@ -156,13 +162,13 @@ def read_probe(probe: KorcObject) -> Probe:
     return Probe.ABSENT if gone or pending_external(probe) else Probe.PENDING
 
 
-def pending_external(child: KorcObject) -> bool:
+def pending_external(child: Child) -> bool:
     """True if an import has searched and found nothing."""
     available = find(child.status.conditions, "Available")
     return available is not None and available.status == "False" and PENDING_EXTERNAL in available.message
 
 
-def stalled(child: KorcObject, now: datetime) -> bool:
+def stalled(child: Child, now: datetime) -> bool:
     """Whether an import has waited for its resource for longer than two minutes."""
     available = find(child.status.conditions, "Available")
     if available is None or not pending_external(child):
@@ -171,7 +177,7 @@ def stalled(child: KorcObject, now: datetime) -> bool:
     return since is not None and now - since > STALLED_AFTER
 
 
-def words(child: KorcObject) -> str:
+def words(child: Child) -> str:
     """K-ORC's latest message on an object that is not Available, or a placeholder."""
     progressing = find(child.status.conditions, "Progressing")
     if progressing is not None and progressing.reason == "Success" and not idle(child):
@@ -207,12 +213,12 @@ def classify(message: str) -> str | None:
 _URL = re.compile(r"https?://[^\s\"\]]*")
 
 
-def temporary(child: KorcObject | None) -> bool:
+def temporary(child: Child | None) -> bool:
     """True if the child can become Available without a change of the order."""
     return child is not None and (terminal(child) is None or transport_latched(child))
 
 
-def classify_wait(plane: ControlPlane, waited_on: Iterable[KorcObject]) -> tuple[str, str] | None:
+def classify_wait(plane: ControlPlane, waited_on: Iterable[Child]) -> tuple[str, str] | None:
     """Reason and message for a wait on an External plane, if K-ORC reports a known cause.
 
     The first match wins, in the given order of objects and the stored order of conditions. K-ORC's text is relayed
@@ -238,7 +244,7 @@ _MISMATCH_HINT = (
 )
 
 
-def transport_latched(child: KorcObject) -> bool:
+def transport_latched(child: Child) -> bool:
     """True if K-ORC has stopped although Keystone did not reject the request itself.
 
     The causes are a broken connection, a refused login, a busy or failing server, and a role assignment that K-ORC
@@ -258,7 +264,7 @@ _TRANSIENT = (401, 408, 429)
 """A refused login or a busy server. The request itself was not evaluated."""
 
 
-def unlatch_due(child: KorcObject, now: datetime) -> bool:
+def unlatch_due(child: Child, now: datetime) -> bool:
     """Whether the pause since the last clearing is over. It doubles, and is spread per child by its uid."""
     stamp = _time(child.metadata.annotations.get(UNLATCHED_AT, ""))
     if stamp is None or stamp > now:
@@ -267,31 +273,31 @@ def unlatch_due(child: KorcObject, now: datetime) -> bool:
     return now - stamp > min(pause, UNLATCH_LONGEST)
 
 
-def unlatched(child: KorcObject, now: datetime) -> dict[str, str]:
+def unlatched(child: Child, now: datetime) -> dict[str, str]:
     """The annotations of a child that is cleared now. The back-off resets after a period without errors."""
     stamp = _time(child.metadata.annotations.get(UNLATCHED_AT, ""))
     consecutive = stamp is not None and now - stamp < 3 * UNLATCH_LONGEST
     count = _unlatches(child) + 1 if consecutive else 1
-    return {UNLATCHED_AT: now.strftime("%Y-%m-%dT%H:%M:%SZ"), UNLATCHES: str(count)}
+    return {UNLATCHED_AT: rfc3339(now), UNLATCHES: str(count)}
 
 
-def _unlatches(child: KorcObject) -> int:
+def _unlatches(child: Child) -> int:
     count = child.metadata.annotations.get(UNLATCHES, "")
     return max(int(count), 1) if re.fullmatch("[0-9]{1,6}", count) else 1
 
 
-def latched_since(child: KorcObject) -> datetime | None:
+def latched_since(child: Child) -> datetime | None:
     """When K-ORC latched it."""
     progressing = find(child.status.conditions, "Progressing")
     return progressing.last_transition_time if progressing else None
 
 
-def password_expiry(user: KorcObject) -> datetime | None:
+def password_expiry(user: Child) -> datetime | None:
     """When Keystone stops accepting the user's password, as K-ORC has read it; None if it never does."""
     return _time(str(user.status.resource.get("passwordExpiresAt") or ""))
 
 
-def credential_expiry(credential: KorcObject) -> datetime | None:
+def credential_expiry(credential: Child) -> datetime | None:
     """When an application credential expires, as K-ORC reports it or else as it was requested."""
     requested = (credential.spec.get("resource") or {}).get("expiresAt")
     return _time(str(credential.status.resource.get("expiresAt") or requested or ""))

@@ -9,12 +9,11 @@ from workflows.api.keystoneproject import KeystoneProjectStatus
 from workflows.api.keystoneuser import KeystoneUserStatus
 from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_USER
 from workflows.children.manifests import Manifests
-from workflows.keystone.child import Body
-from workflows.logins import passwords
 from workflows.reconcile.naming import claim_name
+from workflows.reconcile.observed import Body
 from workflows.reconcile.order import plane_of
 from workflows.reconcile.payloads import OrderSeen, StepInput
-from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, false
+from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 USER_NOT_FOUND = "UserNotFound"
 PROJECT_NOT_FOUND = "ProjectNotFound"
@@ -25,7 +24,9 @@ PLANE_MISMATCH = "ControlPlaneMismatch"
 REFERENCED_BY_ASSIGNMENTS = "ReferencedByRoleAssignments"
 REFERENCED_BY_CREDENTIALS = "ReferencedByApplicationCredentials"
 
-_KEEPS_PASSWORD = (passwords.ROTATION_REFUSED, "SecretStoreNotReady")
+ROTATION_REFUSED = "RotationRefused"
+"""The reason of a KeystoneUser whose next password Keystone keeps refusing."""
+_KEEPS_PASSWORD = (ROTATION_REFUSED, "SecretStoreNotReady")
 """The reasons of a KeystoneUser that cannot rotate, but whose current password works."""
 
 _REFERENCED = (
@@ -55,15 +56,15 @@ def refusal(type_: str, inputs: StepInput, references: Mapping[str, Sequence[Bod
         named = f"{kind} {ref.namespace}/{inputs.order.spec[f'{noun}Ref']['name']}"
         if not references[noun]:
             message = f"{named} does not exist on {ref.location}; the order is served once it does."
-            return false(type_, not_found, message, REFRESH_SECONDS)
+            return not_ready(type_, not_found, message, REFRESH_SECONDS)
         (found,) = references[noun]
         if (plane := "/".join(plane_of(found))) != inputs.order.plane_key:
             message = (
                 f"{named} names ControlPlane {plane}, and this order {inputs.order.plane_key}; they must be equal."
             )
-            return false(type_, PLANE_MISMATCH, message, REFRESH_SECONDS)
+            return not_ready(type_, PLANE_MISMATCH, message, REFRESH_SECONDS)
         if cause := _unready(found, condition):
-            return false(type_, waiting, f"{named} is not ready: {cause}.", REFRESH_SECONDS)
+            return not_ready(type_, waiting, f"{named} is not ready: {cause}.", REFRESH_SECONDS)
     return None
 
 

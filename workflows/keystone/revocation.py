@@ -15,20 +15,31 @@ withdrawn, or has never made the credential. That is not the default, because K-
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import (
+    KORC_APPLICATION_CREDENTIAL,
+    KORC_DOMAIN,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_ROLE_ASSIGNMENT,
+    KORC_USER,
+    Kind,
+)
+from workflows.children.state import ChildState
 from workflows.keystone import korc
 from workflows.keystone.answers import ANSWER, PROBE, SEARCH, decide_absent, decide_answer, helper, importing, waiting
-from workflows.keystone.binding import ASSIGNMENT
-from workflows.keystone.child import Body, ChildState, Seen, annotate, credited, key, write
-from workflows.logins.generations import KIND, LOGIN
+from workflows.keystone.child import switch_login
+from workflows.reconcile.decision import Act, Write, annotate, write
+from workflows.reconcile.observed import Body, Key, Seen, reference_to
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.verdict import Act, Write
 
+LOGIN = "mint-cloud"
+"""The Secret with the user's password login. Keystone lets only the user create the user's credentials."""
 RELEASE_REQUESTED = "c5c3.io/release-requested-at"
 
 REVOKES = "c5c3.io/revokes"
@@ -40,41 +51,43 @@ _NO_ID = "0" * 32
 """Imported if no id is known. Keystone reports "not found" only to a valid login."""
 
 PROBED = {
-    ASSIGNMENT: ("Role", "roleID", "the role stays granted until Keystone responds"),
-    KIND: ("Project", "projectID", "the credential stays valid until Keystone responds"),
+    KORC_ROLE_ASSIGNMENT: (KORC_ROLE, "roleID", "the role stays granted until Keystone responds"),
+    KORC_APPLICATION_CREDENTIAL: (KORC_PROJECT, "projectID", "the credential stays valid until Keystone responds"),
 }
 """For each kind: the kind of its probes, the status field with the id to import, and the message."""
 
 _SEARCHED_BY = ("roleRef", "userRef", "projectRef", "description")
 
 
-def decide_revocation(child: KorcObject, body: Body, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
+def decide_revocation(child: Child, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
     """The first stage for a role assignment or a credential. READY once the child may be deleted."""
-    kind, field, message = PROBED[body["kind"]]
+    kind, field, message = PROBED[child.kind]
     probe = helper(kind, child.metadata.name + PROBE, child.metadata.namespace, marks)
     earlier = seen.of(probe)
     id_ = (_imported_id(earlier) if earlier else "") or child.status.resource.get(field) or _NO_ID
     declared = child.spec.get("resource") or {}
     filter_ = {each: declared[each] for each in _SEARCHED_BY if each in declared}
-    filter_ |= {"name": declared.get("name") or child.metadata.name} if body["kind"] == KIND else {}
+    filter_ |= (
+        {"name": declared.get("name") or child.metadata.name} if child.kind == KORC_APPLICATION_CREDENTIAL else {}
+    )
     probe["metadata"]["annotations"] = {REVOKES: json.dumps(filter_, sort_keys=True)}
     login = plane.managed_cred_ref
-    if body["kind"] == KIND and id_ != _NO_ID:  # a user may read only their own project
+    if child.kind == KORC_APPLICATION_CREDENTIAL and id_ != _NO_ID:  # a user may read only their own project
         login = {**child.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
     state = decide_answer(importing(probe, login, {"id": id_}), message, marks, seen)
     if state.child is not None and not state.ready and id_ != _NO_ID and login_refused(state.child):
-        return state.model_copy(update={"do": as_admin(child, body, plane)})
+        return replace(state, do=switch_login(child, plane.managed_cred_ref))
     return state
 
 
-def decide_reachable(child: KorcObject, kind: str, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
+def decide_reachable(child: Child, marks: Marks, plane: ControlPlane, seen: Seen) -> ChildState:
     """The first stage for a child without an id, whose resource K-ORC has to find by a list."""
-    probe = helper(kind, child.metadata.name + ANSWER, child.metadata.namespace, marks)
+    probe = helper(child.kind, child.metadata.name + ANSWER, child.metadata.namespace, marks)
     message = "its resource may exist, and is not deleted until Keystone responds"
     return decide_answer(importing(probe, plane.managed_cred_ref, {"id": _NO_ID}), message, marks, seen)
 
 
-def probes_of(child: KorcObject) -> set[str]:
+def probes_of(child: Child) -> set[str]:
     """The names of the children that the first stage needs."""
     role = (child.spec.get("resource") or {}).get("roleRef", "")
     return {child.metadata.name + PROBE, child.metadata.name + ANSWER, role}
@@ -84,8 +97,8 @@ def probes_of(child: KorcObject) -> set[str]:
 class Revocation:
     """The later stages, as the probe of the first has recorded them."""
 
-    kind: str
-    probe: KorcObject
+    kind: Kind
+    probe: Child
     marks: Marks
 
     @property
@@ -110,15 +123,16 @@ class Revocation:
 
 def revocations(marks: Marks, seen: Seen) -> list[Revocation]:
     """The order's revocations that have begun."""
-    return [
-        Revocation(kind, child, marks)
-        for name, child in seen.children.items()
-        for kind, (probed, _, _) in PROBED.items()
-        if name.startswith(f"{probed}/")
-        and REVOKES in child.metadata.annotations
-        and marks.sweeps(probed, child.metadata)
-        and not child.deleting
-    ]
+    begun = []
+    for kind, (probe_kind, _, _) in PROBED.items():
+        for probe in seen.of_kind(probe_kind):
+            if (
+                REVOKES in probe.metadata.annotations
+                and marks.sweeps(probe_kind, probe.metadata)
+                and not probe.deleting
+            ):
+                begun.append(Revocation(kind, probe, marks))
+    return begun
 
 
 def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> ChildState:
@@ -129,8 +143,8 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Chil
     adopter = revocation.child(_ADOPTER)
     searched, answered, adopting = seen.of(search), seen.of(answer), seen.of(adopter)
 
-    for child, body in ((searched, search), (answered, answer), (adopting, {**search, **adopter})):
-        if child is not None and (switch := credited(child, body)):
+    for child in (searched, answered, adopting):
+        if child is not None and (switch := switch_login(child, login)):
             return waiting(message, child, *switch)
     if searched is not None and not searched.deleting and korc.available(searched):
         if adopting is None:
@@ -144,9 +158,9 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Chil
     return decide_absent(search, answer, message, seen, empty=empty)
 
 
-def _found_nothing(search: KorcObject, revocation: Revocation, seen: Seen) -> bool:
+def _found_nothing(search: Child, revocation: Revocation, seen: Seen) -> bool:
     """A search that K-ORC cannot make counts too: its user, project or role does not exist, so the access cannot."""
-    role = seen.children.get(key("Role", search.metadata.namespace, revocation.filter.get("roleRef", "")))
+    role = seen.children.get(Key(KORC_ROLE, search.metadata.namespace, revocation.filter.get("roleRef", "")))
     missing = korc.words(search).endswith(" to be created") or (role is not None and korc.pending_external(role))
     age = seen.now - (search.metadata.creation_timestamp or seen.now)
     return korc.pending_external(search) or missing or (bool(search.status.conditions) and age > korc.STALLED_AFTER)
@@ -154,20 +168,17 @@ def _found_nothing(search: KorcObject, revocation: Revocation, seen: Seen) -> bo
 
 def _adopting(body: Body, revocation: Revocation, login: Body) -> dict[str, Any]:
     """K-ORC cannot create a credential for this child, because its secret does not exist."""
-    resource = revocation.filter | ({"secretRef": "c5c3-never-created"} if revocation.kind == KIND else {})
+    resource = revocation.filter | (
+        {"secretRef": "c5c3-never-created"} if revocation.kind == KORC_APPLICATION_CREDENTIAL else {}
+    )
     return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "managed", "resource": resource}}
 
 
-def _imported_id(probe: KorcObject) -> str:
+def _imported_id(probe: Child) -> str:
     return str((probe.spec.get("import") or {}).get("id") or "")
 
 
-def as_admin(child: KorcObject, body: Body, plane: ControlPlane) -> tuple[Write, ...]:
-    """Gives the child the login of the plane's admin."""
-    return credited(child, {**body, "spec": {"cloudCredentialsRef": plane.managed_cred_ref}})
-
-
-def release_login(child: KorcObject, body: Body, now: datetime) -> tuple[Write, ...]:
+def release_login(child: Child, now: datetime) -> tuple[Write, ...]:
     """Wakes K-ORC once a minute while it holds a deleted login Secret.
 
     K-ORC checks the Secret when an object that uses it is deleted, but not when that object gets the admin's login.
@@ -175,16 +186,16 @@ def release_login(child: KorcObject, body: Body, now: datetime) -> tuple[Write, 
     meta, minute = child.metadata, f"{now:%Y-%m-%dT%H:%MZ}"
     overdue = meta.name.endswith(LOGIN) and now - (meta.deletion_timestamp or now) > korc.JUST
     due = overdue and meta.annotations.get(RELEASE_REQUESTED) != minute
-    return (annotate(body, RELEASE_REQUESTED, minute),) if due else ()
+    return (annotate(reference_to(child), RELEASE_REQUESTED, minute),) if due else ()
 
 
-def login_refused(child: KorcObject) -> bool:
+def login_refused(child: Child) -> bool:
     """True if Keystone has refused the child's login, or K-ORC cannot use the Secret with the user's login."""
     message = korc.words(child)
     return korc.http_status(message) in (401, 403) or f"-{LOGIN}" in message
 
 
-def needs(kind: str, name: str) -> bool:
+def login_needs(child: Child) -> bool:
     """True if the user's login depends on this child, which therefore stays until the credentials are gone."""
-    identity = kind in (ASSIGNMENT, "Role", "User", "Project", "Domain") and not name.endswith(PROBE)
-    return identity or name.endswith(LOGIN)
+    name, kinds = child.metadata.name, (KORC_ROLE_ASSIGNMENT, KORC_ROLE, KORC_USER, KORC_PROJECT, KORC_DOMAIN)
+    return name.endswith(LOGIN) or (child.kind in kinds and not name.endswith(PROBE))

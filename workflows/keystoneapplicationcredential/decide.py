@@ -7,25 +7,30 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.rotation import CredentialStatus
+from workflows.children.controller import Keeps
 from workflows.children.manifests import Manifests, requested
-from workflows.declaration.kind import Keeps, NextRotation, Spec
-from workflows.delivery.backup import Layout
-from workflows.delivery.secret import delivered_name, delivering_marks
+from workflows.children.state import Phase
+from workflows.declaration.references import Spec
+from workflows.declaration.steps import NextRotation
+from workflows.delivery.secret import delivered_reference, delivering_marks
 from workflows.keystone import membership
-from workflows.keystone.child import Body, Phase, Seen
+from workflows.keystone.membership import ROTATION_REFUSED
 from workflows.keystoneapplicationcredential import reasons
 from workflows.logins import clouds, passwords
 from workflows.logins.credentials import Reporting, generation_in
+from workflows.logins.delivery import layout
 from workflows.logins.generations import Series
 from workflows.logins.login import Password
-from workflows.reconcile.payloads import StepInput
-from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, false
+from workflows.reconcile.observed import Body
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.payloads import OrderSeen, StepInput
+from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
-LAYOUT = Layout(keys=clouds.CREDENTIAL_KEYS, leaf="application-credential", waiting=reasons.WAITING)
+LAYOUT = layout(clouds.CREDENTIAL_KEYS, "application-credential", reasons.WAITING)
 REPORTING = Reporting(
     reasons.CREDENTIAL_READY,
     {
@@ -50,13 +55,13 @@ def refusal(inputs: StepInput, references: Mapping[str, Sequence[Body]]) -> Verd
         if inputs.order.status.get("credentialID") or not (name := _about_to_bind(references["role"])):
             return None
         message = f"KeystoneRoleAssignment {name!r} is about to bind another role."
-        return false(reasons.CREDENTIAL_READY, reasons.WAITING, message)
+        return not_ready(reasons.CREDENTIAL_READY, reasons.WAITING, message)
     spec = KeystoneApplicationCredentialSpec.model_validate(inputs.order.spec)
     message = (
         f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has bound a role of KeystoneUser"
         f" {spec.user_ref.name!r} on KeystoneProject {spec.project_ref.name!r}; the credential is made once one has."
     )
-    return false(reasons.CREDENTIAL_READY, reasons.NO_ROLE, message, REFRESH_SECONDS)
+    return not_ready(reasons.CREDENTIAL_READY, reasons.NO_ROLE, message, REFRESH_SECONDS)
 
 
 def _about_to_bind(assignments: Sequence[Body]) -> str:
@@ -80,19 +85,19 @@ def _barred(inputs: StepInput, bound: Sequence[Body]) -> Verdict | None:
                 f"No new credential is made while KeystoneRoleAssignment {each['metadata']['name']!r} binds the role"
                 f" {role!r}, which ControlPlane {inputs.order.plane_key} no longer allows. Delete that order."
             )
-            return false(reasons.CREDENTIAL_READY, reasons.ROLE_NOT_ALLOWED, message, REFRESH_SECONDS)
+            return not_ready(reasons.CREDENTIAL_READY, reasons.ROLE_NOT_ALLOWED, message, REFRESH_SECONDS)
     if all(each["metadata"].get("deletionTimestamp") for each in bound):
         message = (
             "No new credential is made while the user's last role on the project is being deleted. Delete this order"
             " too, or order another role."
         )
-        return false(reasons.CREDENTIAL_READY, reasons.NO_ROLE, message, REFRESH_SECONDS)
+        return not_ready(reasons.CREDENTIAL_READY, reasons.NO_ROLE, message, REFRESH_SECONDS)
     return None
 
 
-def password_state(order: Body, user: KorcObject | None, now: datetime) -> Password:
+def password_state(order: Body, user: Child | None, now: datetime) -> Password:
     """Whether the password in the status of this KeystoneUser is about to end. `user` is its K-ORC User."""
-    if membership.condition_of(order, "UserReady").get("reason") == passwords.ROTATION_REFUSED:
+    if membership.condition_of(order, "UserReady").get("reason") == ROTATION_REFUSED:
         return Password.CURRENT
     spec, status = (
         KeystoneUserSpec.model_validate(order["spec"]),
@@ -122,7 +127,7 @@ def series(
         holder=str(member),
         user_ref=member.user_children.name("user"),
         scope=(member.user.user_id or "", member.project.project_id),
-        delivered={"kind": "Secret", "metadata": {"name": delivered_name(ref), "namespace": ref.namespace}},
+        delivered=delivered_reference(ref),
         schedule=spec.rotation,
         declared=spec.credential_generation,
         paused=bool(inputs.order.paused),
@@ -132,9 +137,9 @@ def series(
     )
 
 
-def keeps(inputs: StepInput, _seen: Seen) -> Keeps:
+def keeps(ref: OrderRef, order: OrderSeen) -> Keeps:
     """The generations in the status. Every change of a successor or a stray is then a reason to reconcile."""
-    status, prefix = CredentialStatus.model_validate(inputs.order.status), marks(inputs.ref, "").prefix
+    status, prefix = CredentialStatus.model_validate(order.status), marks(ref, "").prefix
     live, previous = status.generation, status.previous_generation
     return lambda name: not live or generation_in(name.removeprefix(prefix)) in (0, live, previous)
 

@@ -1,55 +1,50 @@
 """KeystoneApplicationCredential: a login that is rotated with an overlap.
 
-Its steps are functions in `activities/kinds/keystoneapplicationcredential.py`.
+Its functions are in `activities/kinds/keystoneapplicationcredential.py`.
 """
+
+from dataclasses import replace
 
 from workflows.api import kinds
 from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
-from workflows.declaration.kind import (
-    AWAIT_CONSUMERS,
-    RELEASE_CLAIMS,
-    Beside,
-    Call,
-    Children,
-    ConditionType,
-    Delete,
-    OrderKind,
-    Reference,
-    Step,
-)
+from workflows.declaration.kind import Identity, OrderKind
+from workflows.declaration.references import Reference
+from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Rotation, Stage, Step
 from workflows.delivery import backup
-from workflows.delivery.secret import delivered_name
+from workflows.delivery.removal import BACKUPS
+from workflows.delivery.secret import DELIVERED_SECRET
+from workflows.keystone.consumers import AWAIT_CONSUMERS
+from workflows.keystone.declared import FOR_LOGINS
 from workflows.keystone.membership import REFERENCED_BY_CREDENTIALS as HOLD
 from workflows.keystone.membership import is_last_role, own_claim
 from workflows.keystoneapplicationcredential import decide, reasons
+from workflows.logins import credentials
 
 _RESOURCE = kinds.KEYSTONE_APPLICATION_CREDENTIAL
 _CREDENTIAL = ConditionType(reasons.CREDENTIAL_READY, metric=f"{_RESOURCE.kind}Provision", error=reasons.ERROR)
 _DELIVERY = ConditionType(backup.DELIVERY_READY, metric=f"{_RESOURCE.kind}Delivery", error=backup.DELIVERY_ERROR)
-_PROVISION = Step("provision_credential", "provision the credential of {order}", _CREDENTIAL)
-_DELIVER = Step(
+PROVISION = Step("provision_credential", "provision the credential of {order}", _CREDENTIAL)
+DELIVER = Step(
     "deliver_credential",
     "deliver the credential of {order}",
     _DELIVERY,
-    after=_PROVISION,
+    after=PROVISION,
     skipped=decide.LAYOUT.skipped,
     despite=lambda inputs: bool(inputs.order.status.get("credentialID")),
 )
-_BESIDE_THE_PLANE = (
-    Children(kinds.PUSH_SECRET, optional=True),
-    Children(kinds.KORC_APPLICATION_CREDENTIAL),
-    Children(kinds.KORC_PROJECT),
-    Children(kinds.KORC_USER),
-    Children(kinds.SECRET),
-)
-_DELIVERED = Children(kinds.SECRET, Beside.ORDER, name=delivered_name)
+RENEW_LOGIN = Stage("give K-ORC the user's current password, with which it deletes the credentials")
+ROTATION = Rotation("request_credential", upcoming=decide.announced)
+_BESIDE_THE_PLANE = (BACKUPS, *credentials.CHILDREN)
 
 KIND = OrderKind(
     resource=_RESOURCE,
     spec=KeystoneApplicationCredentialSpec,
     reasons=reasons,
+    plane=replace(FOR_LOGINS, reads_roles=True),
     references=(
-        Reference(_RESOURCE, ("userRef",), kinds.KEYSTONE_USER, HOLD, "user", "Credentials would go with the user."),
+        Reference(
+            _RESOURCE, ("userRef",), kinds.KEYSTONE_USER, HOLD, "user", "Keystone removes a deleted user's credentials."
+        ),
         Reference(
             _RESOURCE,
             ("projectRef",),
@@ -68,13 +63,12 @@ KIND = OrderKind(
             only=is_last_role,
         ),
     ),
-    steps=(_PROVISION, _DELIVER),
-    children=(*_BESIDE_THE_PLANE, _DELIVERED),
-    marks=decide.marks,
-    keeps=decide.keeps,
-    claim=lambda _ref, order, _plane: own_claim(order),
-    removal="remove_credential",
-    stages=(AWAIT_CONSUMERS, Call("renew_login"), Delete(_BESIDE_THE_PLANE), Delete((_DELIVERED,)), RELEASE_CLAIMS),
-    rotation="request_credential",
-    next_rotation=decide.announced,
+    steps=(PROVISION, DELIVER),
+    children=(*_BESIDE_THE_PLANE, DELIVERED_SECRET),
+    identity=Identity(marks=decide.marks, keeps=decide.keeps, claim=lambda _ref, order, _plane: own_claim(order)),
+    removal=Removal(
+        "remove_credential",
+        (AWAIT_CONSUMERS, RENEW_LOGIN, Delete(_BESIDE_THE_PLANE), Delete((DELIVERED_SECRET,)), RELEASE_CLAIMS),
+    ),
+    rotation=ROTATION,
 )

@@ -5,18 +5,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from dataclasses import replace
 
 from workflows.api.controlplane import BUILT_IN_SERVICES, ControlPlane
-from workflows.api.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
-from workflows.keystone import korc, probe
-from workflows.keystone.child import Body, Phase, Seen
-from workflows.keystone.states import blocked
+from workflows.api.keystoneproject import KeystoneProjectStatus
+from workflows.api.kinds import KORC_PROJECT
+from workflows.children.manifests import Manifests
+from workflows.children.state import Phase
+from workflows.keystone import probing, provisioning
+from workflows.keystone.child import blocked
 from workflows.keystoneproject import manifests, reasons
+from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.observed import Seen
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import StepInput
-from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
+from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 _REASONS = {
     Phase.REFUSED: reasons.ERROR,
@@ -27,62 +30,47 @@ _REASONS = {
 }
 
 
-def reads(inputs: StepInput, seen: Seen) -> Iterator[Body]:
-    """The managed Project, and then its probe if there may be one."""
-    project = manifests.project(inputs.ref, inputs.admitted_plane, _name(inputs))
-    yield project
-    if not seen.has_read(project):
-        return
-    live = seen.of(project)
-    undecided = live is None or (korc.terminal(live) is not None and not live.status.id)
-    # A new order has a Project only if an earlier attempt was interrupted, and that may have left a probe.
-    if undecided if inputs.order.status.get("conditions") else live is not None:
-        yield manifests.probe(inputs.ref, inputs.admitted_plane, _name(inputs))
-
-
-def decide_step(inputs: StepInput, seen: Seen) -> Decision:
-    return decide(inputs.ref, _name(inputs), inputs.admitted_plane, seen)
-
-
-def _name(inputs: StepInput) -> str:
-    return KeystoneProjectSpec.model_validate(inputs.order.spec).effective_name(inputs.ref.name)
-
-
 def decide(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decision:
     """The order's condition, status and next writes. `name` is the project's effective name."""
-    live = seen.of(manifests.project(order, plane, name))
+    children = Manifests(manifests.marks(order), plane)
+    live = children.own(KORC_PROJECT, "project", seen)
     if _reserved(plane, name):
+        return Decision(verdict=_refusal(plane, name, made_it=live is not None))
+    state = provisioning.decide_probed(order, _project(children, name), seen)
+    if not state.ready or live is None:
+        return replace(blocked(reasons.PROJECT_READY, plane, state, _REASONS), do=state.do)
+    message = f"Project {name!r} exists in domain {plane.admin_domain!r}."
+    verdict = Verdict(type=reasons.PROJECT_READY, status=True, reason=reasons.PROVISIONED, message=message)
+    status = KeystoneProjectStatus(project_id=live.status.id, project_name=name, domain_name=plane.admin_domain)
+    return Decision(verdict=verdict, do=state.do, fields=status.model_dump(by_alias=True))
+
+
+def _project(children: Manifests, name: str) -> probing.Probed:
+    """The managed Project behind its probe."""
+    return probing.Probed(
+        child=manifests.project(children, name),
+        probe=manifests.probe(children, name),
+        claim=manifests.claim(children.plane, name),
+        marks=children.marks,
+        wording=probing.Wording(
+            named=f"project {name!r}",
+            where=f"domain {children.plane.admin_domain!r}",
+            remedy="It is never taken over: order under another projectName, or delete that project in Keystone if"
+            " it is not needed.",
+            recreate="Delete this order and create it again.",
+        ),
+    )
+
+
+def _refusal(plane: ControlPlane, name: str, *, made_it: bool) -> Verdict:
+    remedy = "delete this order and create one with another projectName."
+    if made_it:  # the project has become the plane's admin project since
         remedy = (
-            "delete this order and create one with another projectName."
-            if live is None or not manifests.marks(order).own(live.metadata)
-            # This project has become the plane's admin project. The other remedy would delete it.
-            else "this order has made the project, and deleting the order would delete it: give the plane's"
+            "this order has made the project, and deleting the order would delete it: give the plane's"
             " spec.korc.adminCredential another projectName first."
         )
-        message = f"ControlPlane {plane.key} reserves the project name {name!r} for itself; {remedy}"
-        return Decision(verdict=false(reasons.PROJECT_READY, reasons.COLLISION, message, REFRESH_SECONDS))
-    state = probe.decide_gated(order, _project(order, name, plane), seen)
-    if state.ready and live is not None:
-        message = f"Project {name!r} exists in domain {plane.admin_domain!r}."
-        status = KeystoneProjectStatus(project_id=live.status.id, project_name=name, domain_name=plane.admin_domain)
-        verdict = Verdict(type=reasons.PROJECT_READY, status=True, reason=reasons.PROVISIONED, message=message)
-        return Decision(verdict=verdict, do=state.do, fields=status.model_dump(by_alias=True))
-    return blocked(reasons.PROJECT_READY, plane, state, _REASONS).model_copy(update={"do": state.do})
-
-
-def _project(order: OrderRef, name: str, plane: ControlPlane) -> probe.Gated:
-    """The managed Project behind its probe."""
-    return probe.Gated(
-        child=manifests.project(order, plane, name),
-        probe=manifests.probe(order, plane, name),
-        claim=manifests.claim(plane, name),
-        marks=manifests.marks(order),
-        named=f"project {name!r}",
-        where=f"domain {plane.admin_domain!r}",
-        remedy="It is never taken over: order under another projectName, or delete that project in Keystone if nobody"
-        " needs it.",
-        recreate="Delete this order and create it anew.",
-    )
+    message = f"ControlPlane {plane.key} reserves the project name {name!r} for itself; {remedy}"
+    return not_ready(reasons.PROJECT_READY, reasons.COLLISION, message, REFRESH_SECONDS)
 
 
 def _reserved(plane: ControlPlane, name: str) -> bool:

@@ -4,24 +4,29 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
+from workflows.api.kinds import KORC_ROLE, KORC_ROLE_ASSIGNMENT
 from workflows.children.manifests import Manifests
+from workflows.children.removal import decide_removal
+from workflows.children.state import Phase, blocking, writes
 from workflows.keystone import binding, membership
 from workflows.keystone.answers import PROBE
-from workflows.keystone.child import Body, Phase, Seen, decide_child
-from workflows.keystone.removal import decide_removal
+from workflows.keystone.child import blocked, decide_child
+from workflows.keystone.declared import ASSIGNMENTS, ROLES
 from workflows.keystone.revocation import revocations
-from workflows.keystone.states import blocked, blocking, writes
 from workflows.keystoneroleassignment import manifests, reasons
+from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.observed import Body, Seen
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.payloads import StepInput
-from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
+from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 LONGEST_ROLE = 64
 """K-ORC's limit for the name of a role."""
 
-KINDS = (binding.ASSIGNMENT, "Role")
+CHILDREN = (ASSIGNMENTS, ROLES)
 
 _REASONS = {Phase.REFUSED: reasons.ERROR, Phase.FAILED: reasons.FAILED, Phase.WAITING: reasons.WAITING}
 
@@ -53,20 +58,25 @@ def refusal(inputs: StepInput, references: References) -> Verdict | None:
 
 def decide(role: str, children: Manifests, member: membership.Membership, seen: Seen) -> Decision:
     """The order's condition, status and next writes."""
-    if binding.ASSIGNMENT in seen.unserved:
-        return Decision(verdict=false(reasons.ASSIGNMENT_READY, reasons.ERROR, f"Role {role!r} {binding.UNSERVED}."))
+    if KORC_ROLE_ASSIGNMENT in seen.unserved:
+        return Decision(
+            verdict=not_ready(reasons.ASSIGNMENT_READY, reasons.ERROR, f"Role {role!r} {binding.UNSERVED}.")
+        )
     wanted, joined = manifests.assignment(children, member), manifests.joined(children, member)
     if _left_by_another(role, children, wanted, seen):
-        removing = decide_removal(KINDS, children.marks, children.plane, seen)
-        message = f"An earlier order of this name has left another assignment. The order waits for {removing.left[0]}."
-        verdict = false(reasons.ASSIGNMENT_READY, reasons.WAITING, message)
+        removing = decide_removal(CHILDREN, children.marks, children.plane, seen)
+        message = (
+            "An earlier order of this name has left another assignment. The order waits for"
+            f" {'; '.join(removing.left)}."
+        )
+        verdict = not_ready(reasons.ASSIGNMENT_READY, reasons.WAITING, message)
         return Decision(verdict=verdict, do=removing.do, fields=dict.fromkeys(joined), stays=True)
     assignment = decide_child(wanted, children.marks, seen, joined if seen.of(wanted) else None)
     states = binding.decide_binding(manifests.role(children, role), wanted, assignment, children.marks, seen)
-    probes = decide_removal(KINDS, children.marks, children.plane, seen, lambda name: not name.endswith(PROBE)).do
+    probes = decide_removal(CHILDREN, children.marks, children.plane, seen, lambda name: not name.endswith(PROBE)).do
     if blocker := blocking(states):
         decision = blocked(reasons.ASSIGNMENT_READY, children.plane, blocker, _REASONS)
-        return decision.model_copy(update={"do": (*probes, *writes(states))})
+        return replace(decision, do=(*probes, *writes(states)))
     bound = assignment.child.status.resource if assignment.child else {}
     message = f"Role {role!r} is assigned to {member}."
     return Decision(
@@ -81,7 +91,7 @@ def _left_by_another(role: str, children: Manifests, wanted: Body, seen: Seen) -
 
     They outlive an order whose finalizer was removed by hand. K-ORC keeps the id of an import whose filter changes.
     """
-    imported, bound = children.own("Role", "role", seen), children.own(binding.ASSIGNMENT, "assignment", seen)
+    imported, bound = children.own(KORC_ROLE, "role", seen), children.own(KORC_ROLE_ASSIGNMENT, "assignment", seen)
     names = (
         (imported.spec["import"].get("filter", {}).get("name"), imported.status.resource.get("name"))
         if imported
@@ -131,4 +141,4 @@ def _too_long(role: str) -> Verdict | None:
 
 
 def _refuse(reason: str, message: str) -> Verdict:
-    return false(reasons.ASSIGNMENT_READY, reason, message, REFRESH_SECONDS)
+    return not_ready(reasons.ASSIGNMENT_READY, reason, message, REFRESH_SECONDS)

@@ -5,27 +5,32 @@ Independent children are probed and created side by side. The condition reports 
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from dataclasses import replace
+from datetime import datetime
 from typing import Any, NamedTuple
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.keystoneservice import Account, AccountStatus
+from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_USER, SECRET
 from workflows.api.meta import Model
 from workflows.api.rotation import CredentialStatus
-from workflows.keystone import adoption, korc, probe
-from workflows.keystone.child import Body, ChildState, Phase, Seen, decide_child, key, the
-from workflows.keystone.removal import Removing
-from workflows.keystone.states import applies, blocked, blocking, writes
+from workflows.children.removal import Removing
+from workflows.children.state import ChildState, Phase, applies, blocking, writes
+from workflows.keystone import adoption, korc, probing, provisioning
+from workflows.keystone.child import blocked, decide_child
+from workflows.keystone.revocation import LOGIN
 from workflows.keystoneservice import delivery, manifests, reasons, rotation
 from workflows.keystoneservice.blocks import held, left_out, replaced
 from workflows.keystoneservice.identity import bound_to, resource_of
-from workflows.keystoneservice.manifests import Registration
+from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.keystoneservice.preflight import decide_preflight
 from workflows.keystoneservice.roles import decide_roles
 from workflows.logins import login, passwords
-from workflows.logins.generations import LOGIN
+from workflows.reconcile.decision import Act, Decision
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.verdict import FROZEN_SECONDS, Act, Decision, Verdict, false
+from workflows.reconcile.observed import Body, Key, Seen, mention
+from workflows.reconcile.times import rfc3339
+from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, not_ready
 
 _REASONS = {
     Phase.REFUSED: reasons.ACCOUNT_ERROR,
@@ -38,7 +43,7 @@ _DELAYED = (
     " (A new password is due. It is made after that, because it could not be delivered now; the old one stays valid.)"
 )
 _RECREATE = "Take spec.account out of the order, wait until it reads AccountNotDeclared, and put it back."
-_GATED = (Phase.REFUSED, Phase.COLLISION, Phase.PROBING)
+_UNCERTAIN = (Phase.REFUSED, Phase.COLLISION, Phase.PROBING)
 
 
 class Password(Model):
@@ -54,30 +59,31 @@ class Password(Model):
     obstacle: str = ""
 
 
-def refusal(reg: Registration, account: Account, user: KorcObject | None, *, unknown: bool) -> Decision | None:
-    """Refuses an account that names the plane's admin, even with `adopt`.
+def names_admin(order: ServiceOrder, account: Account) -> bool:
+    """True if the account's user is the plane's admin. Such an account is refused, even with `adopt`."""
+    plane = order.plane
+    same_user = keystone_name_key(account.effective_user(order.ref.name)) == keystone_name_key(plane.admin_user)
+    return same_user and keystone_name_key(account.effective_domain(plane)) == keystone_name_key(plane.admin_domain)
 
-    unknown  the managed User could not be read. It counts as owned, because deleting the order might delete the admin
-    """
-    name, domain, plane = account.effective_user(reg.order.name), account.effective_domain(reg.plane), reg.plane
-    same_user = keystone_name_key(name) == keystone_name_key(plane.admin_user)
-    if not same_user or keystone_name_key(domain) != keystone_name_key(plane.admin_domain):
-        return None
+
+def admin_refusal(order: ServiceOrder, account: Account, *, may_own: bool) -> Decision:
+    """`may_own` is True if the order has a managed User, or if that could not be read."""
+    name, domain, plane = account.effective_user(order.ref.name), account.effective_domain(order.plane), order.plane
     remedy = (
         "The order may own it already, and deleting the order would delete the plane's admin: give the plane's"
         " spec.korc.adminCredential an identity of its own again."
-        if unknown or user is not None
+        if may_own
         else "Delete this order and create it under another name; both names are immutable."
     )
     message = (
         f"User {name!r} in domain {domain!r} is the admin of ControlPlane {plane.key} (userName and domainName of its"
         f" spec.korc.adminCredential): its password would be changed, and the plane locked out. {remedy}"
     )
-    return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_COLLISION, message, requeue_after=None))
+    return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_COLLISION, message, requeue_after=None))
 
 
 def password(
-    user: KorcObject | None, seen: Seen, reg: Registration, *, held: bool = False, scheduled: bool = False
+    user: Child | None, seen: Seen, order: ServiceOrder, *, held: bool = False, scheduled: bool = False
 ) -> Password:
     """The generation that the User refers to, or the next one if a rotation is due.
 
@@ -93,13 +99,13 @@ def password(
     kept = Password(generation=now, mark=str(now) if mark is None else mark)
     if held or not passwords.applied_password(user):
         return kept
-    if mark == "" or scheduled or passwords.unknown(reg.children, user, seen):
+    if mark == "" or scheduled or passwords.unknown(order.children, user, seen):
         return Password(generation=now + 1, mark=str(now + 1))
     return kept
 
 
 def decide_account(
-    reg: Registration, account: Account | None, live: AccountStatus, seen: Seen, swept: Removing, was: str = ""
+    order: ServiceOrder, account: Account | None, live: AccountStatus, seen: Seen, swept: Removing, was: str = ""
 ) -> Decision:
     """The account's condition, status and next writes.
 
@@ -110,31 +116,31 @@ def decide_account(
     if account is None:
         return left_out("account", held(swept, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT))
     if was:
-        fields = {"account": AccountStatus(secret_name=delivery.consumer_name(reg.order)).serialized()}
+        fields = {"account": AccountStatus(secret_name=delivery.consumer_name(order.ref)).serialized()}
         return replaced(swept, was, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, fields)
-    reg = bound(reg, account, seen)
-    domain = _decide_domain(reg, account, seen)
+    order = bound(order, account, seen)
+    domain = _decide_domain(order, account, seen)
     if domain.phase is Phase.REFUSED:
         # Project and user would be created in the foreign domain.
-        return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message), do=swept.do)
-    wanted = _wanted_password(reg, account, live, seen, sweeping=bool(swept.left))
-    states = _states(reg, account, wanted, domain, seen)
+        return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message), do=swept.do)
+    wanted = _wanted_password(order, account, live, seen, sweeping=bool(swept.left))
+    states = _states(order, account, wanted, domain, seen)
     decision = (
-        _blocked(reg, states, wanted, seen.now)
+        _blocked(order, states, wanted, seen.now)
         or held(swept, reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT)
         or wanted.preflight
-        or _provisioned(reg, account, wanted.obstacle)
+        or _provisioned(order, account, wanted.obstacle)
     )
     do = (*writes([domain, states.secret, states.project, states.user, *states.roles]), *swept.do)
     do += wanted.preflight.do if wanted.preflight else ()
     if not states.applied.ready:
-        do = (*login.withdraw(reg.children, seen), *do)
-    if states.applied.ready or seen.of(manifests.user(reg, account, 1, None)) is None:
-        do = (*do, *passwords.superseded(reg.children, wanted.generation, seen))
+        do = (*login.withdraw(order.children, seen), *do)
+    if states.applied.ready or seen.of(manifests.user_reference(order)) is None:
+        do = (*do, *passwords.superseded(order.children, wanted.generation, seen))
     # A scheduled generation is reported only with the write to the User, because it is no longer due afterwards.
-    unscheduled = password(reg.children.own("User", "user", seen), seen, reg)
+    unscheduled = password(order.children.own(KORC_USER, "user", seen), seen, order)
     reported = wanted if wanted.delayed or applies(states.user) else unscheduled
-    return decision.model_copy(update={"do": do, "fields": {"account": _status(reg, account, reported, live, seen)}})
+    return replace(decision, do=do, fields={"account": _status(order, account, reported, live, seen)})
 
 
 class _States(NamedTuple):
@@ -148,69 +154,71 @@ class _States(NamedTuple):
     roles: list[ChildState]
 
 
-def _states(reg: Registration, account: Account, wanted: Password, domain: ChildState, seen: Seen) -> _States:
-    project = _created_after(domain, _decide_project(reg, account, seen), manifests.project(reg, account), seen)
-    user = _claims_after(project, _decide_user(reg, account, wanted, seen))
-    ours = reg.children.own("User", "user", seen)
-    applied = passwords.decide_applied(reg.children, wanted.generation, ours, seen.now)
+def _states(order: ServiceOrder, account: Account, wanted: Password, domain: ChildState, seen: Seen) -> _States:
+    project = _created_after(domain, _decide_project(order, account, seen), manifests.project(order, account), seen)
+    user = _claims_after(project, _decide_user(order, account, wanted, seen))
+    ours = order.children.own(KORC_USER, "user", seen)
+    applied = passwords.decide_applied(order.children, wanted.generation, ours, seen.now)
     secret = ChildState(phase=Phase.READY)
-    if not _gate([project]) and (applies(user) or (ours is not None and not applied.ready)):
-        secret = passwords.decide_secret(reg.children, wanted.generation, ours, seen, adopt=account.adopt)
-    user = _created_after(project, _written_after(project, secret, user), manifests.user(reg, account, 1, None), seen)
+    if not _uncertain([project]) and (applies(user) or (ours is not None and not applied.ready)):
+        secret = passwords.decide_secret(order.children, wanted.generation, ours, seen, adopt=account.adopt)
+    user = _created_after(project, _written_after(project, secret, user), manifests.user_reference(order), seen)
     # No role is bound until user and project are known to be the order's.
-    undecided = _claims(project) or _claims(user) or _gate([project, user])
-    return _States(domain, project, user, secret, applied, [] if undecided else decide_roles(reg, account, seen))
+    undecided = _claims(project) or _claims(user) or _uncertain([project, user])
+    return _States(domain, project, user, secret, applied, [] if undecided else decide_roles(order, account, seen))
 
 
-def _decide_domain(reg: Registration, account: Account, seen: Seen) -> ChildState:
-    wanted = manifests.domain(reg, account)
-    return decide_child(wanted, manifests.marks(reg.order, reg.uid), seen) if wanted else ChildState(phase=Phase.READY)
+def _decide_domain(order: ServiceOrder, account: Account, seen: Seen) -> ChildState:
+    wanted = manifests.domain(order, account)
+    return decide_child(wanted, order.marks, seen) if wanted else ChildState(phase=Phase.READY)
 
 
 def _wanted_password(
-    reg: Registration, account: Account, live: AccountStatus, seen: Seen, *, sweeping: bool
+    order: ServiceOrder, account: Account, live: AccountStatus, seen: Seen, *, sweeping: bool
 ) -> Password:
     """A rotation waits while the account is blocked, because the new password could not be delivered."""
-    user = reg.children.own("User", "user", seen)
-    wanted = password(user, seen, reg, scheduled=bool(user and rotation.due(reg, account, live, user, seen.now)))
+    user = order.children.own(KORC_USER, "user", seen)
+    wanted = password(user, seen, order, scheduled=bool(user and rotation.due(order, account, live, user, seen.now)))
     if user is None or wanted.generation == passwords.generation_of(user):
         return wanted
-    kept = password(user, seen, reg, held=True).model_copy(update={"delayed": True})
-    if sweeping or blocking(decide_roles(reg, account, seen)):
+    kept = password(user, seen, order, held=True).model_copy(update={"delayed": True})
+    if sweeping or blocking(decide_roles(order, account, seen)):
         return kept
-    only_scheduled = password(user, seen, reg).generation == kept.generation
-    for body in (delivery.source_secret(reg), delivery.consumer(reg.order)):
+    only_scheduled = password(user, seen, order).generation == kept.generation
+    for body in (delivery.source_secret(order), delivery.consumer(order.ref)):
         if only_scheduled and account.delivers_password and (secret := seen.of(body)) and secret.immutable:
-            obstacle = f"The scheduled password rotation waits, because {the(body)} is immutable. Delete that Secret."
+            obstacle = (
+                f"The scheduled password rotation waits, because {mention(body)} is immutable. Delete that Secret."
+            )
             return kept.model_copy(update={"obstacle": obstacle})
-    preflight = decide_preflight(reg, user, kept.generation, seen)
+    preflight = decide_preflight(order, user, kept.generation, seen)
     return kept.model_copy(update={"preflight": preflight}) if preflight else wanted
 
 
 def _claims_after(project: ChildState, user: ChildState) -> ChildState:
     """The user is claimed after the project. Otherwise two orders that want both could each get one."""
-    waits = _claims(user) and (_claims(project) or _gate([project]))
-    return user.model_copy(update={"do": ()}) if waits else user
+    waits = _claims(user) and (_claims(project) or _uncertain([project]))
+    return replace(user, do=()) if waits else user
 
 
 def _written_after(project: ChildState, secret: ChildState, user: ChildState) -> ChildState:
     """The User is written after its project has passed the probe and its password exists."""
-    waits = applies(user) and (_gate([project]) or not secret.ready)
-    return user.model_copy(update={"do": ()}) if waits else user
+    waits = applies(user) and (_uncertain([project]) or not secret.ready)
+    return replace(user, do=()) if waits else user
 
 
-def _blocked(reg: Registration, states: _States, wanted: Password, now: datetime) -> Decision | None:
+def _blocked(order: ServiceOrder, states: _States, wanted: Password, now: datetime) -> Decision | None:
     chain = _with_domain([states.project, states.user, states.secret, states.applied], states.domain, now)
-    blocker = _first(chain) or blocking(states.roles)
+    blocker = _blocker(chain) or blocking(states.roles)
     if blocker is None:
         return None
     waited_on = [states.project, states.user] if blocker in chain else [each for each in states.roles if not each.ready]
     waited_on = [blocker] if blocker.phase is Phase.PROBING else waited_on
-    return blocked(reasons.ACCOUNT_READY, reg.plane, blocker, _REASONS, waited_on, _DELAYED if wanted.delayed else "")
+    return blocked(reasons.ACCOUNT_READY, order.plane, blocker, _REASONS, waited_on, _DELAYED if wanted.delayed else "")
 
 
-def _provisioned(reg: Registration, account: Account, obstacle: str) -> Decision:
-    name, domain = account.effective_user(reg.order.name), account.effective_domain(reg.plane)
+def _provisioned(order: ServiceOrder, account: Account, obstacle: str) -> Decision:
+    name, domain = account.effective_user(order.ref.name), account.effective_domain(order.plane)
     verdict = Verdict(
         type=reasons.ACCOUNT_READY,
         status=True,
@@ -221,12 +229,12 @@ def _provisioned(reg: Registration, account: Account, obstacle: str) -> Decision
     return Decision(verdict=verdict)
 
 
-def bound(reg: Registration, account: Account, seen: Seen) -> Registration:
+def bound(order: ServiceOrder, account: Account, seen: Seen) -> ServiceOrder:
     """Pins the registration to the Domain that its user and project refer to. K-ORC never changes a reference.
 
     Otherwise renaming the plane's admin domain could switch them between the plane's import and the order's own.
     """
-    return reg.model_copy(update={"bound": bound_to(reg, account, seen)})
+    return order.model_copy(update={"bound": bound_to(order, account, seen)})
 
 
 def _created_after(other: ChildState, state: ChildState, body: Body, seen: Seen) -> ChildState:
@@ -237,74 +245,80 @@ def _created_after(other: ChildState, state: ChildState, body: Body, seen: Seen)
     """
     if other.ready or seen.of(body) is not None or not applies(state):
         return state
-    message = f"{the(body)} has yet to be created: {other.message}"
-    return state.model_copy(update={"do": (), "message": message, "child": other.child})
+    message = f"{mention(body)} has yet to be created: {other.message}"
+    return replace(state, do=(), message=message, child=other.child)
 
 
 def _claims(state: ChildState) -> bool:
     return any(each.act is Act.CLAIM for each in state.do)
 
 
-def _gate(chain: list[ChildState]) -> bool:
-    return any(state.phase in _GATED for state in chain)
+def _uncertain(chain: list[ChildState]) -> bool:
+    """True if a resource of the chain is not known to be the order's."""
+    return any(state.phase in _UNCERTAIN for state in chain)
 
 
-def _first(chain: list[ChildState]) -> ChildState | None:
+def _blocker(chain: list[ChildState]) -> ChildState | None:
     """The chain's blocker: refusals, collisions and probes first, then failures, then waits."""
-    for phases in (_GATED, (Phase.FAILED,), (Phase.WAITING,)):
+    for phases in (_UNCERTAIN, (Phase.FAILED,), (Phase.WAITING,)):
         for state in chain:
             if state.phase in phases:
                 return state
     return None
 
 
-def _decide_project(reg: Registration, account: Account, seen: Seen) -> ChildState:
-    wanted, marks = manifests.project(reg, account), manifests.marks(reg.order, reg.uid)
+def _decide_project(order: ServiceOrder, account: Account, seen: Seen) -> ChildState:
+    wanted, marks = manifests.project(order, account), order.marks
     if not account.project.create:
         return decide_child(wanted, marks, seen)
-    domain = account.effective_domain(reg.plane)
-    gate = probe.Gated(
+    domain = account.effective_domain(order.plane)
+    probed = probing.Probed(
         child=wanted,
-        probe=manifests.project_probe(reg, account),
-        claim=manifests.project_claim(reg, account),
+        probe=manifests.project_probe(order, account),
+        claim=manifests.project_claim(order, account),
         marks=marks,
-        named=f"project {account.project.name!r}",
-        where=f"domain {domain!r}",
-        remedy="It is never taken over: set project.create to false to work in it, in an order made anew.",
-        recreate=_RECREATE,
+        wording=probing.Wording(
+            named=f"project {account.project.name!r}",
+            where=f"domain {domain!r}",
+            remedy="It is never taken over: set project.create to false to work in it, in a new order.",
+            recreate=_RECREATE,
+        ),
     )
-    return probe.decide_gated(reg.order, gate, seen)
+    return provisioning.decide_probed(order.ref, probed, seen)
 
 
-def _decide_user(reg: Registration, account: Account, wanted: Password, seen: Seen) -> ChildState:
-    name, domain = account.effective_user(reg.order.name), account.effective_domain(reg.plane)
+def _decide_user(order: ServiceOrder, account: Account, wanted: Password, seen: Seen) -> ChildState:
+    name, domain = account.effective_user(order.ref.name), account.effective_domain(order.plane)
 
     def same(other: str, fields: Body) -> bool:
-        there = _domain_called(reg, str(fields.get("domainRef")), seen)
+        there = _domain_called(order, str(fields.get("domainRef")), seen)
         return keystone_name_key(other) == keystone_name_key(name) and there == keystone_name_key(domain)
 
-    gate = probe.Gated(
-        child=manifests.user(reg, account, wanted.generation, wanted.mark),
-        probe=manifests.user_probe(reg, account),
-        claim=manifests.user_claim(reg, account),
-        marks=manifests.marks(reg.order, reg.uid),
-        named=f"user {name!r}",
-        where=f"domain {domain!r}",
-        remedy="It is not taken over silently: set spec.account.adopt to true to take it over, or remove the block.",
-        recreate=_RECREATE,
+    probed = probing.Probed(
+        child=manifests.user(order, account, wanted.generation, wanted.mark),
+        probe=manifests.user_probe(order, account),
+        claim=manifests.user_claim(order, account),
+        marks=order.marks,
+        wording=probing.Wording(
+            named=f"user {name!r}",
+            where=f"domain {domain!r}",
+            remedy="It is not taken over silently: set spec.account.adopt to true to take it over, or remove the"
+            " block.",
+            recreate=_RECREATE,
+        ),
         adopt=account.adopt,
         same=same,
         blind=True,
         exact=True,
     )
-    return probe.decide_gated(reg.order, gate, seen)
+    return provisioning.decide_probed(order.ref, probed, seen)
 
 
-def _domain_called(reg: Registration, handle: str, seen: Seen) -> str:
+def _domain_called(order: ServiceOrder, handle: str, seen: Seen) -> str:
     """A Domain object's folded name in Keystone; empty if unknown."""
-    if handle == reg.plane.domain_handle:
-        return keystone_name_key(reg.plane.admin_domain)
-    live = seen.children.get(key("Domain", reg.plane.namespace, handle))
+    if handle == order.plane.domain_handle:
+        return keystone_name_key(order.plane.admin_domain)
+    live = seen.children.get(Key(KORC_DOMAIN, order.plane.namespace, handle))
     return keystone_name_key(str(resource_of(live.spec).get("name") or "")) if live else ""
 
 
@@ -317,35 +331,32 @@ def _with_domain(chain: list[ChildState], domain: ChildState, now: datetime) -> 
     )
     if not stuck:
         return chain
-    return [
-        each if each.ready else each.model_copy(update={"message": f"{each.message} ({domain.message})"})
-        for each in chain
-    ]
+    return [each if each.ready else replace(each, message=f"{each.message} ({domain.message})") for each in chain]
 
 
-def _status(reg: Registration, account: Account, wanted: Password, live: AccountStatus, seen: Seen) -> dict[str, Any]:
+def _status(order: ServiceOrder, account: Account, wanted: Password, live: AccountStatus, seen: Seen) -> dict[str, Any]:
     """Builds `status.account`. The rotation time is the Secret's creation time, so every attempt reports the same."""
-    user = reg.children.own("User", "user", seen)
-    project = reg.children.own("Project", "project", seen)
+    user = order.children.own(KORC_USER, "user", seen)
+    project = order.children.own(KORC_PROJECT, "project", seen)
     rotated = live.last_password_rotation
     if wanted.generation > 1 and live.password_generation != wanted.generation:
-        made = seen.of(delivery.password_secret(reg, wanted.generation))
+        made = seen.of(delivery.password_secret(order, wanted.generation))
         when = (made.metadata.creation_timestamp if made else None) or seen.now
-        rotated = when.strftime("%Y-%m-%dT%H:%M:%SZ")
+        rotated = rfc3339(when)
     expiry = korc.password_expiry(user) if user else None
     status = AccountStatus(
-        secret_name=delivery.consumer_name(reg.order),
-        user_id=adoption.reported_id("User", user, seen.ids),
-        project_id=adoption.reported_id("Project", project, seen.ids),
+        secret_name=delivery.consumer_name(order.ref),
+        user_id=adoption.reported_id(user, seen.ids),
+        project_id=adoption.reported_id(project, seen.ids),
         password_generation=wanted.generation if user else None,
         last_password_rotation=rotated,
-        password_expires_at=f"{expiry.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" if expiry else None,
-        scheduled_from=rotation.scheduled_from(reg, account, live, seen.now)
+        password_expires_at=rfc3339(expiry) if expiry else None,
+        scheduled_from=rotation.scheduled_from(order, account, live, seen.now)
         if user and live.password_generation == wanted.generation
         else None,
         # The login outlives a lost status, and stays until the last application credential is gone.
         application_credential=live.application_credential
-        or (CredentialStatus() if reg.children.own("Secret", LOGIN, seen) else None),
+        or (CredentialStatus() if order.children.own(SECRET, LOGIN, seen) else None),
     )
     upcoming = rotation.next_rotation(account, status, user) if user else None
     return status.model_copy(update={"next_password_rotation": upcoming}).serialized()

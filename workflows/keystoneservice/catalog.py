@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from workflows.api.keystoneservice import Catalog, CatalogStatus, EndpointStatus
-from workflows.keystone import adoption, probe
-from workflows.keystone.child import Body, ChildState, Phase, Seen, decide_child
-from workflows.keystone.removal import Removing
-from workflows.keystone.states import blocked, blocking, writes
+from workflows.children.removal import Removing
+from workflows.children.state import ChildState, Phase, blocking, writes
+from workflows.keystone import adoption, probing, provisioning
+from workflows.keystone.child import blocked, decide_child
 from workflows.keystoneservice import manifests, reasons
 from workflows.keystoneservice.blocks import held, left_out, replaced
-from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile.verdict import Decision, Verdict
+from workflows.keystoneservice.manifests import ServiceOrder
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.verdict import Verdict
 
 _REASONS = {
     Phase.REFUSED: reasons.CATALOG_ERROR,
@@ -21,7 +25,9 @@ _REASONS = {
 }
 
 
-def decide_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept: Removing, was: str = "") -> Decision:
+def decide_catalog(
+    order: ServiceOrder, catalog: Catalog | None, seen: Seen, swept: Removing, was: str = ""
+) -> Decision:
     """The catalog's condition, status and next writes.
 
     swept  the removal of undeclared children
@@ -31,60 +37,62 @@ def decide_catalog(reg: Registration, catalog: Catalog | None, seen: Seen, swept
     if catalog is None:
         return left_out("catalog", sweeping)
     if was:
-        fields = {"catalog": _status(reg, catalog, seen, ours=False)}
+        fields = {"catalog": _status(order, catalog, seen, ours=False)}
         return replaced(swept, was, reasons.CATALOG_READY, reasons.WAITING_FOR_CATALOG, fields)
-    service = _decide_service(reg, catalog, seen)
-    live, marks = seen.of(manifests.service(reg, catalog)), manifests.marks(reg.order, reg.uid)
+    service = _decide_service(order, catalog, seen)
+    live, marks = seen.of(manifests.service(order, catalog)), order.marks
     ours = live is not None and service.phase is not Phase.REFUSED
     # Clients find a service by its type, so it gets endpoints only after its name has proved free.
     named = live is not None and not adoption.is_interim(live)
     wanted = catalog.endpoints if named and service.phase not in (Phase.REFUSED, Phase.COLLISION) else ()
-    joins = {"serviceID": manifests.service(reg, catalog)}
-    endpoints = [decide_child(manifests.endpoint(reg, each), marks, seen, joins) for each in wanted]
+    joins = {"serviceID": manifests.service(order, catalog)}
+    endpoints = [decide_child(manifests.endpoint(order, each), marks, seen, joins) for each in wanted]
     do = (*writes([service, *endpoints]), *swept.do)
-    fields = {"catalog": _status(reg, catalog, seen, ours=ours)}
+    fields = {"catalog": _status(order, catalog, seen, ours=ours)}
     blocker = blocking([service, *endpoints])
     if blocker is not None:
-        decision = blocked(reasons.CATALOG_READY, reg.plane, blocker, _REASONS)
-        return decision.model_copy(update={"do": do, "fields": fields})
+        decision = blocked(reasons.CATALOG_READY, order.plane, blocker, _REASONS)
+        return replace(decision, do=do, fields=fields)
     if sweeping is not None:
-        return sweeping.model_copy(update={"do": do, "fields": fields})
-    name = catalog.effective_name(reg.order.name)
+        return replace(sweeping, do=do, fields=fields)
+    name = catalog.effective_name(order.ref.name)
     count = f"{len(endpoints)} endpoint{'' if len(endpoints) == 1 else 's'}"
     message = f"Service {name!r} of type {catalog.service_type!r} is in the catalog with {count}."
     verdict = Verdict(type=reasons.CATALOG_READY, status=True, reason=reasons.CATALOG_REGISTERED, message=message)
     return Decision(verdict=verdict, do=do, fields=fields)
 
 
-def _decide_service(reg: Registration, catalog: Catalog, seen: Seen) -> ChildState:
-    name = catalog.effective_name(reg.order.name)
+def _decide_service(order: ServiceOrder, catalog: Catalog, seen: Seen) -> ChildState:
+    name = catalog.effective_name(order.ref.name)
 
     def same(other: str, fields: Body) -> bool:
         return fields.get("type") == catalog.service_type and other == name
 
-    gate = probe.Gated(
-        child=manifests.service(reg, catalog),
-        probe=manifests.service_probe(reg, catalog),
-        claim=manifests.service_claim(reg, catalog),
-        folded_claim=manifests.folded_service_claim(reg, catalog),
-        marks=manifests.marks(reg.order, reg.uid),
-        named=f"service {name!r} of type {catalog.service_type!r}",
-        where="the catalog",
-        remedy="It is not taken over silently: set spec.catalog.adopt to true to take it over, or order under another"
-        " serviceName. An adopted service is deleted with the order, and so are all its endpoints.",
-        recreate="Take spec.catalog out of the order, wait until it reads CatalogNotDeclared, and put it back.",
+    probed = probing.Probed(
+        child=manifests.service(order, catalog),
+        probe=manifests.service_probe(order, catalog),
+        claim=manifests.service_claim(order, catalog),
+        folded_claim=manifests.folded_service_claim(order, catalog),
+        marks=order.marks,
+        wording=probing.Wording(
+            named=f"service {name!r} of type {catalog.service_type!r}",
+            where="the catalog",
+            remedy="It is not taken over silently: set spec.catalog.adopt to true to take it over, or order under"
+            " another serviceName. An adopted service is deleted with the order, and so are all its endpoints.",
+            recreate="Take spec.catalog out of the order, wait until it reads CatalogNotDeclared, and put it back.",
+        ),
         adopt=catalog.adopt,
         same=same,
     )
-    return probe.decide_gated(reg.order, gate, seen)
+    return provisioning.decide_probed(order.ref, probed, seen)
 
 
-def _status(reg: Registration, catalog: Catalog, seen: Seen, *, ours: bool) -> dict[str, object]:
+def _status(order: ServiceOrder, catalog: Catalog, seen: Seen, *, ours: bool) -> dict[str, object]:
     """Builds `status.catalog`, with one row per declared interface. Unknown ids are empty."""
-    service = seen.of(manifests.service(reg, catalog)) if ours else None
+    service = seen.of(manifests.service(order, catalog)) if ours else None
     rows = []
     for declared in catalog.endpoints:
-        live = seen.of(manifests.endpoint(reg, declared)) if ours else None
+        live = seen.of(manifests.endpoint(order, declared)) if ours else None
         rows.append(EndpointStatus(interface=declared.interface, id=live.status.id if live else ""))
-    status = CatalogStatus(service_id=adoption.reported_id("Service", service, seen.ids), endpoints=tuple(rows))
+    status = CatalogStatus(service_id=adoption.reported_id(service, seen.ids), endpoints=tuple(rows))
     return status.model_dump(mode="json", by_alias=True)

@@ -11,9 +11,11 @@ import hashlib
 from collections.abc import Sequence
 
 from workflows.api.keystoneservice import Account
+from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET
 from workflows.delivery.external_secrets import push_spec
-from workflows.keystoneservice.manifests import Body, Registration, metadata, password_prefix, prefix
+from workflows.keystoneservice.manifests import Body, ServiceOrder, metadata, password_prefix, prefix
 from workflows.logins import clouds, passwords
+from workflows.reconcile.observed import reference
 from workflows.reconcile.order import OrderRef
 
 KEYS = ("password", *clouds.CREDENTIAL_KEYS, clouds.CACERT)
@@ -38,8 +40,8 @@ def password_name(order: OrderRef, generation: int) -> str:
     return f"{password_prefix(order)}{generation}"
 
 
-def password_secret(reg: Registration, generation: int) -> Body:
-    return passwords.secret(reg.children, generation)
+def password_secret(order: ServiceOrder, generation: int) -> Body:
+    return passwords.secret(order.children, generation)
 
 
 def source_name(order: OrderRef) -> str:
@@ -58,12 +60,20 @@ def consumer_name(order: OrderRef) -> str:
 
 def consumer(order: OrderRef) -> Body:
     """A reference to the consumer Secret, which only External Secrets writes."""
-    return {"kind": "Secret", "metadata": {"name": consumer_name(order), "namespace": order.namespace}}
+    return {"kind": SECRET, "metadata": {"name": consumer_name(order), "namespace": order.namespace}}
 
 
-def source_secret(reg: Registration) -> Body:
+def transfers(order: OrderRef) -> tuple[Body, Body]:
+    """References to PushSecret and ExternalSecret. Those of the reference operator do not carry the order's labels."""
+    return (
+        reference(PUSH_SECRET, order.namespace, backup_name(order)),
+        reference(EXTERNAL_SECRET, order.namespace, consumer_name(order)),
+    )
+
+
+def source_secret(order: ServiceOrder) -> Body:
     """The source Secret without its data."""
-    return {"kind": "Secret", "metadata": metadata(reg, source_name(reg.order), reg.order.namespace)}
+    return {"kind": SECRET, "metadata": metadata(order, source_name(order.ref), order.ref.namespace)}
 
 
 def remote_key(order: OrderRef) -> str:
@@ -71,8 +81,8 @@ def remote_key(order: OrderRef) -> str:
     return f"openstack/keystone/{order.namespace}/{order.name}/service-accounts/credentials"
 
 
-def password_login(reg: Registration, account: Account, password: str) -> dict[str, str]:
-    plane, user = reg.plane, account.effective_user(reg.order.name)
+def password_login(order: ServiceOrder, account: Account, password: str) -> dict[str, str]:
+    plane, user = order.plane, account.effective_user(order.ref.name)
     domain, project = account.effective_domain(plane), account.project.name
     return clouds.password_login(plane, plane.service_auth_url, user, domain, password, project)
 
@@ -82,44 +92,44 @@ def digest(document: bytes, authority: bytes = b"") -> str:
     return hashlib.sha256(document + authority).hexdigest()
 
 
-def source(reg: Registration, account: Account, secret: str, authority: str = "", credential_id: str = "") -> Body:
+def source(order: ServiceOrder, account: Account, secret: str, authority: str = "", credential_id: str = "") -> Body:
     """The source Secret with all login details. It is pushed as a whole.
 
     secret     the password, or the secret of the application credential with `credential_id`
     authority  PEM of Keystone's private CA, if any
     """
     if credential_id:
-        login = clouds.credential_login(reg.plane, reg.plane.service_auth_url, credential_id, secret)
+        login = clouds.credential_login(order.plane, order.plane.service_auth_url, credential_id, secret)
     else:
-        login = password_login(reg, account, secret)
-    return {**source_secret(reg), "data": _data(login | ({clouds.CACERT: authority} if authority else {}))}
+        login = password_login(order, account, secret)
+    return {**source_secret(order), "data": _data(login | ({clouds.CACERT: authority} if authority else {}))}
 
 
-def push_secret(reg: Registration, content: str) -> Body:
+def push_secret(order: ServiceOrder, content: str) -> Body:
     """Mirrors the source Secret to OpenBao. Deleting the PushSecret deletes that copy.
 
     content  the digest of the pushed document
     """
-    spec = push_spec(reg.plane, source_name(reg.order), remote_key(reg.order))
-    meta = metadata(reg, backup_name(reg.order), reg.order.namespace, {PUSH_HASH: content})
-    return {"kind": "PushSecret", "metadata": meta, "spec": spec}
+    spec = push_spec(order.plane, source_name(order.ref), remote_key(order.ref))
+    meta = metadata(order, backup_name(order.ref), order.ref.namespace, {PUSH_HASH: content})
+    return {"kind": PUSH_SECRET, "metadata": meta, "spec": spec}
 
 
-def external_secret(reg: Registration, content: str, synced: str, keys: Sequence[str] = KEYS[:2]) -> Body:
+def external_secret(order: ServiceOrder, content: str, synced: str, keys: Sequence[str] = KEYS[:2]) -> Body:
     """Fetches the consumer Secret from OpenBao.
 
     content  the digest of the pushed document
     synced   `status.syncedResourceVersion` of the PushSecret, which changes with each push
     """
-    key = remote_key(reg.order)
+    key = remote_key(order.ref)
     spec = {
         "refreshInterval": "1h",
-        "secretStoreRef": reg.plane.store_ref,
-        "target": {"name": consumer_name(reg.order), "creationPolicy": "Owner"},
+        "secretStoreRef": order.plane.store_ref,
+        "target": {"name": consumer_name(order.ref), "creationPolicy": "Owner"},
         "data": [{"secretKey": name, "remoteRef": {"key": key, "property": name}} for name in keys],
     }
-    meta = metadata(reg, consumer_name(reg.order), reg.order.namespace, {FORCE_SYNC: f"{content}/{synced}"})
-    return {"kind": "ExternalSecret", "metadata": meta, "spec": spec}
+    meta = metadata(order, consumer_name(order.ref), order.ref.namespace, {FORCE_SYNC: f"{content}/{synced}"})
+    return {"kind": EXTERNAL_SECRET, "metadata": meta, "spec": spec}
 
 
 def _data(texts: dict[str, str]) -> dict[str, str]:

@@ -9,16 +9,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus, KeystoneServiceSpec
+from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
 from workflows.api.meta import Model
+from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone.adoption import is_interim
-from workflows.keystone.child import Body, Seen, key
+from workflows.keystone.revocation import LOGIN
 from workflows.keystoneservice import manifests
-from workflows.keystoneservice.manifests import Registration
-from workflows.logins.generations import CREDENTIAL, LOGIN, VALUE
+from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile.naming import claim_name, keystone_name_key
-from workflows.reconcile.payloads import StepInput
+from workflows.reconcile.observed import Body, Seen
 
 Claims = frozenset[str] | None
 """The `deciding_claims` that the order holds. None before they are read; every candidate counts as replaced then.
@@ -36,181 +37,173 @@ class Replaced(Model):
     was: str = ""
 
 
-def replaced(block: str, reg: Registration, spec: KeystoneServiceSpec, seen: Seen, claims: Claims) -> Replaced:
+def replaced(block: str, order: ServiceOrder, spec: KeystoneServiceSpec, seen: Seen, claims: Claims) -> Replaced:
     """The children of a declared block that belong to a former identity."""
     if block == "catalog":
-        return _replaced_catalog(reg, spec.catalog, seen, claims) if spec.catalog else Replaced()
-    return _replaced_account(reg, spec.account, seen, claims) if spec.account else Replaced()
+        return _replaced_catalog(order, spec.catalog, seen, claims) if spec.catalog else Replaced()
+    return _replaced_account(order, spec.account, seen, claims) if spec.account else Replaced()
 
 
-def claimed(block: str, reg: Registration, spec: KeystoneServiceSpec) -> tuple[str, ...]:
+def claimed(block: str, order: ServiceOrder, spec: KeystoneServiceSpec) -> tuple[str, ...]:
     """The claims of the block's declared identity."""
     if block == "catalog":
-        return _service_claims(reg, spec.catalog) if spec.catalog else ()
-    return _claimed(reg, spec.account) if spec.account else ()
+        return _service_claims(order, spec.catalog) if spec.catalog else ()
+    return _claimed(order, spec.account) if spec.account else ()
 
 
-def deciding_claims(block: str, reg: Registration, spec: KeystoneServiceSpec, seen: Seen) -> tuple[str, ...]:
+def deciding_claims(block: str, order: ServiceOrder, spec: KeystoneServiceSpec, seen: Seen) -> tuple[str, ...]:
     """The claims that distinguish a former identity from an edited child."""
     if block == "catalog":
-        former = _former_service_claim(reg, spec.catalog, seen) if spec.catalog else ()
+        former = _former_service_claim(order, spec.catalog, seen) if spec.catalog else ()
     else:
-        former = _former_claims(reg, spec.account, seen) if spec.account else ()
-    return (*claimed(block, reg, spec), *former)
+        former = _former_claims(order, spec.account, seen) if spec.account else ()
+    return (*claimed(block, order, spec), *former)
 
 
-def reported_ids(status: Mapping[str, Any]) -> dict[str, str]:
+def reported_ids(status: Mapping[str, Any]) -> dict[Kind, str]:
     """The Keystone ids in an order's status, by the kind of their child."""
     catalog = CatalogStatus.model_validate(status.get("catalog") or {})
     account = AccountStatus.model_validate(status.get("account") or {})
-    return {"Service": catalog.service_id, "User": account.user_id, "Project": account.project_id}
+    return {KORC_SERVICE: catalog.service_id, KORC_USER: account.user_id, KORC_PROJECT: account.project_id}
 
 
-def may_have_domain(inputs: StepInput, seen: Seen) -> bool:
-    """True if a deleted order may ever have named a domain, or a child refers to the order's own Domain import.
-
-    The API server counts the deletion as a generation, so an order that was never edited is at generation 2.
-    """
-    if inputs.order.generation > 2 or (inputs.order.spec.get("account") or {}).get("domainName"):
-        return True
-    own = manifests.domain_name(inputs.ref)
-    return any(resource_of(each.spec).get("domainRef") == own for each in seen.children.values())
-
-
-def may_have_credentials(inputs: StepInput, seen: Seen) -> bool:
-    """True if the order has the login for application credentials. It is made before them and deleted after them."""
-    return key("Secret", inputs.order.plane_namespace, f"{manifests.prefix(inputs.ref)}{LOGIN}") in seen.children
-
-
-def _replaced_catalog(reg: Registration, catalog: Catalog, seen: Seen, claims: Claims) -> Replaced:
+def _replaced_catalog(order: ServiceOrder, catalog: Catalog, seen: Seen, claims: Claims) -> Replaced:
     """The service under another name or type, with its endpoints."""
-    wanted = manifests.service(reg, catalog)
-    live, declared = _resource(_own(reg, wanted, seen)), wanted["spec"]["resource"]
+    wanted = manifests.service(order, catalog)
+    live, declared = _resource(_own(order, wanted, seen)), wanted["spec"]["resource"]
     if live is None or all(live.get(field) == declared[field] for field in ("type", "name")):
         return Replaced()
     if "name" not in live:
         # An unnamed service gets the declared name if the order has claimed that name.
-        if claims is not None and not claims.isdisjoint(_service_claims(reg, catalog)):
+        if claims is not None and not claims.isdisjoint(_service_claims(order, catalog)):
             return Replaced()
-    elif claims is not None and claims.isdisjoint(_former_service_claim(reg, catalog, seen)):
+    elif claims is not None and claims.isdisjoint(_former_service_claim(order, catalog, seen)):
         return Replaced()
     was = f"service {live.get('name', '')!r} of type {live.get('type')!r}"
-    return Replaced(names=_names(reg, seen, "service", "endpoint-"), was=was)
+    return Replaced(names=_names(order, seen, "service", "endpoint-"), was=was)
 
 
-def _replaced_account(reg: Registration, account: Account, seen: Seen, claims: Claims) -> Replaced:
+def _replaced_account(order: ServiceOrder, account: Account, seen: Seen, claims: Claims) -> Replaced:
     """A former domain, project or user with its dependents, including the user's passwords."""
-    project, user = manifests.project(reg, account), manifests.user(reg, account, 1, None)
-    same_user, same_project = (claim in (claims or ()) for claim in _claimed(reg, account))
-    same_project = same_project and account.project.create  # a referenced project is never claimed
-    known = claims is None or not claims.isdisjoint(_former_claims(reg, account, seen))
-    was = [] if same_project or same_user or not known else _domain(reg, account, seen, claims)
-    names = ["domain"] if was else []
-    was += _another(_own(reg, project, seen), project, same=same_project, known=known, cascade=bool(was))
-    names += ["project"] if was else []
-    was += _another(_own(reg, user, seen), user, same=same_user, known=known, cascade=bool(was))
-    if not was:
+    user_claim, project_claim = _claimed(order, account)
+    claims_user = user_claim in (claims or ())
+    claims_project = account.project.create and project_claim in (claims or ())  # an import is never claimed
+    made_them = claims is None or not claims.isdisjoint(_former_claims(order, account, seen))
+    wanted_project, wanted_user = manifests.project(order, account), manifests.user(order, account, 1, None)
+    project, user = _own(order, wanted_project, seen), _own(order, wanted_user, seen)
+
+    # Each child refers to the one before it, so it is replaced together with that one.
+    former: list[str] = []
+    suffixes = ["user", "password-v", "assign-", CREDENTIAL, VALUE, LOGIN]
+    if made_them and not (claims_user or claims_project) and (domain := _former_domain(order, account, seen)):
+        former.append(domain)
+        suffixes.append("domain")
+    if project and (former or _is_former(project, wanted_project, claims_wanted=claims_project, made_it=made_them)):
+        former.append(_described(project))
+    if former:
+        suffixes.append("project")
+    if user and (former or _is_former(user, wanted_user, claims_wanted=claims_user, made_it=made_them)):
+        former.append(_described(user))
+    if not former:
         return Replaced()
-    return Replaced(
-        names=_names(reg, seen, *names, "user", "password-v", "assign-", CREDENTIAL, VALUE, LOGIN), was=", ".join(was)
-    )
+    return Replaced(names=_names(order, seen, *suffixes), was=", ".join(former))
 
 
-def bound_to(reg: Registration, account: Account, seen: Seen) -> str:
+def bound_to(order: ServiceOrder, account: Account, seen: Seen) -> str:
     """The Domain object that the existing user or project refers to, or empty."""
-    handles = (manifests.domain_name(reg.order), reg.plane.domain_handle)
-    for body in (manifests.user(reg, account, 1, None), manifests.project(reg, account)):
-        refers = (_resource(_own(reg, body, seen)) or {}).get("domainRef")
+    handles = (manifests.domain_name(order.ref), order.plane.domain_handle)
+    for body in (manifests.user_reference(order), manifests.project(order, account)):
+        refers = (_resource(_own(order, body, seen)) or {}).get("domainRef")
         if refers in handles:
             return str(refers)
     return ""
 
 
-def _domain(reg: Registration, account: Account, seen: Seen, claims: Claims) -> list[str]:
+def _former_domain(order: ServiceOrder, account: Account, seen: Seen) -> str:
     """Describes the domain of the existing user or project, if it differs from the declared domain."""
-    own, plane = manifests.domain_name(reg.order), reg.plane
-    wanted = manifests.domain(reg.model_copy(update={"bound": own}), account)
-    if wanted and account.domain_name and (was := _another(_own(reg, wanted, seen), wanted)):
-        return was
-    bound = bound_to(reg, account, seen)
+    own, plane = manifests.domain_name(order.ref), order.plane
+    wanted = manifests.domain(order.model_copy(update={"bound": own}), account)
+    live = _own(order, wanted, seen) if wanted and account.domain_name else None
+    if wanted and live and _is_former(live, wanted):
+        return _described(live)
+    bound = bound_to(order, account, seen)
     if bound == own and not account.domain_name:
-        return ["the domain of an import of its own"]
-    # The admin domain may have been renamed since they were created in it. The claims decide.
+        return "the domain of an import of its own"
     if bound == plane.domain_handle and account.domain_name not in ("", plane.admin_domain):
-        former = claims is None or not claims.isdisjoint(_former_claims(reg, account, seen))
-        return [f"domain {plane.admin_domain!r}"] if former else []
-    return []
+        return f"domain {plane.admin_domain!r}"
+    return ""
 
 
-def _claimed(reg: Registration, account: Account) -> tuple[str, str]:
+def _claimed(order: ServiceOrder, account: Account) -> tuple[str, str]:
     """The claims of the user and of the project."""
-    return manifests.user_claim(reg, account), manifests.project_claim(reg, account)
+    return manifests.user_claim(order, account), manifests.project_claim(order, account)
 
 
-def _former_service_claim(reg: Registration, catalog: Catalog, seen: Seen) -> tuple[str, ...]:
+def _former_service_claim(order: ServiceOrder, catalog: Catalog, seen: Seen) -> tuple[str, ...]:
     """The claim names of the live service."""
-    live = _resource(_own(reg, manifests.service(reg, catalog), seen))
+    live = _resource(_own(order, manifests.service(order, catalog), seen))
     if live is None:
         return ()
     former = catalog.model_copy(update={"service_type": str(live.get("type")), "service_name": str(live.get("name"))})
-    return _service_claims(reg, former)
+    return _service_claims(order, former)
 
 
-def _service_claims(reg: Registration, catalog: Catalog) -> tuple[str, ...]:
+def _service_claims(order: ServiceOrder, catalog: Catalog) -> tuple[str, ...]:
     """The service's claim name in this release and in earlier ones."""
-    return manifests.service_claim(reg, catalog), manifests.folded_service_claim(reg, catalog)
+    return manifests.service_claim(order, catalog), manifests.folded_service_claim(order, catalog)
 
 
-def _former_claims(reg: Registration, account: Account, seen: Seen) -> tuple[str, ...]:
+def _former_claims(order: ServiceOrder, account: Account, seen: Seen) -> tuple[str, ...]:
     """The claim names of the live user and project.
 
     Their domain is that of the account's own import if they refer to it, and otherwise the plane's current admin
     domain.
     """
-    own = manifests.domain_name(reg.order)
-    imported = {"kind": "Domain", "metadata": {"name": own, "namespace": reg.plane.namespace}}
-    imported_name = (_resource(_own(reg, imported, seen)) or {}).get("name")
-    domain = str(imported_name) if imported_name and bound_to(reg, account, seen) == own else reg.plane.admin_domain
-    bodies = (manifests.user(reg, account, 1, None), manifests.project(reg, account))
-    live = [(body["kind"], _resource(_own(reg, body, seen))) for body in bodies]
+    own = manifests.domain_name(order.ref)
+    imported = {"kind": KORC_DOMAIN, "metadata": {"name": own, "namespace": order.plane.namespace}}
+    imported_name = (_resource(_own(order, imported, seen)) or {}).get("name")
+    domain = str(imported_name) if imported_name and bound_to(order, account, seen) == own else order.plane.admin_domain
+    bodies = (manifests.user_reference(order), manifests.project(order, account))
+    live = [(body["kind"].kind, _resource(_own(order, body, seen))) for body in bodies]
     return tuple(
-        claim_name(reg.plane.key, kind, domain, str(resource.get("name") or ""))
+        claim_name(order.plane.key, kind, domain, str(resource.get("name") or ""))
         for kind, resource in live
         if resource is not None
     )
 
 
-def _another(
-    live: KorcObject | None, wanted: Body, *, same: bool = False, known: bool = True, cascade: bool = False
-) -> list[str]:
-    """Describes the child if it belongs to another identity than `wanted`. Names are compared as in Keystone.
+def _is_former(live: Child, wanted: Body, *, claims_wanted: bool = False, made_it: bool = True) -> bool:
+    """True if the child belongs to another identity than `wanted`. Names are compared as in Keystone.
 
-    An import differs only if both its filter and its result differ, because the resource may have been renamed or the
-    filter edited.
-
-    same     the order holds the wanted identity's claim, so a different name is an edit
-    known    the order holds the live identity's claim; an unnamed child has no such claim
-    cascade  the child refers to a replaced child, and so is replaced too
+    claims_wanted  the order holds the wanted identity's claim, so a different name is an edit of the child
+    made_it        the order holds the live identity's claim
     """
-    resource = _resource(live)
-    if live is None or resource is None:
-        return []
-    declared = resource_of(wanted["spec"])
-    name, imported = str(resource.get("name") or ""), "import" in live.spec
-    found = str(live.status.resource.get("name") or "") if imported else ""
-    policy = live.spec.get("managementPolicy", "managed") != wanted["spec"]["managementPolicy"]
-    wants = keystone_name_key(declared["name"])
-    differs = not same and keystone_name_key(name) != wants and (not found or keystone_name_key(found) != wants)
-    differs = differs and ((imported and bool(live.status.id)) or (not imported and (known or not name)))
-    return [f"{wanted['kind'].lower()} {name!r}"] if cascade or policy or differs else []
+    if live.spec.get("managementPolicy", "managed") != wanted["spec"]["managementPolicy"]:
+        return True
+    name, wanted_name = _name(live), keystone_name_key(resource_of(wanted["spec"])["name"])
+    if claims_wanted or keystone_name_key(name) == wanted_name:
+        return False
+    if "import" in live.spec:
+        # Its result has to differ too, because the resource may have been renamed or the filter edited.
+        found = str(live.status.resource.get("name") or "")
+        return bool(live.status.id) and keystone_name_key(found) != wanted_name
+    return made_it or not name  # a child without a name has no claim
 
 
-def _own(reg: Registration, body: Body, seen: Seen) -> KorcObject | None:
+def _name(live: Child) -> str:
+    return str((_resource(live) or {}).get("name") or "")
+
+
+def _described(live: Child) -> str:
+    return f"{live.kind.kind.lower()} {_name(live)!r}"
+
+
+def _own(order: ServiceOrder, body: Body, seen: Seen) -> Child | None:
     live = seen.of(body)
-    return live if live is not None and manifests.marks(reg.order, reg.uid).own(live.metadata) else None
+    return live if live is not None and order.marks.own(live.metadata) else None
 
 
-def _resource(live: KorcObject | None) -> dict[str, Any] | None:
+def _resource(live: Child | None) -> dict[str, Any] | None:
     """An interim name is left out, because it belongs to no identity."""
     if live is None:
         return None
@@ -223,9 +216,9 @@ def resource_of(spec: dict[str, Any]) -> dict[str, Any]:
     return spec.get("resource") or (spec.get("import") or {}).get("filter") or {}
 
 
-def _names(reg: Registration, seen: Seen, *suffixes: str) -> frozenset[str]:
+def _names(order: ServiceOrder, seen: Seen, *suffixes: str) -> frozenset[str]:
     """The names of the order's children with these suffixes. A suffix that ends in `-` or `-v` matches as a prefix."""
-    start, marks = manifests.prefix(reg.order), manifests.marks(reg.order, reg.uid)
+    start, marks = manifests.prefix(order.ref), order.marks
     exact = {f"{start}{each}" for each in suffixes}
     several = tuple(each for each in exact if each.endswith(("-", "-v")))
     return frozenset(

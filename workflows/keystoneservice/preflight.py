@@ -2,51 +2,52 @@
 
 from __future__ import annotations
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.meta import is_true
 from workflows.delivery.external_secrets import preflight, ready_detail
 from workflows.keystone import korc
-from workflows.keystone.child import Body, Seen, annotate, the
-from workflows.keystoneservice import delivery, manifests, reasons
-from workflows.keystoneservice.manifests import Registration
+from workflows.keystoneservice import delivery, reasons
+from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import passwords
-from workflows.reconcile.verdict import Decision, Write, false
+from workflows.reconcile.decision import Decision, Write, annotate
+from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.verdict import not_ready
 
 _RETRY_SECONDS = 5
 """Shorter than the poll interval, so each poll repeats a failed fetch. External Secrets would back off for minutes."""
 
 
-def objects(reg: Registration, generation: int) -> tuple[Body, Body, Body, Body]:
+def objects(order: ServiceOrder, generation: int) -> tuple[Body, Body, Body, Body]:
     """The objects to read: the current password, PushSecret, ExternalSecret and consumer Secret."""
-    push, fetch = delivery.push_secret(reg, ""), delivery.external_secret(reg, "", "")
-    return delivery.password_secret(reg, generation), push, fetch, delivery.consumer(reg.order)
+    push, fetch = delivery.push_secret(order, ""), delivery.external_secret(order, "", "")
+    return delivery.password_secret(order, generation), push, fetch, delivery.consumer(order.ref)
 
 
-def failed(reg: Registration, seen: Seen) -> bool:
+def failed(order: ServiceOrder, seen: Seen) -> bool:
     """True if the ExternalSecret was read and is not Ready."""
-    external = seen.of(delivery.external_secret(reg, "", ""))
+    external = seen.of(delivery.external_secret(order, "", ""))
     return external is not None and not is_true(external.status.conditions, "Ready")
 
 
-def decide_preflight(reg: Registration, user: KorcObject, generation: int, seen: Seen) -> Decision | None:
+def decide_preflight(order: ServiceOrder, user: Child, generation: int, seen: Seen) -> Decision | None:
     """The wait before `generation` is replaced. None if the fetch has succeeded, or no working login is at stake."""
-    secret, push, fetch, consumer = objects(reg, generation)
+    secret, push, fetch, consumer = objects(order, generation)
     current, external, delivered = seen.of(secret), seen.of(fetch), seen.of(consumer)
     expiry = korc.password_expiry(user)
-    if current is None or passwords.unknown(reg.children, user, seen) or (expiry is not None and expiry <= seen.now):
+    if current is None or passwords.unknown(order.children, user, seen) or (expiry is not None and expiry <= seen.now):
         return None
     if not seen.has_read(fetch):  # the request arrived during this step, and causes another reconciliation
         return _wait(fetch, "")
-    marks = manifests.marks(reg.order, reg.uid)
+    marks = order.marks
     if external is None or not marks.own(external.metadata):
         return None
     if delivered is None or delivered.data.get("password") != current.data.get("password"):
         return None
-    check = preflight(fetch, external, user, seen.now)
+    check = preflight(fetch, external, passwords.subject_of(user), seen.now)
     silent = " (External Secrets has not fetched yet)"
     if check.age is None:
         return _wait(fetch, silent, check.request)
-    if failed(reg, seen):
+    if failed(order, seen):
         # The push is repeated too, because OpenBao may have lost its copy.
         pushed, stamp = seen.of(push), str(int(seen.now.timestamp()))
         again = [annotate(push, delivery.PUSH_AGAIN, stamp)] if pushed and marks.own(pushed.metadata) else []
@@ -59,7 +60,7 @@ def decide_preflight(reg: Registration, user: KorcObject, generation: int, seen:
 
 def _wait(fetch: Body, detail: str, *do: Write, stays: bool = False) -> Decision:
     message = (
-        f"The rotation waits until {the(fetch)} has fetched from OpenBao again{detail}."
+        f"The rotation waits until {mention(fetch)} has fetched from OpenBao again{detail}."
         " The old password stays valid until then."
     )
-    return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message), do=do, stays=stays)
+    return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message), do=do, stays=stays)

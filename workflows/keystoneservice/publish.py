@@ -5,17 +5,21 @@ Secrets are compared by fingerprints. Their values never reach this module.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
+from workflows.api.kinds import SECRET
 from workflows.api.meta import Model, find
+from workflows.children.state import Phase, as_declared, foreign_or_deleting
 from workflows.delivery.external_secrets import ready_detail, source_deleted
-from workflows.keystone.child import Body, Phase, Seen, annotate, as_declared, state_before_spec, the, write
 from workflows.keystoneservice import delivery, manifests, reasons
-from workflows.keystoneservice.manifests import Registration
+from workflows.keystoneservice.manifests import ServiceOrder
+from workflows.reconcile.decision import Act, Decision, Write, annotate, write
 from workflows.reconcile.inherited import Inherited, outdated
+from workflows.reconcile.observed import Body, Seen, mention
 from workflows.reconcile.ownership import includes, refusal
-from workflows.reconcile.verdict import Act, Decision, Verdict, Write, false
+from workflows.reconcile.verdict import Verdict, not_ready
 
 _STALE_PAUSE = timedelta(seconds=10)
 _OVERDUE = timedelta(minutes=5)
@@ -36,83 +40,84 @@ class Content(Model):
     rotates: datetime | None = None
 
 
-def decide_publish(reg: Registration, generation: int, content: Content | None, seen: Seen) -> Decision:
+def decide_publish(order: ServiceOrder, generation: int, content: Content | None, seen: Seen) -> Decision:
     """The delivery is ready once the consumer Secret holds the current password.
 
     content  None if the generation's password cannot be read
     """
     if content is None:
-        name = f"Secret {reg.plane.namespace}/{delivery.password_name(reg.order, generation)}"
+        name = f"Secret {order.plane.namespace}/{delivery.password_name(order.ref, generation)}"
         return _wait(f"{name} has no password to deliver; the update `rotate` makes the next one.")
     return (
-        _source(reg, content, seen)
-        or _push(reg, content, seen)
-        or _foreign_secret(reg, seen)
-        or _fetch(reg, content, seen)
-        or _delivered(reg, content, seen.now)
+        _source(order, content, seen)
+        or _push(order, content, seen)
+        or _foreign_secret(order, seen)
+        or _fetch(order, content, seen)
+        or _delivered(order, content, seen.now)
     )
 
 
-def _source(reg: Registration, content: Content, seen: Seen) -> Decision | None:
-    source = reg.inherited.onto(delivery.source_secret(reg))
-    if _deferred(reg, seen):
-        source = Inherited(annotations={delivery.DEFERRED: reg.inherited.digest}).onto(source)
-    return _unless_declared(reg, source, seen, content.source)
+def _source(order: ServiceOrder, content: Content, seen: Seen) -> Decision | None:
+    source = order.inherited.onto(delivery.source_secret(order))
+    if _deferred(order, seen):
+        source = Inherited(annotations={delivery.DEFERRED: order.inherited.digest}).onto(source)
+    return _unless_declared(order, source, seen, content.source)
 
 
-def _push(reg: Registration, content: Content, seen: Seen) -> Decision | None:
-    push = delivery.push_secret(reg, content.digest)
-    if (decision := _unless_declared(reg, push, seen)) is not None:
+def _push(order: ServiceOrder, content: Content, seen: Seen) -> Decision | None:
+    push = delivery.push_secret(order, content.digest)
+    if (decision := _unless_declared(order, push, seen)) is not None:
         return decision
-    pushed, external = seen.of(push), seen.of(delivery.external_secret(reg, "", ""))
+    pushed, external = seen.of(push), seen.of(delivery.external_secret(order, "", ""))
     assert pushed is not None
     if source_deleted(pushed):
         # This PushSecret never reads its source again. Deleting it is safe, because it has nothing left in OpenBao.
         message = (
-            f"{the(push)} is deleted and made anew, for its source Secret was gone for a time{ready_detail(pushed)}"
+            f"{mention(push)} is deleted and created again, because its source Secret was missing for a"
+            f" time{ready_detail(pushed)}"
         )
-        return _wait(message).model_copy(update={"do": (write(Act.DELETE, push, exact=True),)})
+        return replace(_wait(message), do=(write(Act.DELETE, push, exact=True),))
     before = external.metadata.annotations.get(delivery.FORCE_SYNC, "") if external else ""
     if not _fresh(pushed, before, content.digest):
-        return _wait(f"{the(push)} has not brought the password to OpenBao yet{ready_detail(pushed)}")
+        return _wait(f"{mention(push)} has not brought the password to OpenBao yet{ready_detail(pushed)}")
     return None
 
 
-def _foreign_secret(reg: Registration, seen: Seen) -> Decision | None:
-    external, consumer = seen.of(delivery.external_secret(reg, "", "")), seen.of(delivery.consumer(reg.order))
-    if external is None and consumer is not None and not _fetched(consumer, reg):
+def _foreign_secret(order: ServiceOrder, seen: Seen) -> Decision | None:
+    external, consumer = seen.of(delivery.external_secret(order, "", "")), seen.of(delivery.consumer(order.ref))
+    if external is None and consumer is not None and not _fetched(consumer, order):
         # External Secrets would silently adopt the Secret, drop its keys, and delete it with the ExternalSecret.
-        message = refusal("Secret", reg.order.namespace, delivery.consumer_name(reg.order))
-        return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, message))
+        message = refusal(SECRET, order.ref.namespace, delivery.consumer_name(order.ref))
+        return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, message))
     return None
 
 
-def _fetch(reg: Registration, content: Content, seen: Seen) -> Decision | None:
-    external, consumer = seen.of(delivery.external_secret(reg, "", "")), seen.of(delivery.consumer(reg.order))
-    push = delivery.push_secret(reg, content.digest)
+def _fetch(order: ServiceOrder, content: Content, seen: Seen) -> Decision | None:
+    external, consumer = seen.of(delivery.external_secret(order, "", "")), seen.of(delivery.consumer(order.ref))
+    push = delivery.push_secret(order, content.digest)
     pushed = seen.of(push)
     assert pushed is not None
     keys = [key for key in delivery.KEYS if key in content.source]
-    fetch = delivery.external_secret(reg, content.digest, pushed.status.synced_resource_version, keys)
+    fetch = delivery.external_secret(order, content.digest, pushed.status.synced_resource_version, keys)
     current = consumer is not None and all(consumer.data.get(key) == content.source.get(key) for key in delivery.KEYS)
-    if not (_deferred(reg, seen) and current and external is not None and not outdated(external.metadata, fetch)):
-        fetch = reg.inherited.onto(fetch)
-    if (decision := _unless_declared(reg, fetch, seen)) is not None:
+    if not (_deferred(order, seen) and current and external is not None and not outdated(external.metadata, fetch)):
+        fetch = order.inherited.onto(fetch)
+    if (decision := _unless_declared(order, fetch, seen)) is not None:
         return decision
     if not current:
         state = "does not hold the current password yet" if consumer else "does not exist yet"
         state += ", and is immutable, so delete it" if consumer and consumer.immutable else ""
         detail = ready_detail(seen.of(fetch))
-        waiting = _wait(f"{the(delivery.consumer(reg.order))} {state}: {the(fetch)}{detail}")
-        return waiting.model_copy(update={"do": _push_again(push, external, consumer, seen)})
+        waiting = _wait(f"{mention(delivery.consumer(order.ref))} {state}: {mention(fetch)}{detail}")
+        return replace(waiting, do=_push_again(push, external, consumer, seen))
     return None
 
 
-def _delivered(reg: Registration, content: Content, now: datetime) -> Decision:
-    message = f"The account can log in with Secret {reg.order.namespace}/{delivery.consumer_name(reg.order)}."
+def _delivered(order: ServiceOrder, content: Content, now: datetime) -> Decision:
+    message = f"The account can log in with Secret {order.ref.namespace}/{delivery.consumer_name(order.ref)}."
     expiry = datetime.fromisoformat(content.expires) if content.expires else None
     # The account's step polls for a rotation that waits. A date that has only just passed is new to that step.
-    waits = reg.paused or (content.rotates is not None and now - content.rotates > _OVERDUE)
+    waits = order.paused or (content.rotates is not None and now - content.rotates > _OVERDUE)
     until = min(filter(None, (expiry, None if waits else content.rotates)), default=None)
     verdict = Verdict(
         type=reasons.ACCOUNT_READY, status=True, reason=reasons.ACCOUNT_PROVISIONED, message=message, until=until
@@ -120,9 +125,9 @@ def _delivered(reg: Registration, content: Content, now: datetime) -> Decision:
     return Decision(verdict=verdict)
 
 
-def _deferred(reg: Registration, seen: Seen) -> bool:
+def _deferred(order: ServiceOrder, seen: Seen) -> bool:
     """True if the order's metadata is unchanged since an upgrade. Earlier releases set blocking owner references."""
-    source, digest = seen.of(delivery.source_secret(reg)), reg.inherited.digest
+    source, digest = seen.of(delivery.source_secret(order)), order.inherited.digest
     if source is None or not digest:
         return False
     upgraded = any(
@@ -131,7 +136,7 @@ def _deferred(reg: Registration, seen: Seen) -> bool:
     return upgraded or source.metadata.annotations.get(delivery.DEFERRED) == digest
 
 
-def _push_again(push: Body, external: KorcObject | None, consumer: KorcObject | None, seen: Seen) -> tuple[Write, ...]:
+def _push_again(push: Body, external: Child | None, consumer: Child | None, seen: Seen) -> tuple[Write, ...]:
     """Repeats the push, and with it the fetch, once per stale fetch. Either may have read from a cache.
 
     External Secrets copies the annotations to the Secret, which shows that the requested fetch has happened.
@@ -147,7 +152,7 @@ def _push_again(push: Body, external: KorcObject | None, consumer: KorcObject | 
 
 
 def _unless_declared(
-    reg: Registration, wanted: Body, seen: Seen, data: dict[str, str] | None = None
+    order: ServiceOrder, wanted: Body, seen: Seen, data: dict[str, str] | None = None
 ) -> Decision | None:
     """The write that updates the object, or the obstacle to that write. None if the object is as declared.
 
@@ -155,40 +160,40 @@ def _unless_declared(
     """
     live = seen.of(wanted)
     if live is not None:
-        early = state_before_spec(live, wanted, manifests.marks(reg.order, reg.uid), seen)
+        early = foreign_or_deleting(live, order.marks)
         if early is not None and early.phase is Phase.REFUSED:
-            return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, early.message))
+            return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, early.message))
         if early is not None:
             return _wait(early.message)
         # The reference operator omits the labels. Adding them causes a push and a fetch, so they are added with the
         # next change that causes both anyway.
-        controlled = manifests.marks(reg.order, reg.uid).controls(live.metadata)
+        controlled = order.marks.controls(live.metadata)
         inherited = Inherited(labels=Inherited.of(wanted["metadata"]).labels)
         bare = inherited.onto({**wanted, "metadata": _without(wanted["metadata"], "labels")})
         declared = as_declared(live, bare if controlled else wanted) and not outdated(live.metadata, wanted)
         if declared and includes(live.data, data or {}):
             return None
         unlabelled = (
-            data is None and controlled and not live.metadata.labels.keys() & manifests.labels(reg.order).keys()
+            data is None and controlled and not live.metadata.labels.keys() & manifests.labels(order.ref).keys()
         )
         if unlabelled and as_declared(live, {**bare, "metadata": _without(bare["metadata"], "ownerReferences")}):
             wanted = bare
-    return _wait(f"{the(wanted)} has yet to be written.").model_copy(update={"do": (write(Act.APPLY, wanted),)})
+    return replace(_wait(f"{mention(wanted)} has yet to be written."), do=(write(Act.APPLY, wanted),))
 
 
 def _without(metadata: Body, field: str) -> Body:
     return {key: value for key, value in metadata.items() if key != field}
 
 
-def _fetched(consumer: KorcObject, reg: Registration) -> bool:
+def _fetched(consumer: Child, order: ServiceOrder) -> bool:
     """True if External Secrets created the Secret for the order. A restored one has its labels and no owner."""
-    name, owners = delivery.consumer_name(reg.order), consumer.metadata.owner_references
+    name, owners = delivery.consumer_name(order.ref), consumer.metadata.owner_references
     if not owners:
-        return all(consumer.metadata.labels.get(key) == value for key, value in manifests.labels(reg.order).items())
+        return all(consumer.metadata.labels.get(key) == value for key, value in manifests.labels(order.ref).items())
     return any(each.get("kind") == "ExternalSecret" and each.get("name") == name for each in owners)
 
 
-def _fresh(pushed: KorcObject, before: str, digest: str) -> bool:
+def _fresh(pushed: Child, before: str, digest: str) -> bool:
     """True if OpenBao has this content. `Ready` alone may refer to an earlier push.
 
     before  the ExternalSecret's annotation: the digest that was fetched last, and the version of its push
@@ -202,4 +207,4 @@ def _fresh(pushed: KorcObject, before: str, digest: str) -> bool:
 
 
 def _wait(message: str) -> Decision:
-    return Decision(verdict=false(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message), stays=True)
+    return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message), stays=True)

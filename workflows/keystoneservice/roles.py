@@ -3,26 +3,29 @@
 from __future__ import annotations
 
 from workflows.api.keystoneservice import Account
-from workflows.keystone.binding import ASSIGNMENT, UNSERVED, decide_binding
-from workflows.keystone.child import Body, ChildState, Phase, Seen, decide_child, key, write
+from workflows.api.kinds import KORC_ROLE, KORC_ROLE_ASSIGNMENT
+from workflows.children.state import ChildState, Phase
+from workflows.keystone.binding import UNSERVED, decide_binding
+from workflows.keystone.child import decide_child
 from workflows.keystone.revocation import revocations
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.identity import resource_of
-from workflows.keystoneservice.manifests import Registration
+from workflows.keystoneservice.manifests import ServiceOrder
+from workflows.reconcile.decision import Act, write
 from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.observed import Body, Key, Seen
 from workflows.reconcile.ownership import Marks
-from workflows.reconcile.verdict import Act
 
 
-def decide_roles(reg: Registration, account: Account, seen: Seen) -> list[ChildState]:
+def decide_roles(order: ServiceOrder, account: Account, seen: Seen) -> list[ChildState]:
     """The states of each role's import and assignment."""
-    marks, states = reg.children.marks, list[ChildState]()
-    if account.roles and ASSIGNMENT in seen.unserved:
+    marks, states = order.children.marks, list[ChildState]()
+    if account.roles and KORC_ROLE_ASSIGNMENT in seen.unserved:
         message = f"{', '.join(map(repr, account.roles))} {UNSERVED}, or declare no roles."
         return [ChildState(phase=Phase.REFUSED, message=message)]
-    joins = {"userID": manifests.user(reg, account, 1, None), "projectID": manifests.project(reg, account)}
+    joins = {"userID": manifests.user_reference(order), "projectID": manifests.project(order, account)}
     for role in manifests.roles(account):
-        imported, assigned = manifests.role_import(reg, role), manifests.assignment(reg, role)
+        imported, assigned = manifests.role_import(order, role), manifests.assignment(order, role)
         assignment = (
             _respelled(role, assigned, marks, seen)
             or _after_revocations(assigned, marks, seen)
@@ -34,10 +37,10 @@ def decide_roles(reg: Registration, account: Account, seen: Seen) -> list[ChildS
 
 def _after_revocations(assigned: Body, marks: Marks, seen: Seen) -> ChildState | None:
     """Delays a new assignment, because the search of a revocation could find it and would revoke it."""
-    pending = [each.name for each in revocations(marks, seen) if each.kind == ASSIGNMENT]
+    pending = [each.name for each in revocations(marks, seen) if each.kind == KORC_ROLE_ASSIGNMENT]
     if not pending or seen.of(assigned) is not None:
         return None
-    return ChildState(phase=Phase.WAITING, message=f"It is bound once {ASSIGNMENT} {pending[0]} is revoked.")
+    return ChildState(phase=Phase.WAITING, message=f"It is bound once {KORC_ROLE_ASSIGNMENT} {pending[0]} is revoked.")
 
 
 def _respelled(role: str, assigned: Body, marks: Marks, seen: Seen) -> ChildState | None:
@@ -46,15 +49,16 @@ def _respelled(role: str, assigned: Body, marks: Marks, seen: Seen) -> ChildStat
     K-ORC revokes the role when that assignment is deleted, even if another assignment grants it.
     """
     namespace, name = assigned["metadata"]["namespace"], assigned["metadata"]["name"]
-    for each, other in seen.children.items():
-        if not each.startswith(f"{ASSIGNMENT}/") or other.metadata.name == name or not marks.own(other.metadata):
+    for other in seen.of_kind(KORC_ROLE_ASSIGNMENT):
+        if other.metadata.name == name or not marks.own(other.metadata):
             continue
         binds = other.spec.get("resource") or {}
-        imported = seen.children.get(key("Role", namespace, str(binds.get("roleRef"))))
+        imported = seen.children.get(Key(KORC_ROLE, namespace, str(binds.get("roleRef"))))
         spelling = resource_of(imported.spec).get("name") if imported else None
         if spelling and keystone_name_key(str(spelling)) == keystone_name_key(role):
             message = (
-                f"{ASSIGNMENT} {namespace}/{other.metadata.name} binds it as {spelling!r} and is taken back first."
+                f"{KORC_ROLE_ASSIGNMENT} {namespace}/{other.metadata.name} binds it as {spelling!r} and is taken back"
+                " first."
             )
             do = (write(Act.DELETE, assigned),) if seen.of(assigned) else ()
             return ChildState(phase=Phase.WAITING, message=message, do=do, child=other)

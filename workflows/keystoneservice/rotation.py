@@ -6,12 +6,13 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.keystoneservice import Account, AccountStatus
-from workflows.declaration.kind import NextRotation, Spec
-from workflows.keystone.child import Phase
+from workflows.children.state import Phase
+from workflows.declaration.references import Spec
+from workflows.declaration.steps import NextRotation
 from workflows.keystoneservice import delivery, manifests, reasons
-from workflows.keystoneservice.manifests import Registration
+from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import passwords
 from workflows.logins.credentials import Reporting
 from workflows.logins.generations import Series
@@ -30,7 +31,7 @@ REPORTING = Reporting(
 )
 
 
-def scheduled_from(reg: Registration, account: Account, live: AccountStatus, now: datetime) -> datetime | None:
+def scheduled_from(order: ServiceOrder, account: Account, live: AccountStatus, now: datetime) -> datetime | None:
     """The start of the first interval of an account that existed before its schedule.
 
     It lies in the past by a share of the interval that depends on the order, so an upgrade does not rotate all at once.
@@ -38,10 +39,10 @@ def scheduled_from(reg: Registration, account: Account, live: AccountStatus, now
     interval = account.password_schedule.interval
     if not interval or not live.password_generation:
         return None
-    return live.scheduled_from if live.next_password_rotation else now - interval * share(reg.uid)
+    return live.scheduled_from if live.next_password_rotation else now - interval * share(order.uid)
 
 
-def next_rotation(account: Account, status: AccountStatus, user: KorcObject) -> datetime | None:
+def next_rotation(account: Account, status: AccountStatus, user: Child) -> datetime | None:
     """The schedule's time, or earlier if Keystone lets the password expire. A hidden password needs no schedule."""
     rotated = status.last_password_rotation
     last = datetime.fromisoformat(rotated) if rotated else user.metadata.creation_timestamp
@@ -51,11 +52,11 @@ def next_rotation(account: Account, status: AccountStatus, user: KorcObject) -> 
     return min(filter(None, times), default=None)
 
 
-def due(reg: Registration, account: Account, live: AccountStatus, user: KorcObject, now: datetime) -> bool:
+def due(order: ServiceOrder, account: Account, live: AccountStatus, user: Child, now: datetime) -> bool:
     """True if the schedule wants a new password. The times of a status that lags behind the User do not count."""
     current, at = passwords.generation_of(user), next_rotation(account, live, user)
-    settled = live.password_generation == current and passwords.is_applied(reg.children, user, current)
-    return settled and not reg.paused and bool(live.next_password_rotation) and at is not None and at <= now
+    settled = live.password_generation == current and passwords.is_applied(order.children, user, current)
+    return settled and not order.paused and bool(live.next_password_rotation) and at is not None and at <= now
 
 
 def has_credentials(inputs: StepInput) -> bool:
@@ -64,17 +65,17 @@ def has_credentials(inputs: StepInput) -> bool:
     return declared.get("credentialType") == "ApplicationCredential" or "applicationCredential" in status
 
 
-def series(reg: Registration, account: Account, status: AccountStatus) -> Series:
+def series(order: ServiceOrder, account: Account, status: AccountStatus) -> Series:
     """Keystone fixes a credential's roles at its creation, so other roles need another credential."""
     return Series(
-        children=reg.children,
-        title=f"{reg.order.kind} {reg.order.key}",
-        holder=f"user {account.effective_user(reg.order.name)!r} on project {account.project.name!r}",
-        user_ref=reg.children.name("user"),
+        children=order.children,
+        title=f"{order.ref.kind} {order.ref.key}",
+        holder=f"user {account.effective_user(order.ref.name)!r} on project {account.project.name!r}",
+        user_ref=order.children.name("user"),
         scope=(status.user_id, status.project_id, *sorted(map(keystone_name_key, manifests.roles(account)))),
-        delivered=delivery.consumer(reg.order),
+        delivered=delivery.consumer(order.ref),
         schedule=account.schedule,
-        paused=reg.paused,
+        paused=order.paused,
     )
 
 

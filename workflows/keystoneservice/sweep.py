@@ -3,28 +3,49 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 
 from workflows.api.keystoneservice import Catalog, KeystoneServiceSpec
+from workflows.api.kinds import EXTERNAL_SECRET, KORC_ENDPOINT, PUSH_SECRET
+from workflows.children.declared import Beside, Children
 from workflows.children.manifests import Manifests
+from workflows.delivery.overlap import CREDENTIAL, VALUE
+from workflows.delivery.removal import EXTERNAL_SECRETS, PUSHES
 from workflows.keystone import korc
-from workflows.keystone.child import Seen
+from workflows.keystone.declared import (
+    ASSIGNMENTS,
+    CREDENTIALS,
+    DOMAINS,
+    ENDPOINTS,
+    PROJECTS,
+    ROLES,
+    SECRETS,
+    SERVICES,
+    USERS,
+)
+from workflows.keystone.revocation import LOGIN
 from workflows.keystoneservice.delivery import backup_name, consumer_name, source_name
 from workflows.keystoneservice.manifests import prefix, role_slug, roles
-from workflows.logins.generations import CREDENTIAL, LOGIN, VALUE
 from workflows.logins.passwords import STEM
+from workflows.reconcile.observed import Seen
 from workflows.reconcile.order import OrderRef
 
-BESIDE_THE_ORDER = ("PushSecret", "ExternalSecret")
-SECRETS = "Secret"
-"""Removed last: in the order's namespace, and then in the plane's if that differs."""
-
+# Dependents first. K-ORC's finalizers would enforce this order too, but with a failed attempt for each child.
+CATALOG = (ENDPOINTS, SERVICES)
+_ACCESS = (replace(CREDENTIALS, optional=True), ASSIGNMENTS, ROLES)
+_IDENTITY = (USERS, PROJECTS, DOMAINS)
+ACCOUNT = (*_ACCESS, *_IDENTITY)
+DELIVERY = (
+    # By name, because the reference operator does not label these two.
+    Children(PUSH_SECRET, Beside.ORDER, controller=PUSHES, name=backup_name, optional=True),
+    Children(EXTERNAL_SECRET, Beside.ORDER, controller=EXTERNAL_SECRETS, name=consumer_name, optional=True),
+    replace(SECRETS, beside=Beside.ORDER),
+)
+ALL = (*_ACCESS, *CATALOG, *_IDENTITY, *DELIVERY, SECRETS)
+OF_DECLARED_ACCOUNT = (SECRETS, *ACCOUNT)
+"""The only Secrets swept are a replaced user's passwords. They come first, so they are gone before the new user."""
+OF_UNDECLARED_ACCOUNT: tuple[Children, ...] = (*ACCOUNT, *DELIVERY, SECRETS)
 _GENERATIONS = (STEM, CREDENTIAL, VALUE, LOGIN)
-
-KINDS = {
-    "catalog": ("Endpoint", "Service"),
-    "account": ("RoleAssignment", "Role", "User", "Project", "Domain", SECRETS),
-}
-"""The kinds beside the plane that each block has children of, dependents first."""
 
 
 def keeps(order: OrderRef, spec: KeystoneServiceSpec) -> Callable[[str], bool]:
@@ -36,17 +57,17 @@ def keeps(order: OrderRef, spec: KeystoneServiceSpec) -> Callable[[str], bool]:
 
 def shares_row(name: str, children: Manifests, catalog: Catalog | None, seen: Seen) -> bool:
     """True for the reference operator's Endpoint with a region, while ours may be the same row in Keystone."""
-    theirs = children.own("Endpoint", name.removeprefix(children.marks.prefix), seen)
+    theirs = children.own(KORC_ENDPOINT, name.removeprefix(children.marks.prefix), seen)
     resource = (theirs.spec.get("resource") or {}) if theirs else {}
     interfaces = {each.interface for each in catalog.endpoints} if catalog else set()
     if theirs is None or not resource.get("regionRef") or resource.get("interface") not in interfaces:
         return False
-    ours = children.own("Endpoint", f"endpoint-{resource['interface']}", seen)
+    ours = children.own(KORC_ENDPOINT, f"endpoint-{resource['interface']}", seen)
     return ours is None or not korc.up_to_date(ours) or ours.status.id == theirs.status.id
 
 
 def declared(order: OrderRef, spec: KeystoneServiceSpec) -> frozenset[str]:
-    """The names of all declared children. Probes are included, because `gated` decides when to delete them.
+    """The names of all declared children. Probes are included, because `probing` decides when to delete them.
 
     An account that names its domain keeps its own import even if the plane's import would now fit, because K-ORC never
     changes the references of user and project.

@@ -10,7 +10,7 @@ from temporalio import workflow
 from workflows.run.rotating import Rotating
 
 with workflow.unsafe.imports_passed_through():
-    from workflows.declaration.kind import Step
+    from workflows.declaration.steps import Step
     from workflows.keystoneservice import gates, reasons
     from workflows.keystoneservice.kind import KIND
     from workflows.reconcile import payloads
@@ -46,7 +46,7 @@ class KeystoneService(Rotating):
         return account.get("passwordGeneration") or 0
 
     def credential_verdicts(self) -> tuple[Verdict, ...]:
-        return tuple(each for each in self.verdicts if each.type == reasons.ACCOUNT_READY)
+        return tuple(each for each in self.result.verdicts if each.type == reasons.ACCOUNT_READY)
 
     def no_credential(self) -> str:
         if not self.order.spec.get("account"):

@@ -3,22 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import BUILT_IN_SERVICES
 from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from workflows.api.kinds import KORC_USER
 from workflows.children.manifests import Manifests
-from workflows.keystone import adoption, korc, probe
-from workflows.keystone.child import ChildState, Phase, Seen
-from workflows.keystone.states import applies, blocked, blocking
+from workflows.children.state import ChildState, Phase, applies, blocking
+from workflows.keystone import adoption, korc, probing, provisioning
+from workflows.keystone.child import blocked
 from workflows.keystoneuser import manifests, reasons, schedule
 from workflows.logins import passwords
+from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.observed import Seen
 from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.times import nearest
-from workflows.reconcile.verdict import REFRESH_SECONDS, Decision, Verdict, false
+from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 RESERVED = (*BUILT_IN_SERVICES, "neutron-nova", "hypervisor-operator")
 """The users that the plane creates itself, whether or not their service is enabled."""
@@ -31,12 +34,12 @@ _REASONS = {
     Phase.WAITING: reasons.WAITING,
 }
 
-Delays = Callable[[KorcObject, Seen], schedule.Delay | None]
+Delays = Callable[[Child, Seen], schedule.Delay | None]
 """The obstacle to a due rotation of this User's password."""
 
 
 @dataclass(frozen=True)
-class OrderedUser:
+class UserOrder:
     """A step's input, parsed."""
 
     inputs: StepInput
@@ -64,7 +67,7 @@ class OrderedUser:
         return not self.inputs.order.paused and schedule.due(self.children, self.spec, self.status, seen)
 
 
-def reserved(order: OrderedUser) -> Verdict | None:
+def reserved(order: UserOrder) -> Verdict | None:
     """Refuses the plane's own users, in any spelling that Keystone treats as equal."""
     plane = order.children.plane
     if keystone_name_key(order.name) not in map(keystone_name_key, (plane.admin_user, *RESERVED)):
@@ -79,22 +82,26 @@ def reserved(order: OrderedUser) -> Verdict | None:
         f"User {order.name!r} in domain {plane.admin_domain!r} is reserved by ControlPlane {plane.key}, as its admin"
         f" identity or as a built-in service account. {remedy}"
     )
-    return false(reasons.USER_READY, reasons.COLLISION, message, REFRESH_SECONDS)
+    return not_ready(reasons.USER_READY, reasons.COLLISION, message, REFRESH_SECONDS)
 
 
-def decide(order: OrderedUser, delays: Delays, seen: Seen) -> Decision:
+def decide(order: UserOrder, delays: Delays, seen: Seen) -> Decision:
     """The order's condition, status and next writes."""
     children, wanted, delay = order.children, order.lowest(seen), None
-    live = children.own("User", "user", seen)
+    live = children.own(KORC_USER, "user", seen)
     if live is not None and order.due(seen) and (delay := delays(live, seen)) is None:
         wanted += 1
-    user = probe.decide_gated(order.inputs.ref, _user(order, wanted), seen)
+    user = provisioning.decide_probed(order.inputs.ref, _user(order, wanted), seen)
     applied = passwords.decide_applied(children, wanted, live, seen.now)
     secret = ChildState(phase=Phase.READY)
     if applies(user) or (live is not None and not applied.ready):
         secret = passwords.decide_secret(children, wanted, live, seen)
-    do = (*secret.do, *(user.do if secret.ready or not applies(user) else ()), *(delay.do if delay else ()))
-    if applied.ready or seen.of(children.child("User", "user")) is None:
+    do = secret.do
+    if secret.ready or not applies(user):  # the User refers only to a password that exists
+        do += user.do
+    if delay:
+        do += delay.do
+    if applied.ready or seen.of(children.child(KORC_USER, "user")) is None:
         do += passwords.superseded(children, wanted, seen)
     status = _status(order, live, seen)
     if live is not None and passwords.keeps_refusing(children, live, seen) and not adoption.declares_disabled(live):
@@ -103,45 +110,47 @@ def decide(order: OrderedUser, delays: Delays, seen: Seen) -> Decision:
         decision = blocked(reasons.USER_READY, children.plane, blocker, _REASONS)
     else:
         decision = _provisioned(order, status, live, delay, seen)
-    return decision.model_copy(update={"do": do, "fields": status.model_dump(mode="json", by_alias=True)})
+    return replace(decision, do=do, fields=status.model_dump(mode="json", by_alias=True))
 
 
-def _user(order: OrderedUser, generation: int) -> probe.Gated:
+def _user(order: UserOrder, generation: int) -> probing.Probed:
     children = order.children
-    return probe.Gated(
+    return probing.Probed(
         child=manifests.user(children, order.name, generation),
         probe=manifests.probe(children, order.name),
         claim=manifests.claim(children.plane, order.name),
         marks=children.marks,
-        named=f"user {order.name!r}",
-        where=f"domain {children.plane.admin_domain!r}",
-        remedy="An order never takes over a user: delete this order and pick another userName.",
-        recreate="Delete this order and create it anew.",
+        wording=probing.Wording(
+            named=f"user {order.name!r}",
+            where=f"domain {children.plane.admin_domain!r}",
+            remedy="An order never takes over a user: delete this order and pick another userName.",
+            recreate="Delete this order and create it again.",
+        ),
         blind=True,
     )
 
 
-def _status(order: OrderedUser, live: KorcObject | None, seen: Seen) -> KeystoneUserStatus:
+def _status(order: UserOrder, live: Child | None, seen: Seen) -> KeystoneUserStatus:
     applied = live is not None and passwords.is_applied(order.children, live, passwords.generation_of(live))
     last = schedule.last_rotation(order.children, order.status, seen)
     return KeystoneUserStatus(
-        user_id=adoption.reported_id("User", live, seen.ids) or None,
+        user_id=adoption.reported_id(live, seen.ids) or None,
         password_generation=passwords.generation_of(live) if live and applied else order.status.password_generation,
         last_password_rotation=last,
         next_password_rotation=schedule.next_rotation(order.spec, last, live),
     )
 
 
-def _refused(user: KorcObject, status: KeystoneUserStatus) -> Decision:
+def _refused(user: Child, status: KeystoneUserStatus) -> Decision:
     message = (
         f"Keystone keeps refusing generation {passwords.generation_of(user)} of the password. Generation"
         f" {status.password_generation} stays valid meanwhile. K-ORC: {korc.words(user)}"
     )
-    return Decision(verdict=false(reasons.USER_READY, reasons.ROTATION_REFUSED, message))
+    return Decision(verdict=not_ready(reasons.USER_READY, reasons.ROTATION_REFUSED, message))
 
 
 def _provisioned(
-    order: OrderedUser, status: KeystoneUserStatus, live: KorcObject | None, delay: schedule.Delay | None, seen: Seen
+    order: UserOrder, status: KeystoneUserStatus, live: Child | None, delay: schedule.Delay | None, seen: Seen
 ) -> Decision:
     waits = f"; the scheduled password rotation waits until {delay.until}" if delay else ""
     verdict = Verdict(

@@ -1,45 +1,40 @@
-"""KeystoneUser: a user in the plane's admin domain. Its steps are functions in `activities/kinds/keystoneuser.py`."""
+"""KeystoneUser: a user in the plane's admin domain. Its functions are in `activities/kinds/keystoneuser.py`."""
+
+from dataclasses import replace
 
 from workflows.api import kinds
 from workflows.api.keystoneuser import KeystoneUserSpec
-from workflows.declaration.kind import (
-    AWAIT_CONSUMERS,
-    RELEASE_CLAIMS,
-    Beside,
-    Children,
-    ConditionType,
-    Delete,
-    OrderKind,
-    Step,
-)
+from workflows.declaration.kind import Identity, OrderKind
+from workflows.declaration.plane import Awaited
+from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Rotation, Step
 from workflows.delivery import backup
-from workflows.delivery.secret import delivered_name
+from workflows.delivery.removal import BACKUPS
+from workflows.delivery.secret import DELIVERED_SECRET
+from workflows.keystone.consumers import AWAIT_CONSUMERS
+from workflows.keystone.declared import FOR_LOGINS, SECRETS, USERS
 from workflows.keystoneuser import manifests, reasons, schedule
 
 _USER = ConditionType(reasons.USER_READY, metric="KeystoneUserProvision", error=reasons.ERROR)
 _DELIVERY = ConditionType(backup.DELIVERY_READY, metric="KeystoneUserDelivery", error=backup.DELIVERY_ERROR)
-_PROVISION = Step("provision_user", "provision the user of {order}", _USER)
-_DELIVER = Step(
-    "deliver_password", "deliver the password of {order}", _DELIVERY, after=_PROVISION, skipped=manifests.LAYOUT.skipped
+PROVISION = Step("provision_user", "provision the user of {order}", _USER)
+DELIVER = Step(
+    "deliver_password", "deliver the password of {order}", _DELIVERY, after=PROVISION, skipped=manifests.LAYOUT.skipped
 )
-_CHILDREN = (
-    Children(kinds.PUSH_SECRET, optional=True),
-    Children(kinds.KORC_USER),
-    Children(kinds.SECRET),
-    Children(kinds.SECRET, Beside.ORDER, name=delivered_name),
-)
+ROTATION = Rotation("request_password", upcoming=schedule.announced)
+_CHILDREN = (BACKUPS, USERS, SECRETS, DELIVERED_SECRET)
 
 KIND = OrderKind(
     resource=kinds.KEYSTONE_USER,
     spec=KeystoneUserSpec,
     reasons=reasons,
-    steps=(_PROVISION, _DELIVER),
+    plane=replace(FOR_LOGINS, awaits={Awaited.NAME: (reasons.COLLISION,), Awaited.STORE: (reasons.STORE_NOT_READY,)}),
+    steps=(PROVISION, DELIVER),
     children=_CHILDREN,
-    marks=manifests.marks,
-    ids=lambda status: {"User": status.get("userID") or ""},
-    claim=manifests.reported_claim,
-    removal="remove_user",
-    stages=(AWAIT_CONSUMERS, Delete(_CHILDREN), RELEASE_CLAIMS),
-    rotation="request_password",
-    next_rotation=schedule.announced,
+    identity=Identity(
+        marks=manifests.marks,
+        ids=lambda status: {kinds.KORC_USER: status.get("userID") or ""},
+        claim=manifests.reported_claim,
+    ),
+    removal=Removal("remove_user", (AWAIT_CONSUMERS, Delete(_CHILDREN), RELEASE_CLAIMS)),
+    rotation=ROTATION,
 )

@@ -7,29 +7,31 @@ from typing import Any
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneuser import KeystoneUserSpec
+from workflows.api.kinds import KORC_USER
 from workflows.children.manifests import Manifests
-from workflows.delivery.backup import Layout
 from workflows.delivery.secret import delivering_marks
+from workflows.keystone.manifests import imported, managed
 from workflows.keystoneuser import reasons
 from workflows.logins import passwords
 from workflows.logins.clouds import DOCUMENT
+from workflows.logins.delivery import layout
 from workflows.reconcile.naming import claim_name
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import OrderSeen
 
-LAYOUT = Layout(keys=(DOCUMENT, "password"), leaf="credentials", waiting=reasons.WAITING)
+LAYOUT = layout((DOCUMENT, "password"), "credentials", reasons.WAITING)
 
 marks = partial(delivering_marks, "user")
 
 
 def probe(children: Manifests, name: str) -> dict[str, Any]:
-    return children.imported("User", "user-probe", {"name": name, "domainRef": children.plane.domain_handle})
+    return imported(children, KORC_USER, "user-probe", {"name": name, "domainRef": children.plane.domain_handle})
 
 
 def user(children: Manifests, name: str, generation: int) -> dict[str, Any]:
     password = children.name(f"{passwords.STEM}{generation}")
     resource = {"name": name, "domainRef": children.plane.domain_handle, "passwordRef": password}
-    return children.managed("User", "user", resource, {passwords.GENERATION: str(generation)})
+    return managed(children, KORC_USER, "user", resource, {passwords.GENERATION: str(generation)})
 
 
 def claim(plane: ControlPlane, name: str) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from workflows.logins import passwords
+from workflows.keystone import membership
 
 USER_READY = "UserReady"
 
@@ -12,5 +12,5 @@ STORE_NOT_READY = "SecretStoreNotReady"
 PROBING = "ProbingForCollision"
 WAITING = "WaitingForServiceAccounts"
 FAILED = "ServiceAccountsFailed"
-ROTATION_REFUSED = passwords.ROTATION_REFUSED
+ROTATION_REFUSED = membership.ROTATION_REFUSED
 ERROR = "ServiceAccountError"

@@ -11,15 +11,18 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from workflows.api.kinds import KORC_USER
 from workflows.children.manifests import Manifests, requested
-from workflows.declaration.kind import NextRotation, Spec
+from workflows.declaration.references import Spec
+from workflows.declaration.steps import NextRotation
 from workflows.delivery.backup import Delivery, decide_delivery
 from workflows.delivery.external_secrets import preflight
-from workflows.keystone.child import Seen, the
 from workflows.logins import passwords
-from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict, Write
+from workflows.reconcile.decision import Write
+from workflows.reconcile.observed import Seen, mention
+from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
 
 
 @dataclass(frozen=True)
@@ -34,7 +37,7 @@ class Delay:
 
 def lowest(children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, seen: Seen) -> int:
     """The wanted generation, apart from the schedule."""
-    user = children.own("User", "user", seen)
+    user = children.own(KORC_USER, "user", seen)
     if user is None:
         return max(spec.password_generation, status.password_generation or 1)
     current = passwords.generation_of(user)
@@ -43,7 +46,7 @@ def lowest(children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStat
     return max(spec.password_generation, requested(user), current + passwords.unknown(children, user, seen))
 
 
-def next_rotation(spec: KeystoneUserSpec, last: datetime | None, user: KorcObject | None) -> datetime | None:
+def next_rotation(spec: KeystoneUserSpec, last: datetime | None, user: Child | None) -> datetime | None:
     """The schedule's time, or earlier if Keystone lets the password expire."""
     scheduled = spec.rotation.after(last)
     early = passwords.before_expiry(user, last) if user else None
@@ -52,7 +55,7 @@ def next_rotation(spec: KeystoneUserSpec, last: datetime | None, user: KorcObjec
 
 def due(children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, seen: Seen) -> bool:
     """True if only the schedule wants a new password. The times of a status that lags behind the User do not count."""
-    user = children.own("User", "user", seen)
+    user = children.own(KORC_USER, "user", seen)
     at = next_rotation(spec, status.last_password_rotation, user)
     if user is None or at is None or at > seen.now:
         return False
@@ -62,7 +65,7 @@ def due(children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus,
 
 
 def delay(
-    namespace: str, deleting: Sequence[str], delivery: Delivery | Verdict, unwritable: str, user: KorcObject, seen: Seen
+    namespace: str, deleting: Sequence[str], delivery: Delivery | Verdict, unwritable: str, user: Child, seen: Seen
 ) -> Delay | None:
     """The obstacle to a due rotation.
 
@@ -79,16 +82,16 @@ def delay(
         return Delay(f"the current password is delivered ({verdict.reason})", verdict.requeue_after or WAIT_SECONDS)
     if unwritable:
         return Delay(f"the next password could be delivered. {unwritable}", FROZEN_SECONDS)
-    check = preflight(delivery.push(), pushed, user, seen.now)
+    check = preflight(delivery.push(), pushed, passwords.subject_of(user), seen.now)
     if check.passed:
         return None
     do = () if check.pending else (check.request,)
-    return Delay(f"{the(delivery.push())} has reached OpenBao again", do=do, stays=True)
+    return Delay(f"{mention(delivery.push())} has reached OpenBao again", do=do, stays=True)
 
 
 def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Seen) -> datetime | None:
     """Set when the User is pointed at a password, and again when K-ORC has applied it."""
-    user, last = children.own("User", "user", seen), status.last_password_rotation
+    user, last = children.own(KORC_USER, "user", seen), status.last_password_rotation
     if user is None:
         return last
     current = passwords.generation_of(user)

@@ -4,23 +4,28 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
 from workflows.api.rotation import CredentialStatus
+from workflows.children.removal import Removing, decide_removal
+from workflows.children.state import ChildState, Phase
+from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone import korc
-from workflows.keystone.child import ChildState, Phase, Seen, annotate, decide_child, write
-from workflows.keystone.removal import Removing, decide_removal
-from workflows.keystone.revocation import revocations
-from workflows.keystone.states import blocked
-from workflows.logins.generations import CREDENTIAL, KIND, LOGIN, ROLES, VALUE, Generations, Series, failed
+from workflows.keystone.child import blocked, decide_child
+from workflows.keystone.declared import CREDENTIALS, PROJECTS, SECRETS, USERS
+from workflows.keystone.revocation import LOGIN, revocations
+from workflows.logins.generations import ROLES, Generations, Series, failed
 from workflows.logins.login import Login, decide_login, is_probed, withdraw
+from workflows.reconcile.decision import Act, Decision, Write, annotate, write
+from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.ownership import refusal
-from workflows.reconcile.times import nearest
-from workflows.reconcile.verdict import WAIT_SECONDS, Act, Decision, Verdict, Write
+from workflows.reconcile.times import nearest, rfc3339
+from workflows.reconcile.verdict import WAIT_SECONDS, Verdict
 
-KINDS = (KIND, "Project", "User", "Secret")
-"""The kinds of a series' children. Projects and Users are probes."""
+CHILDREN = (CREDENTIALS, PROJECTS, USERS, SECRETS)
+"""The children of a series. Projects and Users are probes."""
 
 _NUMBERED = re.compile(f"({CREDENTIAL}|{VALUE})([0-9]+)((-[a-z]+)?-probe)?")
 
@@ -50,7 +55,7 @@ def decide_credentials(
     access = _access(now, login)
     if access.phase is Phase.REFUSED:
         decision = blocked(reporting.type, series.children.plane, access, reporting.reasons)
-        return decision.model_copy(update={"fields": _fields(now)})
+        return replace(decision, fields=_fields(now))
     state = _observed(now, wanted, access) if wanted == now.live else _made(now, wanted, access)
     if state.ready and wanted != now.live:
         now = now.switched(wanted, seen.now)
@@ -63,7 +68,7 @@ def decide_credentials(
         decision = _working(now, reporting, _summary(now, access), state.message or _pending(now, removing))
     do = (*access.do, *state.do, *removing.do, *_roles_recorded(now))
     stays = decision.stays or (access.phase is Phase.FAILED and _busy(seen))
-    return decision.model_copy(update={"do": do, "fields": _fields(now), "stays": stays})
+    return replace(decision, do=do, fields=_fields(now), stays=stays)
 
 
 def decide_retirement(series: Series, status: CredentialStatus, reporting: Reporting, seen: Seen) -> Decision:
@@ -72,14 +77,12 @@ def decide_retirement(series: Series, status: CredentialStatus, reporting: Repor
     now = now.switched(0, seen.now) if now.live else now
     removing = _removal(now, 0)
     decision = _working(now, reporting, "The application credential is being retired.", _pending(now, removing))
-    return decision.model_copy(
-        update={"do": removing.do, "fields": _fields(now) if now.previous or removing.left else {}}
-    )
+    return replace(decision, do=removing.do, fields=_fields(now) if now.previous or removing.left else {})
 
 
 def _access(now: Generations, login: Login) -> ChildState:
     """READY if K-ORC may make a credential with the user's login."""
-    series = now.series
+    series = now.terms
     if series.barred and now.wanted != now.live:
         return ChildState(phase=Phase.WAITING, do=withdraw(series.children, now.seen))
     revoking = bool(_removal(now, now.wanted).left)
@@ -88,7 +91,7 @@ def _access(now: Generations, login: Login) -> ChildState:
 
 def _made(now: Generations, number: int, access: ChildState) -> ChildState:
     """Makes a generation: first its Secret, then its credential. Neither is written again."""
-    series, child = now.series, now.credentials.get(number)
+    series, child = now.terms, now.credentials.get(number)
     secret, credential = series.secret(number, now.leftovers), series.credential(number, now.seen)
     for body in (secret, credential):
         if (live := now.seen.of(body)) is not None and not series.children.marks.own(live.metadata):
@@ -100,12 +103,10 @@ def _made(now: Generations, number: int, access: ChildState) -> ChildState:
         return ChildState(phase=Phase.WAITING)
     if credential["metadata"]["name"] in (each.name for each in revocations(series.children.marks, now.seen)):
         return ChildState(phase=Phase.WAITING, message=f"Generation {number} is made again once it is revoked.")
-    if not now.has_secret(number):
-        do = (
-            write(Act.DELETE, secret)
-            if now.seen.of(secret)
-            else write(Act.CREATE, secret, log=_left(now, now.leftovers))
-        )
+    if not now.has_secret(number) and now.seen.of(secret):
+        do = write(Act.DELETE, secret)
+    elif not now.has_secret(number):
+        do = write(Act.CREATE, secret, log=_left(now, now.leftovers))
     elif not access.ready:
         return _without_login(number, access)
     else:
@@ -129,20 +130,19 @@ def _begun(now: Generations, number: int, access: ChildState) -> ChildState:
 
 def _observed(now: Generations, number: int, access: ChildState) -> ChildState:
     """The state that K-ORC reports. A latched transport error is a wait, because it is cleared."""
-    children, child = now.series.children, now.credentials.get(number)
+    children, child = now.terms.children, now.credentials.get(number)
     if child is None:
         return ChildState(phase=Phase.WAITING)
-    unspecified = {"kind": KIND, "metadata": {"name": child.metadata.name, "namespace": child.metadata.namespace}}
-    state = decide_child(unspecified, children.marks, now.seen)
+    state = decide_child(reference_to(child), children.marks, now.seen)
     if state.ready and child.status.id:
         return state
     if failed(child):
         message = f"Generation {number} has failed, and only a higher generation replaces it. {state.message}"
-        return state.model_copy(update={"message": message})
+        return replace(state, message=message)
     if not access.ready:
         return ChildState(phase=Phase.READY) if number == now.live else _without_login(number, access)
     message = f"Generation {number} is being made. {state.message}".strip()
-    return state.model_copy(update={"phase": Phase.WAITING, "message": message})
+    return replace(state, phase=Phase.WAITING, message=message)
 
 
 def _without_login(number: int, access: ChildState) -> ChildState:
@@ -155,11 +155,11 @@ def _blocker(now: Generations, state: ChildState, removing: Removing) -> ChildSt
         return state
     if now.defect:
         message = f"Generation {now.live} {now.defect}. {state.message}".strip()
-        return state.model_copy(update={"phase": Phase.WAITING, "message": message})
+        return replace(state, phase=Phase.WAITING, message=message)
     deadline = _deadline(now)
     if deadline is None or deadline > now.seen.now:
         return None
-    expiry = f"until {now.status.expires_at:%Y-%m-%dT%H:%M:%SZ}" if now.status.expires_at else "meanwhile"
+    expiry = f"until {rfc3339(now.status.expires_at)}" if now.status.expires_at else "meanwhile"
     cause = state.message or _pending(now, removing)
     message = f"The rotation has not succeeded for minutes. Generation {now.live} works {expiry}. {cause}"
     return ChildState(phase=Phase.FAILED, message=message.strip())
@@ -175,16 +175,16 @@ def _deadline(now: Generations) -> datetime | None:
         return successor.metadata.creation_timestamp + korc.REFUSAL_PATIENCE
     if now.status.expires_at is None or now.delivered != now.live or (now.in_grace and now.wanted == now.live):
         return None
-    last_chance = now.status.expires_at - now.series.schedule.grace_period
+    last_chance = now.status.expires_at - now.terms.schedule.grace_period
     begun = max(filter(None, (last_chance, now.wanted_since, now.status.previous_delete_at, now.status.last_rotation)))
     return begun + korc.REFUSAL_PATIENCE
 
 
 def _summary(now: Generations, access: ChildState) -> str:
     """The live generation, and the obstacles to later ones."""
-    sentences = [f"Generation {now.live} (id {now.reported().id}) logs in as {now.series.holder}."]
-    if now.series.barred:
-        sentences.append(now.series.barred.message)
+    sentences = [f"Generation {now.live} (id {now.reported().id}) logs in as {now.terms.holder}."]
+    if now.terms.barred:
+        sentences.append(now.terms.barred.message)
     if access.phase is Phase.FAILED:
         sentences.append(access.message)
     sentences.append(_left(now, now.leftovers_of(now.live)))
@@ -197,16 +197,20 @@ def _left(now: Generations, leftovers: str | None) -> str:
     named = f", such as {leftovers}" if leftovers else ""
     return (
         f"After a restore or the loss of a child, Keystone may have credentials that no order revokes{named}. Check"
-        f" `openstack application credential list --user {now.series.scope[0]}`."
+        f" `openstack application credential list --user {now.terms.scope[0]}`."
     )
 
 
 def _roles_recorded(now: Generations) -> tuple[Write, ...]:
     """A credential of an earlier release is taken to have the current roles, so that an upgrade rotates nothing."""
     child = now.credentials.get(now.live)
-    if child is None or child.deleting or ROLES in child.metadata.annotations or not now.series.roles:
+    if child is None or child.deleting or ROLES in child.metadata.annotations or not now.terms.roles:
         return ()
-    return (annotate(now.series.children.child(KIND, f"{CREDENTIAL}{now.live}"), ROLES, now.series.role_list),)
+    return (
+        annotate(
+            now.terms.children.child(KORC_APPLICATION_CREDENTIAL, f"{CREDENTIAL}{now.live}"), ROLES, now.terms.role_list
+        ),
+    )
 
 
 def _pending(now: Generations, removing: Removing) -> str:
@@ -219,20 +223,18 @@ def _pending(now: Generations, removing: Removing) -> str:
 
 
 def _working(now: Generations, reporting: Reporting, message: str, pending: str) -> Decision:
-    if now.in_grace:
-        message += f" Generation {now.previous} is deleted at {now.status.previous_delete_at:%Y-%m-%dT%H:%M:%SZ}."
+    if now.in_grace and now.status.previous_delete_at:
+        message += f" Generation {now.previous} is deleted at {rfc3339(now.status.previous_delete_at)}."
         if now.live and now.due:
             message += " The next rotation waits until then. A gracePeriod of 0s ends that wait."
-    dates = [now.replace_at, now.status.previous_delete_at, now.status.expires_at]
-    if pending and now.live:
-        dates.append(_deadline(now))
+    deadline = _deadline(now) if pending and now.live else None
     verdict = Verdict(
         type=reporting.type,
         status=True,
         reason=reporting.reasons[Phase.READY],
         message=f"{message} {pending}".strip(),
         requeue_after=WAIT_SECONDS if pending else None,
-        until=nearest(now.seen.now, *dates),
+        until=nearest(now.seen.now, now.next_date, deadline),
     )
     return Decision(verdict=verdict, stays=_busy(now.seen))
 
@@ -243,34 +245,28 @@ def _busy(seen: Seen) -> bool:
 
 def _removal(now: Generations, wanted: int) -> Removing:
     """Removes the generations that are neither live, wanted, delivered nor in their grace period."""
-    children = now.series.children
-    kept = {now.live, 0 if now.spoiled(wanted) else wanted, now.delivered, now.previous if now.in_grace else 0}
-    kept -= {number for number, child in now.credentials.items() if child.deleting or now.resurrected(number)}
-    # A taken number must not be wanted again before a higher one is live.
-    kept |= {n for n in now.credentials if wanted > now.live and (now.undecided(n) or (n > now.live and now.taken(n)))}
+    children, kept = now.terms.children, now.kept(wanted)
 
     def keeps(name: str) -> bool:
         suffix = name.removeprefix(children.marks.prefix)
         if suffix.startswith(f"{LOGIN}-"):
-            return bool(wanted) and is_probed(children.own("Secret", LOGIN, now.seen))
+            return bool(wanted) and is_probed(children.own(SECRET, LOGIN, now.seen))
         if not (number := generation_in(suffix)):
             return suffix != LOGIN or bool(wanted or now.credentials)
         stays = number in kept or (suffix.startswith(VALUE) and number in now.credentials)
         return stays and not suffix.endswith("-probe")
 
-    removing = decide_removal(KINDS, children.marks, children.plane, now.seen, keeps)
-    return removing.model_copy(update={"do": tuple(_logged(now, each) for each in removing.do)})
+    removing = decide_removal(CHILDREN, children.marks, children.plane, now.seen, keeps)
+    return replace(removing, do=tuple(_logged(now, each) for each in removing.do))
 
 
 def _logged(now: Generations, do: Write) -> Write:
-    if (do.act, do.kind) != (Act.DELETE, KIND):
+    if (do.act, do.kind) != (Act.DELETE, KORC_APPLICATION_CREDENTIAL):
         return do
-    if do.name == now.series.children.name(f"{CREDENTIAL}{now.previous}"):
+    if do.name == now.terms.children.name(f"{CREDENTIAL}{now.previous}"):
         log = f"deleted superseded credential generation {now.previous} (id {now.status.previous_id})"
-        return do.model_copy(update={"log": log})
-    return do.model_copy(
-        update={"log": "removing a stray credential generation", "doing": "deleting stray credential generation"}
-    )
+        return replace(do, log=log)
+    return replace(do, log="removing a stray credential generation", doing="deleting stray credential generation")
 
 
 def _fields(now: Generations) -> dict[str, object]:

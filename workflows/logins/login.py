@@ -11,20 +11,22 @@ enabled.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_PROJECT, KORC_USER, SECRET, Kind
 from workflows.children.manifests import Manifests
+from workflows.children.state import ChildState, Phase, writes
 from workflows.keystone import answers, korc
-from workflows.keystone.child import Body, ChildState, Phase, Seen, annotate, fingerprint, the, write
-from workflows.keystone.states import writes
+from workflows.keystone.child import unlatch
+from workflows.keystone.revocation import LOGIN
 from workflows.logins.clouds import CACERT, DOCUMENT
-from workflows.logins.generations import LOGIN
+from workflows.reconcile.decision import Act, Write, annotate, patch, write
+from workflows.reconcile.observed import Body, Seen, fingerprint, mention
 from workflows.reconcile.ownership import includes, refusal
-from workflows.reconcile.verdict import Act, Write
 
 REFUSED = "c5c3.io/refused-login"
 """Annotation of the Secret: the digest of the login that Keystone has refused."""
@@ -48,7 +50,9 @@ class Password(Enum):
 
 @dataclass(frozen=True, kw_only=True)
 class Login:
-    """content  the fingerprints of the Secret's values
+    """A user's login on a project.
+
+    content  the fingerprints of the Secret's values
     grants   changes whenever a role of the user is bound
     """
 
@@ -61,7 +65,7 @@ class Login:
 
     @property
     def secret(self) -> Body:
-        return self.children.child("Secret", LOGIN)
+        return self.children.child(SECRET, LOGIN)
 
     def digest(self, document: str) -> str:
         """Identifies an attempt with the document of this fingerprint."""
@@ -78,9 +82,9 @@ def decide_login(
     """
     live = seen.of(login.secret)
     if live is not None and not login.children.marks.own(live.metadata):
-        return ChildState(phase=Phase.REFUSED, message=refusal("Secret", live.metadata.namespace, live.metadata.name))
+        return ChildState(phase=Phase.REFUSED, message=refusal(SECRET, live.metadata.namespace, live.metadata.name))
     held, users = live.data.get(DOCUMENT, "") if live else "", _in_use_by(login.children, seen)
-    if held and any(korc.login_refused(child) for child in users.values()):
+    if held and any(korc.login_refused(child) for child in users):
         record = {"metadata": {"annotations": {REFUSED: login.digest(held), CAUSE: None}}}
         return _refused(login, "", _emptied(login.secret, record, log="Keystone has refused the user's login"))
     if (
@@ -94,91 +98,84 @@ def decide_login(
         do = (_emptied(login.secret),) if held and (users or revoking) else ()
         return ChildState(phase=Phase.WAITING, message="The user's password is replaced first.", do=do)
     if users and held != login.content[DOCUMENT]:
-        return _after_former_login(login, users, held=bool(held))
+        return _after_former_login(login, users, seen, held=bool(held))
     return _written(login, live)
 
 
 def withdraw(children: Manifests, seen: Seen) -> tuple[Write, ...]:
     """Takes the login from K-ORC, if it is at work with it."""
-    live = children.own("Secret", LOGIN, seen)
+    live = children.own(SECRET, LOGIN, seen)
     in_use = live is not None and DOCUMENT in live.data and _in_use_by(children, seen)
-    return (_emptied(children.child("Secret", LOGIN)),) if in_use else ()
+    return (_emptied(children.child(SECRET, LOGIN)),) if in_use else ()
 
 
-def is_refused(secret: KorcObject | None) -> bool:
+def is_refused(secret: Child | None) -> bool:
     return secret is not None and REFUSED in secret.metadata.annotations and DOCUMENT not in secret.data
 
 
-def is_probed(secret: KorcObject | None) -> bool:
+def is_probed(secret: Child | None) -> bool:
     """True while the imports of user and project are needed."""
     return secret is not None and is_refused(secret) and secret.metadata.annotations.get(CAUSE) != _PASSWORD
 
 
-def _in_use_by(children: Manifests, seen: Seen) -> dict[str, KorcObject]:
-    """By `key`, the children that may be sending the login, or report its refusal."""
-    name, found = children.name(LOGIN), {}
-    for each, child in seen.children.items():
+def _in_use_by(children: Manifests, seen: Seen) -> list[Child]:
+    """The children that may be sending the login, or report its refusal."""
+    name, found = children.name(LOGIN), []
+    for child in seen.children.values():
         if (child.spec.get("cloudCredentialsRef") or {}).get("secretName") != name:
             continue
         misses_it = name in korc.words(child)
         if korc.login_refused(child) or not (korc.idle(child) or misses_it):
-            found[each] = child
+            found.append(child)
     return found
 
 
-def _after_former_login(login: Login, users: Mapping[str, KorcObject], *, held: bool) -> ChildState:
+def _after_former_login(login: Login, users: Sequence[Child], seen: Seen, *, held: bool) -> ChildState:
     """Waits until K-ORC misses the former document. Otherwise its refusal could be taken for that of the new one."""
-    do = [_emptied(login.secret)] if held else []
-    for each, child in users.items():
-        if not held and korc.idle(child):
-            body = {
-                "kind": each.partition("/")[0],
-                "metadata": child.metadata.model_dump(include={"name", "namespace"}),
-            }
-            do.append(write(Act.UNLATCH, body))
+    do = [_emptied(login.secret)] if held else [unlatch(child, seen.now) for child in users if korc.idle(child)]
     return ChildState(phase=Phase.WAITING, message="K-ORC has yet to give up the user's former login.", do=tuple(do))
 
 
-def _written(login: Login, live: KorcObject | None) -> ChildState:
+def _written(login: Login, live: Child | None) -> ChildState:
     if live is None or not includes(live.data, login.content):
         do = write(Act.APPLY, login.secret)
     elif CACERT in live.data and CACERT not in login.content:
-        do = write(Act.PATCH, login.secret).model_copy(update={"body": {"data": {CACERT: None}}})
+        do = patch(login.secret, {"data": {CACERT: None}})
     else:
         return ChildState(phase=Phase.READY)
-    return ChildState(phase=Phase.WAITING, message=f"{the(login.secret)} has yet to be written.", do=(do,))
+    return ChildState(phase=Phase.WAITING, message=f"{mention(login.secret)} has yet to be written.", do=(do,))
 
 
-def _after_refusal(login: Login, live: KorcObject, seen: Seen) -> ChildState:
+def _after_refusal(login: Login, live: Child, seen: Seen) -> ChildState:
     """Finds out whether the user or the project is disabled, and lifts the refusal once that has ended."""
     cause = live.metadata.annotations.get(CAUSE, "")
     if cause == _PASSWORD:
         return _refused(login, cause)
     imports = {
-        "user": _imported(login, "User", login.user_id, seen),
-        "project": _imported(login, "Project", login.project_id, seen),
+        "user": _imported(login, KORC_USER, login.user_id, seen),
+        "project": _imported(login, KORC_PROJECT, login.project_id, seen),
     }
     if not all(state.ready for state in imports.values()):
         return _refused(login, cause, *writes(list(imports.values())))
     disabled = next((noun for noun, state in imports.items() if _is_disabled(state.child)), "")
     if cause and not disabled:
         lifted = {"metadata": {"annotations": {REFUSED: None, CAUSE: None}}}
-        return _refused(login, cause, write(Act.PATCH, login.secret).model_copy(update={"body": lifted}))
+        return _refused(login, cause, patch(login.secret, lifted))
     found = disabled or _PASSWORD
     return _refused(login, found, *([] if found == cause else [annotate(login.secret, CAUSE, found)]))
 
 
-def _imported(login: Login, kind: str, id_: str, seen: Seen) -> ChildState:
+def _imported(login: Login, kind: Kind, id_: str, seen: Seen) -> ChildState:
     children = login.children
     if len(id_) > answers.LONGEST_ID:
         return ChildState(phase=Phase.READY)
-    body = children.child(kind, f"{LOGIN}-{kind.lower()}{answers.PROBE}")
+    body = children.child(kind, f"{LOGIN}-{kind.kind.lower()}{answers.PROBE}")
     return answers.decide_answer(
         answers.importing(body, children.plane.cred_ref, {"id": id_}), "", children.marks, seen
     )
 
 
-def _is_disabled(probe: KorcObject | None) -> bool:
+def _is_disabled(probe: Child | None) -> bool:
     return probe is not None and korc.available(probe) and probe.status.resource.get("enabled") is not True
 
 
@@ -196,4 +193,4 @@ def _refused(login: Login, cause: str, *do: Write) -> ChildState:
 
 
 def _emptied(secret: Body, more: Body | None = None, log: str = "") -> Write:
-    return write(Act.PATCH, secret, log=log).model_copy(update={"body": {"data": {DOCUMENT: None}, **(more or {})}})
+    return patch(secret, {"data": {DOCUMENT: None}, **(more or {})}, log=log)

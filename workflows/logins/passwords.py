@@ -9,13 +9,16 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import Any
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
+from workflows.api.kinds import SECRET
 from workflows.api.rotation import whole_seconds
 from workflows.children.manifests import Manifests, generation
+from workflows.children.state import ChildState, Phase
 from workflows.keystone import korc
-from workflows.keystone.child import ChildState, Phase, Seen, the, write
+from workflows.reconcile.decision import Act, Write, write
+from workflows.reconcile.observed import Seen, mention
 from workflows.reconcile.ownership import refusal
-from workflows.reconcile.verdict import Act, Write
+from workflows.reconcile.times import rfc3339
 
 STEM = "password-v"
 
@@ -25,8 +28,6 @@ GENERATION = "cobaltcore.c5c3.io/password-generation"
 MAYBE_RECORDED = "c5c3.io/maybe-recorded-only"
 """Annotation of a password's Secret that was made for a user who may be in Keystone already."""
 
-ROTATION_REFUSED = "RotationRefused"
-"""The reason of a KeystoneUser whose next password Keystone keeps refusing."""
 
 _SHORTEST_LIFE = timedelta(seconds=30)
 """With `change_password_upon_first_use` every password expires as it is set, and the next one would be no better."""
@@ -37,25 +38,30 @@ def secret(children: Manifests, number: int, *, taken_over: bool = False) -> dic
 
     taken_over  K-ORC may find the user in Keystone, and then records the first password without setting it
     """
-    return children.child("Secret", f"{STEM}{number}", {MAYBE_RECORDED: "true"} if taken_over else None)
+    return children.child(SECRET, f"{STEM}{number}", {MAYBE_RECORDED: "true"} if taken_over else None)
 
 
-def generation_of(user: KorcObject) -> int:
+def generation_of(user: Child) -> int:
     """The generation in the managed User's `passwordRef`; 1 if it cannot be parsed."""
     _, stem, number = ((user.spec.get("resource") or {}).get("passwordRef") or "").rpartition(f"-{STEM}")
     return max(generation(number), 1) if stem else 1
 
 
-def applied_password(user: KorcObject) -> str:
+def subject_of(user: Child) -> str:
+    """Identifies the User's current password in a preflight."""
+    return f"{user.metadata.uid}/{generation_of(user)}"
+
+
+def applied_password(user: Child) -> str:
     """The Secret whose password K-ORC has sent to Keystone."""
     return str(user.status.resource.get("appliedPasswordRef") or "")
 
 
-def is_applied(children: Manifests, user: KorcObject | None, number: int) -> bool:
+def is_applied(children: Manifests, user: Child | None, number: int) -> bool:
     return user is not None and applied_password(user) == children.name(f"{STEM}{number}")
 
 
-def unknown(children: Manifests, user: KorcObject, seen: Seen) -> bool:
+def unknown(children: Manifests, user: Child, seen: Seen) -> bool:
     """True if no Secret is certain to hold the password that Keystone has. Only the next generation mends that."""
     number = generation_of(user)
     current = seen.of(secret(children, number))
@@ -64,7 +70,7 @@ def unknown(children: Manifests, user: KorcObject, seen: Seen) -> bool:
 
 
 def decide_secret(
-    children: Manifests, number: int, user: KorcObject | None, seen: Seen, *, adopt: bool = False
+    children: Manifests, number: int, user: Child | None, seen: Seen, *, adopt: bool = False
 ) -> ChildState:
     """The generation's Secret must exist before the User refers to it."""
     # A User that waits for its first password may have come out of a backup, without its Secrets and its status.
@@ -75,19 +81,19 @@ def decide_secret(
         message = f"Generation {number} of the password is about to be made."
         return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.CREATE, body),))
     if not children.marks.own(live.metadata):
-        return ChildState(phase=Phase.REFUSED, message=refusal("Secret", live.metadata.namespace, live.metadata.name))
+        return ChildState(phase=Phase.REFUSED, message=refusal(SECRET, live.metadata.namespace, live.metadata.name))
     if user is None and taken_over and MAYBE_RECORDED not in live.metadata.annotations and not live.deleting:
         # The Secret predates `adopt`, and K-ORC will only record its password.
-        message = f"{the(body)} is about to be made anew, for a user that is taken over."
+        message = f"{mention(body)} is about to be written again, because the user is adopted."
         return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, body, exact=True),), child=live)
     if not _filled(live) and not live.deleting:
         # A missing password cannot have been applied, so it is safe to fill in.
-        message = f"{the(body)} has no password in it; one is about to be made."
+        message = f"{mention(body)} has no password in it; one is about to be made."
         return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, body, exact=True),), child=live)
     return ChildState(phase=Phase.READY)
 
 
-def decide_applied(children: Manifests, number: int, user: KorcObject | None, now: datetime) -> ChildState:
+def decide_applied(children: Manifests, number: int, user: Child | None, now: datetime) -> ChildState:
     """Ready once Keystone has this generation's password, and until that expires."""
     if user is not None and is_applied(children, user, number):
         expiry = korc.password_expiry(user)
@@ -97,7 +103,7 @@ def decide_applied(children: Manifests, number: int, user: KorcObject | None, no
     return ChildState(phase=Phase.WAITING, message=message, child=user)
 
 
-def before_expiry(user: KorcObject, set_at: datetime | None) -> datetime | None:
+def before_expiry(user: Child, set_at: datetime | None) -> datetime | None:
     """When to replace a password that Keystone lets expire. The last fifth of its life is left for repairs."""
     expiry = korc.password_expiry(user)
     if expiry is None or set_at is None or expiry - set_at < _SHORTEST_LIFE:
@@ -105,7 +111,7 @@ def before_expiry(user: KorcObject, set_at: datetime | None) -> datetime | None:
     return whole_seconds(expiry - (expiry - set_at) / 5)
 
 
-def keeps_refusing(children: Manifests, user: KorcObject, seen: Seen) -> bool:
+def keeps_refusing(children: Manifests, user: Child, seen: Seen) -> bool:
     """True if Keystone has refused the User's next password for minutes, while the applied one has not expired."""
     number, expiry = generation_of(user), korc.password_expiry(user)
     made = seen.of(secret(children, number))
@@ -123,19 +129,19 @@ def superseded(children: Manifests, number: int, seen: Seen) -> tuple[Write, ...
     """
     return tuple(
         write(Act.DELETE, secret(children, other))
-        for other, live in children.generations("Secret", STEM, seen).items()
+        for other, live in children.generations(SECRET, STEM, seen).items()
         if other != number and not live.deleting
     )
 
 
-def _filled(live: KorcObject) -> bool:
+def _filled(live: Child) -> bool:
     """A Secret that was read without its data is assumed to have a password."""
     return live.partial or bool(live.data.get("password"))
 
 
-def _expired(expiry: datetime, user: KorcObject) -> ChildState:
+def _expired(expiry: datetime, user: Child) -> ChildState:
     message = (
-        f"Keystone refuses the user's password, which expired at {expiry:%Y-%m-%dT%H:%M:%SZ}, by a rule under"
+        f"Keystone refuses the user's password, which expired at {rfc3339(expiry)}, by a rule under"
         " [security_compliance]. Exempt the user (openstack user set --ignore-password-expiry"
         f" --ignore-change-password-upon-first-use {user.status.id}), and then ask for a new password"
         " (c5c3-orders rotate)."

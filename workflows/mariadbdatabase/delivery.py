@@ -6,20 +6,23 @@ Secrets are compared by fingerprints. Their values never reach this module.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from pydantic import Field
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.mariadbdatabase import MariaDBDatabaseStatus
 from workflows.api.meta import Model
-from workflows.keystone.child import Body, as_declared, the, write
+from workflows.children.state import as_declared
 from workflows.mariadbdatabase import manifests, reasons
-from workflows.mariadbdatabase.manifests import Ordered
+from workflows.mariadbdatabase.manifests import DatabaseOrder
+from workflows.reconcile.decision import Act, Decision, write
 from workflows.reconcile.inherited import outdated
+from workflows.reconcile.observed import Body, mention
 from workflows.reconcile.ownership import includes
-from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Act, Decision, Verdict, false
+from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
 
 PORT = 3306
 CA = "ca.crt"
@@ -55,10 +58,10 @@ class DeliveryState(Model):
     wanted      the fingerprint of each value that `live` should hold
     """
 
-    credential: KorcObject | None = None
+    credential: Child | None = None
     refreshed: str = ""
     ca: Ca | None = None
-    live: KorcObject | None = None
+    live: Child | None = None
     ours: frozenset[str] = frozenset()
     wanted: dict[str, str] = Field(default_factory=dict)
 
@@ -73,14 +76,14 @@ def service(name: str, namespace: str, spec: Mapping[str, Any]) -> Address:
     return Address(host=f"{name}{'-primary' if several else ''}.{namespace}.svc", port=spec.get("port") or PORT)
 
 
-def address(want: Ordered, server: KorcObject | None = None) -> Address | Decision:
+def address(order: DatabaseOrder, server: Child | None = None) -> Address | Decision:
     """The server's Service on Keystone's cluster, elsewhere the published endpoint, or a refusal."""
-    plane, order = want.plane, want.order
-    inside = service(want.mariadb, plane.keystone_namespace, server.spec if server else {})
-    if order.cluster == plane.keystone_cluster:
+    plane, ref = order.plane, order.ref
+    inside = service(order.mariadb, plane.keystone_namespace, server.spec if server else {})
+    if ref.cluster == plane.keystone_cluster:
         return inside
     endpoint = plane.published_database_endpoint
-    where = f"cluster {order.cluster!r}" if order.cluster else "the management cluster"
+    where = f"cluster {ref.cluster!r}" if ref.cluster else "the management cluster"
     if not endpoint:
         return _refuse(
             reasons.NOT_PUBLISHED,
@@ -119,25 +122,25 @@ def keys(state: DeliveryState) -> tuple[str, ...]:
     return KEYS if state.ca is None else (*KEYS, CA)
 
 
-def decide_delivery(want: Ordered, to: Address, state: DeliveryState) -> Decision:
+def decide_delivery(order: DatabaseOrder, to: Address, state: DeliveryState) -> Decision:
     """The delivery's condition, status and next write. The first failing check decides."""
-    order, body = want.order, manifests.delivered(want)
+    body = manifests.delivered(order)
     if state.ca is not None and not state.ca.value:
         message = f"The database speaks TLS, and {state.ca.where} has no {CA} to deliver."
         return _wait(reasons.WAITING_FOR_CA, message)
     if not _complete(state.credential):
-        message = f"{the(manifests.credentials(want))} has no user name and password to deliver."
+        message = f"{mention(manifests.credentials(order))} has no user name and password to deliver."
         return _wait(reasons.WAITING_FOR_CREDENTIALS, message)
-    live, owned = state.live, manifests.marks(order, want.uid)
+    live, owned = state.live, manifests.marks(order.ref, order.uid)
     if live is not None and not owned.delivered(live.metadata):
         return _refuse(
             reasons.REFUSED,
-            f"{the(body)} exists and was not made by this order, so it is left alone: delete it, or order under"
+            f"{mention(body)} exists and was not made by this order, so it is left alone: delete it, or order under"
             " another name.",
         )
     if live is None or not _as_wanted(live, state, body):
-        decision = _wait(reasons.WAITING_FOR_CREDENTIALS, f"{the(body)} does not hold the current credential yet.")
-        return decision.model_copy(update={"do": (write(Act.APPLY, body),)})
+        decision = _wait(reasons.WAITING_FOR_CREDENTIALS, f"{mention(body)} does not hold the current credential yet.")
+        return replace(decision, do=(write(Act.APPLY, body),))
     delivered = keys(state)
     status = MariaDBDatabaseStatus(
         host=to.host,
@@ -147,7 +150,9 @@ def decide_delivery(want: Ordered, to: Address, state: DeliveryState) -> Decisio
         secret_keys=delivered,
     )
     fields = {key: value for key, value in status.model_dump(mode="json", by_alias=True).items() if value}
-    message = f"{the(body)} holds {', '.join(delivered)}; the database is reached at {to.host}:{to.port} from there."
+    message = (
+        f"{mention(body)} holds {', '.join(delivered)}; the database is reached at {to.host}:{to.port} from there."
+    )
     verdict = Verdict(type=reasons.DELIVERY_READY, status=True, reason=reasons.DELIVERED, message=message)
     return Decision(verdict=verdict, fields=fields)
 
@@ -155,22 +160,22 @@ def decide_delivery(want: Ordered, to: Address, state: DeliveryState) -> Decisio
 def skipped(provision: Verdict) -> Verdict:
     """The delivery's verdict while the database is not provisioned."""
     message = f"There is no credential to deliver while DatabaseReady reads {provision.reason}."
-    return false(reasons.DELIVERY_READY, reasons.WAITING_FOR_CREDENTIALS, message, provision.requeue_after)
+    return not_ready(reasons.DELIVERY_READY, reasons.WAITING_FOR_CREDENTIALS, message, provision.requeue_after)
 
 
-def _complete(credential: KorcObject | None) -> bool:
+def _complete(credential: Child | None) -> bool:
     return credential is not None and all(credential.data.get(key) for key in ("username", "password"))
 
 
-def _as_wanted(live: KorcObject, state: DeliveryState, body: Body) -> bool:
+def _as_wanted(live: Child, state: DeliveryState, body: Body) -> bool:
     """True if the Secret has all wanted content and no stale key of ours, such as an unused CA certificate."""
     stale = state.ours - state.wanted.keys() or outdated(live.metadata, body)
     return includes(live.data, state.wanted) and not stale and as_declared(live, body)
 
 
 def _refuse(reason: str, message: str) -> Decision:
-    return Decision(verdict=false(reasons.DELIVERY_READY, reason, message, REFRESH_SECONDS))
+    return Decision(verdict=not_ready(reasons.DELIVERY_READY, reason, message, REFRESH_SECONDS))
 
 
 def _wait(reason: str, message: str) -> Decision:
-    return Decision(verdict=false(reasons.DELIVERY_READY, reason, message, WAIT_SECONDS))
+    return Decision(verdict=not_ready(reasons.DELIVERY_READY, reason, message, WAIT_SECONDS))

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from workflows.api.controlplane import ControlPlane
+from workflows.api.openbao import ONBOARDING
 from workflows.mariadbdatabase import reasons
 from workflows.reconcile import gates
 from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS
-
-ONBOARDING = "setup-database-tenant.sh (here: python -m deploy.openbao setup-database-tenant)"
 
 
 def dynamic(plane: ControlPlane) -> gates.Gate | None:
@@ -34,5 +33,5 @@ def _why(plane: ControlPlane) -> str:
     if plane.spec.services.keystone.dedicated_backing_services.database is not None:
         return "its Keystone has a database of its own (spec.services.keystone.dedicatedBackingServices)"
     if plane.database is None or not plane.database.cluster_ref.name:
-        return "its database is run by somebody else (spec.infrastructure.database has no clusterRef)"
+        return "its database is not run by the plane (spec.infrastructure.database has no clusterRef)"
     return "its credentials are Static (credentialsMode)"

@@ -9,10 +9,20 @@ from __future__ import annotations
 import hashlib
 from typing import Any
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.mariadbdatabase import DELETE, Bao, MariaDBDatabaseSpec
+from workflows.api.kinds import (
+    CERTIFICATE,
+    DATABASE,
+    EXTERNAL_SECRET,
+    MARIADB,
+    SECRET,
+    SERVICE_ACCOUNT,
+    VAULT_DYNAMIC_SECRET,
+)
+from workflows.api.mariadbdatabase import DELETE, MariaDBDatabaseSpec
 from workflows.api.meta import Model
+from workflows.api.openbao import CLIENT, Bao, creds_path
 from workflows.delivery.secret import delivered_secret, delivering_marks
 from workflows.mariadbdatabase import schema
 from workflows.mariadbdatabase.schema import Role
@@ -24,15 +34,10 @@ from workflows.reconcile.payloads import OrderSeen
 
 SEGMENT = "database"
 
-ENGINE = "database/mariadb"
-"""The mount of OpenBao's database engine."""
 ACCOUNT = "order-db-creds"
 """ServiceAccount by which External Secrets logs in for every order of a plane; the auth role is `order-db`."""
-CLIENT = "order-db-openbao-client"
-"""The client Certificate, and its Secret, that a plane's orders present to OpenBao."""
 MAX_COMMON_NAME = 64
 """X.509's limit; cert-manager refuses a longer one."""
-CLIENT_KEYS = ("tls.crt", "tls.key", "ca.crt")
 
 SCHEMA_KEY = "c5c3.io/schema-key"
 """Label of a schema's claim: the key that marks the schema on the server (see `schema`).
@@ -52,13 +57,13 @@ SKIP = "Skip"
 Body = dict[str, Any]
 
 
-class Ordered(Model):
+class DatabaseOrder(Model):
     """The input of every manifest: the order, the uids for owner references, the plane, and OpenBao's address.
 
     new  the order has had no role in OpenBao yet, so nothing proves that it owns the schema
     """
 
-    order: OrderRef
+    ref: OrderRef
     uid: str
     namespace_uid: str = ""
     spec: MariaDBDatabaseSpec
@@ -70,7 +75,7 @@ class Ordered(Model):
 
     @property
     def schema_name(self) -> str:
-        return self.spec.effective_name(self.order.name)
+        return self.spec.effective_name(self.ref.name)
 
     @property
     def mariadb(self) -> str:
@@ -83,11 +88,11 @@ class Ordered(Model):
 
     @property
     def role_name(self) -> str:
-        return role_name(self.order, self.plane.namespace)
+        return role_name(self.ref, self.plane.namespace)
 
     @property
     def asking_role_name(self) -> str:
-        return asking_role_name(self.order, self.plane.namespace)
+        return asking_role_name(self.ref, self.plane.namespace)
 
 
 def prefix(order: OrderRef) -> str:
@@ -114,11 +119,6 @@ def checking_role_name(order: OrderRef, plane_namespace: str) -> str:
     return f"order.{plane_namespace}.{prefix(order)}check"
 
 
-def creds_path(role: str) -> str:
-    """The path that issues a credential, a new SQL user on every read. Leases are revoked by this prefix."""
-    return f"{ENGINE}/creds/{role}"
-
-
 def schema_label(schema_name: str) -> dict[str, str]:
     return {SCHEMA_HASH: hashlib.sha256(schema_name.encode()).hexdigest()[:16]}
 
@@ -127,17 +127,19 @@ def marks(order: OrderRef, uid: str) -> Marks:
     return delivering_marks(SEGMENT, order, uid)
 
 
-def claim(want: Ordered) -> str:
+def claim(order: DatabaseOrder) -> str:
     """The Lease that claims this schema."""
-    plane = want.plane
-    return claim_of(plane.key, plane.keystone_cluster, plane.keystone_namespace, want.mariadb, want.schema_name)
+    plane = order.plane
+    return claim_of(plane.key, plane.keystone_cluster, plane.keystone_namespace, order.mariadb, order.schema_name)
 
 
 def reported_claim(ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> str:
     """The Lease for the order's schema; empty until the status has a role."""
     if plane is None or not order.status.get("roleName"):
         return ""
-    return claim(Ordered(order=ref, uid=order.uid, spec=MariaDBDatabaseSpec.model_validate(order.spec), plane=plane))
+    return claim(
+        DatabaseOrder(ref=ref, uid=order.uid, spec=MariaDBDatabaseSpec.model_validate(order.spec), plane=plane)
+    )
 
 
 def claim_of(plane_key: str, cluster: str, namespace: str, mariadb: str, schema_name: str) -> str:
@@ -145,12 +147,12 @@ def claim_of(plane_key: str, cluster: str, namespace: str, mariadb: str, schema_
     return claim_name(plane_key, "Database", f"{cluster}/{namespace}/{mariadb}", schema_name.encode().hex())
 
 
-def mariadb(want: Ordered) -> Body:
+def mariadb(order: DatabaseOrder) -> Body:
     """A reference to the shared MariaDB, which is never written."""
-    return {"kind": "MariaDB", "metadata": {"name": want.mariadb, "namespace": want.plane.keystone_namespace}}
+    return {"kind": MARIADB, "metadata": {"name": order.mariadb, "namespace": order.plane.keystone_namespace}}
 
 
-def database(want: Ordered, live: KorcObject | None = None) -> Body:
+def database(order: DatabaseOrder, live: Child | None = None) -> Body:
     """Beside the MariaDB: mariadb-operator looks for the server in the Database's own namespace.
 
     live  the existing Database. Its character set is immutable; retry interval and `SCHEMA_HASH` are not worth a write
@@ -159,18 +161,18 @@ def database(want: Ordered, live: KorcObject | None = None) -> Body:
     if live is not None:
         initial = {field: live.spec[field] for field in initial if field in live.spec}
     spec = {
-        "mariaDbRef": {"name": want.mariadb, "waitForIt": True},
-        "name": want.schema_name,
-        "cleanupPolicy": cleanup(want.spec),
+        "mariaDbRef": {"name": order.mariadb, "waitForIt": True},
+        "name": order.schema_name,
+        "cleanupPolicy": cleanup(order.spec),
         **initial,
     }
     indexed = live is None or SCHEMA_HASH in live.metadata.labels
     meta = {
-        "name": f"{prefix(want.order)}database",
-        "namespace": want.plane.keystone_namespace,
-        "labels": ownership_labels(want.order) | (schema_label(want.schema_name) if indexed else {}),
+        "name": f"{prefix(order.ref)}database",
+        "namespace": order.plane.keystone_namespace,
+        "labels": ownership_labels(order.ref) | (schema_label(order.schema_name) if indexed else {}),
     }
-    return {"kind": "Database", "metadata": meta, "spec": spec}
+    return {"kind": DATABASE, "metadata": meta, "spec": spec}
 
 
 def cleanup(spec: MariaDBDatabaseSpec) -> str:
@@ -180,7 +182,7 @@ def cleanup(spec: MariaDBDatabaseSpec) -> str:
 
 def service_account(plane_namespace: str) -> Body:
     """Shared by all orders of the plane, so it has no labels and no owner."""
-    return {"kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "namespace": plane_namespace}}
+    return {"kind": SERVICE_ACCOUNT, "metadata": {"name": ACCOUNT, "namespace": plane_namespace}}
 
 
 def certificate(plane_namespace: str) -> Body:
@@ -194,22 +196,22 @@ def certificate(plane_namespace: str) -> Body:
         "commonName": name if len(name) <= MAX_COMMON_NAME else CLIENT,
         "issuerRef": {"name": "openbao-ca-issuer", "kind": "ClusterIssuer"},
     }
-    return {"kind": "Certificate", "metadata": {"name": CLIENT, "namespace": plane_namespace}, "spec": spec}
+    return {"kind": CERTIFICATE, "metadata": {"name": CLIENT, "namespace": plane_namespace}, "spec": spec}
 
 
 def client_secret(plane_namespace: str) -> Body:
     """The Secret that cert-manager writes; it is read, never written."""
-    return {"kind": "Secret", "metadata": {"name": CLIENT, "namespace": plane_namespace}}
+    return {"kind": SECRET, "metadata": {"name": CLIENT, "namespace": plane_namespace}}
 
 
-def generator(want: Ordered) -> Body:
+def generator(order: DatabaseOrder) -> Body:
     """Reads the role's creds path, as the shared identity and with the shared client certificate."""
     provider: Body = {
-        "server": want.bao.server,
+        "server": order.bao.server,
         "version": "v2",
         "auth": {
             "kubernetes": {
-                "mountPath": want.bao.mount,
+                "mountPath": order.bao.mount,
                 "role": "order-db",
                 "serviceAccountRef": {"name": ACCOUNT},
             }
@@ -217,42 +219,42 @@ def generator(want: Ordered) -> Body:
         "caProvider": {"type": "Secret", "name": CLIENT, "key": "ca.crt"},
         "tls": {"certSecretRef": {"name": CLIENT}, "keySecretRef": {"name": CLIENT}},
     }
-    if want.bao.namespace:
-        provider["namespace"] = want.bao.namespace
-    if want.bao.auth_namespace is not None:
-        provider["auth"]["namespace"] = want.bao.auth_namespace
-    spec = {"path": creds_path(want.role_name), "method": "GET", "provider": provider}
-    return {"kind": "VaultDynamicSecret", "metadata": _beside_the_plane(want), "spec": spec}
+    if order.bao.namespace:
+        provider["namespace"] = order.bao.namespace
+    if order.bao.auth_namespace is not None:
+        provider["auth"]["namespace"] = order.bao.auth_namespace
+    spec = {"path": creds_path(order.role_name), "method": "GET", "provider": provider}
+    return {"kind": VAULT_DYNAMIC_SECRET, "metadata": _beside_the_plane(order), "spec": spec}
 
 
-def external_secret(want: Ordered) -> Body:
+def external_secret(order: DatabaseOrder) -> Body:
     """Fetches a credential every 24 hours. The labels on its Secret route each change to the order."""
-    ref = {
+    generator_ref = {
         "apiVersion": "generators.external-secrets.io/v1alpha1",
-        "kind": "VaultDynamicSecret",
-        "name": credentials_name(want.order),
+        "kind": VAULT_DYNAMIC_SECRET.kind,
+        "name": credentials_name(order.ref),
     }
     spec = {
         "refreshInterval": "24h",
         "target": {
-            "name": credentials_name(want.order),
+            "name": credentials_name(order.ref),
             "creationPolicy": "Owner",
-            "template": {"metadata": {"labels": ownership_labels(want.order)}},
+            "template": {"metadata": {"labels": ownership_labels(order.ref)}},
         },
-        "dataFrom": [{"sourceRef": {"generatorRef": ref}}],
+        "dataFrom": [{"sourceRef": {"generatorRef": generator_ref}}],
     }
-    return {"kind": "ExternalSecret", "metadata": _beside_the_plane(want), "spec": spec}
+    return {"kind": EXTERNAL_SECRET, "metadata": _beside_the_plane(order), "spec": spec}
 
 
-def credentials(want: Ordered) -> Body:
+def credentials(order: DatabaseOrder) -> Body:
     """The Secret that External Secrets writes; it is read, never written."""
-    return {"kind": "Secret", "metadata": {"name": credentials_name(want.order), "namespace": want.plane.namespace}}
+    return {"kind": SECRET, "metadata": {"name": credentials_name(order.ref), "namespace": order.plane.namespace}}
 
 
-def delivered(want: Ordered) -> Body:
-    return delivered_secret(want.order, want.uid, want.namespace_uid, want.inherited)
+def delivered(order: DatabaseOrder) -> Body:
+    return delivered_secret(order.ref, order.uid, order.namespace_uid, order.inherited)
 
 
-def _beside_the_plane(want: Ordered) -> Body:
-    name, namespace = credentials_name(want.order), want.plane.namespace
-    return {"name": name, "namespace": namespace, "labels": ownership_labels(want.order)}
+def _beside_the_plane(order: DatabaseOrder) -> Body:
+    name, namespace = credentials_name(order.ref), order.plane.namespace
+    return {"name": name, "namespace": namespace, "labels": ownership_labels(order.ref)}

@@ -1,6 +1,6 @@
 """Decides on the removal of a database's children, after its leases are revoked and its role is deleted.
 
-Children are deleted in the order of `KINDS`. A schema is dropped once, by the party that has checked its owner.
+Children are deleted in the order of `CHILDREN`. A schema is dropped once, by the party that has checked its owner.
 mariadb-operator drops by name, possibly hours later, so the Database gets the policy `Skip` first. The product then
 drops the schema that has the order's key, and releases the claim with that key, so that it never drops again. Only a
 schema without a key, from the reference operator, is left to mariadb-operator.
@@ -8,25 +8,30 @@ schema without a key, from the reference operator, is left to mariadb-operator.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from enum import Enum
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.mariadbdatabase import RETAIN, MariaDBDatabaseSpec
 from workflows.api.meta import Model, find
-from workflows.keystone.child import Seen
-from workflows.keystone.removal import Removing, decide_removal
+from workflows.children.controller import Controller
+from workflows.children.declared import Beside, Children
+from workflows.children.removal import Removing, decide_removal
+from workflows.delivery.removal import EXTERNAL_SECRETS
+from workflows.delivery.secret import DELIVERED_SECRET
 from workflows.mariadbdatabase import manifests
+from workflows.reconcile.decision import Write, patch
+from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.payloads import OrderSeen
-from workflows.reconcile.verdict import Act, Write
 
-GENERATOR = "VaultDynamicSecret"
-BESIDE_THE_PLANE = ("ExternalSecret", GENERATOR)
-DATABASE = "Database"
-DELIVERED = "Secret"
-KINDS = (*BESIDE_THE_PLANE, DATABASE, DELIVERED)
+FETCHES = Children(EXTERNAL_SECRET, controller=EXTERNAL_SECRETS)
+GENERATORS = Children(VAULT_DYNAMIC_SECRET, controller=EXTERNAL_SECRETS)
+DATABASES = Children(DATABASE, Beside.KEYSTONE, controller=Controller("mariadb-operator"))
+CHILDREN = (FETCHES, GENERATORS, DATABASES, DELIVERED_SECRET)
 
 
 class Schema(Enum):
@@ -76,20 +81,21 @@ def decide_teardown(
     marks: Marks,
     plane: ControlPlane | None,
     seen: Seen,
-    kinds: tuple[str, ...] = KINDS,
+    children: tuple[Children, ...] = CHILDREN,
     schema: Schema = Schema.UNKEYED,
 ) -> Removing:
-    """The remaining children of these kinds, and the writes that remove them."""
-    removing = decide_removal(kinds, marks, plane, seen)
-    policies = [
-        write
-        for name, child in seen.children.items()
-        if DATABASE in kinds and name.startswith(f"{DATABASE}/") and marks.sweeps(DATABASE, child.metadata)
-        for write in _policy(spec, child, schema)
-    ]
-    before = [write for write in removing.do if write.kind in BESIDE_THE_PLANE]
-    after = [write for write in removing.do if write.kind not in BESIDE_THE_PLANE]
-    return removing.model_copy(update={"do": (*before, *policies, *after)})
+    """The remaining ones of these children, and the writes that remove them. A Database's policy is set first."""
+    removing = decide_removal(children, marks, plane, seen)
+    fetching = (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)
+    do = [write for write in removing.do if write.kind in fetching]
+    for database in own_databases(marks, seen) if DATABASES in children else ():
+        do += _policy(spec, database, schema)
+    do += [write for write in removing.do if write.kind not in fetching]
+    return replace(removing, do=tuple(do))
+
+
+def own_databases(marks: Marks, seen: Seen) -> list[Child]:
+    return [child for child in seen.of_kind(DATABASE) if marks.sweeps(DATABASE, child.metadata)]
 
 
 def held_schema(name: str) -> str:
@@ -100,7 +106,7 @@ def held_schema(name: str) -> str:
     )
 
 
-def unready_server(server: KorcObject | None) -> tuple[str, ...]:
+def unready_server(server: Child | None) -> tuple[str, ...]:
     """The MariaDB as something that a deletion waits for, if it is not Ready."""
     ready = find(server.status.conditions, "Ready") if server else None
     if server is None or ready is None or ready.status == "True":
@@ -111,10 +117,9 @@ def unready_server(server: KorcObject | None) -> tuple[str, ...]:
     )
 
 
-def _policy(spec: MariaDBDatabaseSpec, child: KorcObject, schema: Schema) -> tuple[Write, ...]:
+def _policy(spec: MariaDBDatabaseSpec, child: Child, schema: Schema) -> tuple[Write, ...]:
     """A deleted Database never returns to `Delete`, because its schema may have been dropped already."""
-    wanted, meta = manifests.cleanup(spec) if schema is Schema.UNKEYED else manifests.SKIP, child.metadata
+    wanted = manifests.cleanup(spec) if schema is Schema.UNKEYED else manifests.SKIP
     if child.spec.get("cleanupPolicy") == wanted or (child.deleting and wanted != manifests.SKIP):
         return ()
-    body = {"spec": {"cleanupPolicy": wanted}}
-    return (Write(act=Act.PATCH, kind=DATABASE, namespace=meta.namespace, name=meta.name, body=body),)
+    return (patch(reference_to(child), {"spec": {"cleanupPolicy": wanted}}),)

@@ -24,8 +24,6 @@ _HOUR = 60 * _MINUTE
 DEFAULT_TTL = 48 * _HOUR
 MAX_TTL = 72 * _HOUR
 
-TAKEN = 1242
-"""MariaDB's error "Subquery returns more than 1 row". The statements raise it if a schema is not the order's."""
 
 HELD = 1205
 """MariaDB's error "Lock wait timeout exceeded". A drop raises it if a session has an open transaction in the schema."""

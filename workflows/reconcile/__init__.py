@@ -1,1 +1,1 @@
-"""The reconciliation code that all kinds share."""
+"""The terms of a reconciliation: order, gate, observed state, decision, verdict and condition."""

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
+from workflows.reconcile.times import rfc3339
 from workflows.reconcile.verdict import Verdict, cut
 
 READY = "Ready"
@@ -42,14 +43,17 @@ def changes(
     note    a message for `Ready` about a pause, an error or a teardown; it makes `Ready` False
     reason  the reason of `Ready` if it is False
 
-    `lastTransitionTime` changes only when a condition's status flips. Foreign conditions are kept.
+    `lastTransitionTime` changes only when a condition's status flips. Foreign conditions are kept. A kind whose only
+    condition is `Ready` decides its reason itself.
     """
     before = {condition["type"]: condition for condition in live.get("conditions") or []}
     found = {verdict.type: verdict for verdict in verdicts}
     status_of = {type_: before[type_].get("status") == "True" for type_ in types if type_ in before}
     status_of |= {verdict.type: verdict.status for verdict in verdicts}
+    if note or READY not in found:
+        found[READY] = ready(types, status_of, note, reason)
     after = dict(before)
-    for verdict in (*found.values(), ready(types, status_of, note, reason)):
+    for verdict in found.values():
         after[verdict.type] = _condition(before.get(verdict.type), verdict, generation, now)
     wanted: dict[str, Any] = {"observedGeneration": generation, **fields}
     patch = {key: _replacing(live.get(key), value) for key, value in wanted.items() if live.get(key) != value}
@@ -76,5 +80,5 @@ def _condition(old: Mapping[str, Any] | None, verdict: Verdict, generation: int,
         "reason": verdict.reason,
         "message": cut(verdict.message),
         "observedGeneration": generation,
-        "lastTransitionTime": since or now.strftime("%Y-%m-%dT%H:%M:%SZ"),
+        "lastTransitionTime": since or rfc3339(now),
     }

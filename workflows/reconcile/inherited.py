@@ -14,8 +14,8 @@ from typing import Any, Self
 from pydantic import Field
 
 from workflows.api.meta import Meta, Model
-from workflows.keystone.child import Body, fingerprint
 from workflows.reconcile.naming import FIELD_MANAGER
+from workflows.reconcile.observed import Body, fingerprint
 
 _RESERVED_DOMAINS = (
     "c5c3.io", "kubernetes.io", "k8s.io", "external-secrets.io", "cert-manager.io", "velero.io",

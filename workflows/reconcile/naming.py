@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import unicodedata
 from collections.abc import Mapping
-from functools import lru_cache
 
 from workflows.reconcile.order import OrderRef
 
@@ -46,7 +45,6 @@ def order_named(kind: str, labels: Mapping[str, str], *, at_home: bool = False) 
     return OrderRef(kind=kind, cluster=cluster, namespace=namespace, name=name)
 
 
-@lru_cache(maxsize=4096)
 def keystone_name_key(name: str) -> str:
     """The name as Keystone's identity tables compare it (`*_general_ci`): without case, accents and trailing spaces.
 
@@ -70,7 +68,6 @@ EXACT = "c5c3.io/claims-exactly"
 """Label of a service's claim that covers one spelling. Claims of earlier releases cover all spellings."""
 
 
-@lru_cache(maxsize=1024)
 def claim_name(plane: str, kind: str, scope: str, name: str, *, exact: bool = False) -> str:
     """The name of the Lease that claims one identity in Keystone.
 

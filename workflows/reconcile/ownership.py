@@ -3,31 +3,32 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 from typing import Any
 
-from pydantic import Field
-
-from workflows.api.meta import Meta, Model
+from workflows.api.kinds import SECRET, Kind
+from workflows.api.meta import Meta
 from workflows.reconcile.times import seconds
 
 
-class Marks(Model):
+@dataclass(frozen=True, kw_only=True)
+class Marks:
     """The labels and name prefix that identify an order's children.
 
-    also    `Kind/name` of the children without the prefix
+    also    kind and name of the children without the prefix
     owner   the order's uid; a controller reference to it counts like the labels
     beside  the labels of the Secret that is delivered beside the order, if they differ
     """
 
     labels: dict[str, str]
     prefix: str
-    also: tuple[str, ...] = ()
+    also: tuple[tuple[Kind, str], ...] = ()
     owner: str = ""
-    beside: dict[str, str] = Field(default_factory=dict)
+    beside: dict[str, str] = field(default_factory=dict)
 
     def own(self, meta: Meta) -> bool:
         """Whether the order created the object: all labels with exactly these values, or its controller reference."""
-        if self.beside and f"Secret/{meta.name}" in self.also:
+        if self.beside and (SECRET, meta.name) in self.also:
             return self.delivered(meta)
         return _carries(meta, self.labels) or self.controls(meta) or self._orphaned(meta)
 
@@ -51,9 +52,9 @@ class Marks(Model):
             each.get("controller") and each.get("uid") == self.owner for each in meta.owner_references
         )
 
-    def sweeps(self, kind: str, meta: Meta) -> bool:
+    def sweeps(self, kind: Kind, meta: Meta) -> bool:
         """True if a sweep may delete the object. Both its ownership and its name must match."""
-        return self.own(meta) and (meta.name.startswith(self.prefix) or f"{kind}/{meta.name}" in self.also)
+        return self.own(meta) and (meta.name.startswith(self.prefix) or (kind, meta.name) in self.also)
 
 
 def _carries(meta: Meta, labels: Mapping[str, str]) -> bool:
@@ -79,11 +80,11 @@ def owners(kind: str, namespace: str, name: str, uid: str, namespace_uid: str) -
     return both
 
 
-def refusal(kind: str, namespace: str, name: str) -> str:
+def refusal(kind: Kind, namespace: str, name: str) -> str:
     """The message for a foreign object that has a child's name."""
     return (
         f"The order is refusing to adopt pre-existing {kind} {namespace}/{name}: it was not created by this order, so"
-        " it is left alone. Order under another name, or delete it if nobody needs what it stands for. If it was this"
+        " it is left alone. Order under another name, or delete the object if it is not needed. If it was this"
         " order's, put back its labels."
     )
 
@@ -118,11 +119,16 @@ def _same_duration(have: Any, want: Any) -> bool:
 def _differs(have: Any, want: Any) -> str | None:
     """The relative path of the first difference; empty for the value itself, None if there is no difference."""
     if isinstance(want, Mapping):
-        inner = difference(have, want) if isinstance(have, Mapping) else None
-        return "" if inner is None else f".{inner}" if inner else None
+        if not isinstance(have, Mapping):
+            return ""
+        inner = difference(have, want)
+        return f".{inner}" if inner else None
     if isinstance(want, list | tuple):
         if not isinstance(have, list | tuple) or len(have) != len(want):
             return ""
-        each = ((number, _differs(*pair)) for number, pair in enumerate(zip(have, want, strict=True)))
-        return next((f"[{number}]{below}" for number, below in each if below is not None), None)
+        for number, item in enumerate(want):
+            below = _differs(have[number], item)
+            if below is not None:
+                return f"[{number}]{below}"
+        return None
     return None if have == want else ""

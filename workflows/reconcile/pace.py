@@ -40,7 +40,9 @@ def first_interval(requested: float, *, watched: bool) -> float:
 
 def interval(first: float, waited: float) -> float:
     """The interval after a poll that found no change."""
-    return max(first, waited / 3 if waited < _EAGER_SECONDS else POLL_SECONDS)
+    if waited < _EAGER_SECONDS:
+        return max(first, waited / 3)
+    return max(first, POLL_SECONDS)
 
 
 def pause(failures: int, lasted: float, *, probed: bool) -> float:

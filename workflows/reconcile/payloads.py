@@ -157,7 +157,7 @@ class RotationRequest(Model):
     generation: int
 
 
-class Removal(Model):
+class Remains(Model):
     """Describes an order's remaining children. The finalizer can be removed once both fields are empty.
 
     held  verdicts that keep the deletion from starting

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from datetime import datetime
+from datetime import UTC, datetime
 
 _COUNT = "[0-9]{1,15}"
 """Long enough for any duration. Bounded because the input is untrusted and `int` rejects thousands of digits."""
@@ -38,3 +38,8 @@ def share(uid: str) -> float:
 def nearest(now: datetime, *dates: datetime | None) -> datetime | None:
     """The earliest date that is still to come."""
     return min((date for date in dates if date is not None and date > now), default=None)
+
+
+def rfc3339(moment: datetime) -> str:
+    """The time as Kubernetes writes it, in UTC and whole seconds."""
+    return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

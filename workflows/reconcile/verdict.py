@@ -1,10 +1,9 @@
-"""Verdicts, writes and decisions. A verdict is the content of one condition; it is returned, never raised."""
+"""A verdict is the content of one condition; it is returned, never raised."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import datetime
-from enum import Enum
 from typing import Any
 
 from pydantic import Field
@@ -67,54 +66,7 @@ class Outcome(Model):
         )
 
 
-class Act(Enum):
-    """The operation of a write."""
-
-    CREATE = "create, unless an object has the name"
-    APPLY = "apply"
-    PATCH = "change"
-    DELETE = "delete"
-    CLAIM = "claim the identity"
-    UNLATCH = "clear a latched transport error"
-    DETACH = "let go of what was made of it"
-
-
-class Write(Model):
-    """A write that a decision requests. `namespace` and `name` identify the child; a claim has the Lease's name.
-
-    exact  the write is refused if the object has changed since it was read
-    log    a line to log after the write
-    doing  introduces the error if the write fails
-    """
-
-    act: Act
-    kind: str
-    name: str
-    namespace: str = ""
-    body: dict[str, Any] = Field(default_factory=dict)
-    exact: bool = False
-    log: str = ""
-    doing: str = ""
-
-
-class Decision(Model):
-    """A verdict and the next writes. The step decides again after these writes.
-
-    do     the writes in order; those with the same act and kind may run side by side
-    stays  K-ORC may respond within seconds, so a step that has just written waits for it
-    """
-
-    verdict: Verdict
-    do: tuple[Write, ...] = ()
-    fields: dict[str, Any] = Field(default_factory=dict)
-    stays: bool = False
-
-    @property
-    def outcome(self) -> Outcome:
-        return Outcome(verdicts=(self.verdict,), fields=self.fields)
-
-
-def false(type_: str, reason: str, message: str, requeue_after: float | None = WAIT_SECONDS) -> Verdict:
+def not_ready(type_: str, reason: str, message: str, requeue_after: float | None = WAIT_SECONDS) -> Verdict:
     """A False verdict with its requeue delay."""
     return Verdict(type=type_, status=False, reason=reason, message=message, requeue_after=requeue_after)
 

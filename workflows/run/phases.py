@@ -10,13 +10,15 @@ from dataclasses import replace
 from temporalio import workflow
 from temporalio.common import RetryPolicy
 
-from workflows.run.loop import DELETING, Over, Run, Trouble
+from workflows.run.loop import Run
 
 with workflow.unsafe.imports_passed_through():
-    from workflows.declaration.kind import Step
     from workflows.declaration.sequence import run_steps
+    from workflows.declaration.steps import Step
     from workflows.reconcile import payloads
-    from workflows.reconcile.verdict import Outcome, Verdict, false
+    from workflows.reconcile.verdict import Outcome, Verdict, not_ready
+    from workflows.run.display import DELETING
+    from workflows.run.failures import Finished, StepFailed
 
 # The status of a Ready order must not wait for six attempts. The run retries a usable order within its grace period.
 _RETRY_USABLE = replace(payloads.RETRY, maximum_attempts=2)
@@ -26,13 +28,12 @@ _RETRY_BROKEN = replace(payloads.RETRY, maximum_attempts=3)
 class Serving(Run):
     """Admits the order, runs the steps of its kind, and writes its status."""
 
-    phase = "serving"
     _retry: RetryPolicy | None = None
 
     async def reconcile(self) -> None:
         outcome = await self.outcome(await self._admit())
         await self.report(outcome, note=self.order.paused)
-        self.usable = self.usable or self.describe().ready
+        self.usable = self.usable or self.result.ready
 
     async def outcome(self, admitted: payloads.Admitted) -> Outcome:
         """A gate's refusal, the result of the read-only check of a Ready order, or the result of the steps."""
@@ -49,10 +50,10 @@ class Serving(Run):
         summary = step.summary.format(order=self.ref.key)
         try:
             outcome = await self.step(payloads.Activity(step.name, Outcome), inputs, summary, self._retry)
-        except Trouble as trouble:
-            if step.errors is not None and trouble.type not in step.errors:
+        except StepFailed as failure:
+            if step.errors is not None and failure.type not in step.errors:
                 raise
-            return self.trouble_verdict(step.condition.type, step.condition.error, trouble)
+            return self.failure_verdict(step.condition.type, step.condition.error, failure)
         self.usable = self.usable and all(verdict.status for verdict in outcome.verdicts)
         return outcome
 
@@ -60,37 +61,39 @@ class Serving(Run):
         """Reads the order. If it is deleted, the run continues as its teardown."""
         teardown = f"{self.kind.name}Teardown"
         # After a reconciliation without a change, this is the first line of the UI's timeline.
-        state = " (Ready)" if self.describe().ready else ""
+        state = " (Ready)" if self.result.ready else ""
         found = await self.step(payloads.ADMIT, self.ref, f"admit {self.ref.key}{state}")
         self.observe(found)
         if found.state is payloads.State.GONE:
             if self.orphaned is None or found.unknown:
-                raise Over
+                raise Finished
             # The API server deletes an order at once if it had no finalizer when the request arrived.
             await self.hand_over(teardown)
         begun = payloads.StepInput(ref=self.ref, order=found.order, plane=found.plane, gone=True)
         self.orphaned = begun if found.begun else None
         if found.state is payloads.State.DELETING:
             if not found.order.finalized:
-                raise Over
-            self.finds_deleted()
+                raise Finished
+            self.late_writes.allow_for_earlier_run()
             await self.hand_over(teardown)
-        self.finds_served(begun=found.begun or not found.order.finalized)
-        self.gated = bool(found.refused)
+        self.late_writes.after_admission(new=found.begun or not found.order.finalized)
+        self.result = replace(self.result, gated=bool(found.refused))
         self.usable = found.order.was_ready and not (found.broken or found.refused or found.order.paused)
-        self._retry = _RETRY_USABLE if self.usable else _RETRY_BROKEN if found.broken else None
+        self._retry = _RETRY_BROKEN if found.broken else None
+        if self.usable:
+            self._retry = _RETRY_USABLE
         if found.trouble:
-            raise Trouble(found.trouble)
+            raise StepFailed(found.trouble)
         return found
 
 
 class Teardown(Run):
     """Removes the children of a deleted order, and then its finalizer."""
 
-    phase = "being torn down"
+    tearing_down = True
 
     async def reconcile_loop(self) -> None:
-        await self.outlive_late_writes()
+        await self.late_writes.outlast()
         await super().reconcile_loop()
 
     async def reconcile(self) -> None:
@@ -103,11 +106,11 @@ class Teardown(Run):
             return
         self.orphaned = None
         if examined.state is payloads.State.GONE or not self.order.finalized:
-            raise Over
+            raise Finished
         if examined.trouble:
-            raise Trouble(examined.trouble)
+            raise StepFailed(examined.trouble)
         if self.order.paused:
-            self.leave((self.order.paused,))
+            self._waits_for((self.order.paused,))
             await self.report(Outcome(verdicts=()), note=f"Deletion waits: {self.order.paused}")
         else:
             await self._remove_and_release(examined)
@@ -118,9 +121,9 @@ class Teardown(Run):
             each.get("type") for each in self.order.status.get("conditions") or () if each.get("status") == "False"
         }
         types = [each for each in self.kind.condition_types if each in unmet]
-        if not types or self.order.paused or not self._patched("deletion-replaces-causes"):
+        if not types or self.order.paused or not self.patched("deletion-replaces-causes"):
             return ()
-        return tuple(false(each, DELETING, "The order is being deleted.") for each in types)
+        return tuple(not_ready(each, DELETING, "The order is being deleted.") for each in types)
 
     async def _remove_and_release(self, examined: payloads.Admitted) -> None:
         inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=examined.plane)
@@ -133,19 +136,23 @@ class Teardown(Run):
         if removal.held:
             await self.report(Outcome(verdicts=removal.held))
         elif removal.left:
-            self.leave(removal.left)
+            self._waits_for(removal.left)
             await self.report(Outcome(verdicts=()), note=f"Deletion waits for {'; '.join(removal.left)}")
         else:
             await self.step(payloads.RELEASE, inputs, f"release {self.ref.key}")
-            raise Over
+            raise Finished
 
     async def _remove_orphans(self, inputs: payloads.StepInput) -> None:
         """Removes the children of an order that vanished before its finalizer took effect."""
         removal = await self._remove(inputs, f"remove the children of {self.ref.key}, which is gone")
-        self.leave(removal.left or tuple(verdict.message for verdict in removal.held))
+        self._waits_for(removal.left or tuple(verdict.message for verdict in removal.held))
         if not (removal.left or removal.held):
-            raise Over
+            raise Finished
 
-    async def _remove(self, inputs: payloads.StepInput, summary: str) -> payloads.Removal:
+    async def _remove(self, inputs: payloads.StepInput, summary: str) -> payloads.Remains:
+        assert self.kind.removal is not None, "only a kind with a removal has a teardown"
         retry = None if inputs.plane else payloads.RETRY  # without the plane, no later removal makes up for a failure
-        return await self.step(payloads.Activity(self.kind.removal, payloads.Removal), inputs, summary, retry)
+        return await self.step(payloads.Activity(self.kind.removal.activity, payloads.Remains), inputs, summary, retry)
+
+    def _waits_for(self, left: tuple[str, ...]) -> None:
+        self.result = replace(self.result, left=left)

@@ -11,19 +11,17 @@ import asyncio
 import json
 import logging
 import re
-import sys
-import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, aclosing, nullcontext
 from typing import Any
 from urllib.parse import urlencode
 
-import aiohttp
 from opentelemetry import trace
 
-from activities.clients import slots
-from activities.clients.errors import ClusterError, Conflict, NotServed, Outage
-from activities.clients.kube.overload import Pauses
+from activities.clients.errors import ClusterError, Conflict, NotServed
+from activities.clients.kube import responses
+from activities.clients.kube.connection import Connection, Request
+from activities.clients.kube.reads import SharedReads
 from activities.clients.kube.transport import Transport
 from activities.clients.kube.watches import Watches
 from workflows.api.kinds import Kind
@@ -34,25 +32,8 @@ Object = dict[str, Any]
 FIELD_MANAGER = naming.FIELD_MANAGER
 """The field manager of every apply. It is the reference operator's, so that orders can move between the two."""
 
-REQUEST_SECONDS = 10.0
-_CONCURRENT_REQUESTS = 200  # watches do not count
-_APPLY = "application/apply-patch+yaml"
-
-RENEWED_SECONDS = 10.0
-"""Minimum interval between two reloads of rejected credentials."""
-
-SILENCES = 3
-"""A target cluster counts as down after this many consecutive requests without a response."""
-
-SILENT_SECONDS = 10.0
-"""Interval between trial requests to a cluster that is down."""
-
-SILENT = "Silent"
-"""Error reason of a watch that received nothing for too long."""
-
-# Any user can store an object nested 10,000 levels deep. It must not break the lists and watches of its kind.
-sys.setrecursionlimit(max(sys.getrecursionlimit(), 25_000))
-
+_APPLY = "application/apply-patch+yaml; charset=utf-8"
+"""With the parameter, the `kubernetes` package sends the bytes as they are. Its own JSON is not always valid YAML."""
 _NAME = re.compile("[a-z0-9]([-a-z0-9.]*[a-z0-9])?")
 """Names of all kinds that are read here: DNS subdomains."""
 
@@ -68,37 +49,27 @@ class Cluster:
 
     name     the target cluster's registered name, empty for the management cluster
     watches  the watches that steps share
+    reads    the reads that steps share
     paging   limits concurrent page reads, so that a page does not time out while others are being read
-    refused  a message if the last response rejected our credentials, otherwise empty
     """
 
     def __init__(self, name: str, api: Transport, renew: Callable[[], Awaitable[Transport]] | None = None) -> None:
-        """`renew` builds a client with reloaded credentials, because files and plugins may have newer ones."""
         self.name = name
-        self.refused = ""
-        self._api = api
-        self._former: list[Transport] = []
-        self._renew = renew
-        self._renewed_at = float("-inf")
-        self._silences = 0
-        self._silent_until = 0.0
-        self._silent_since = 0.0
-        self._pauses = Pauses()
-        self._requests = asyncio.Semaphore(_CONCURRENT_REQUESTS)
+        self.connection = Connection(name, api, renew)
         self.watches = Watches(self.watch)
+        self.reads = SharedReads(self.get)
         self.paging = asyncio.Semaphore(2)
 
     async def close(self) -> None:
         await self.watches.close()
-        for api in (*self._former, self._api):
-            await api.close()
+        await self.connection.close()
 
     async def server_version(self) -> str:
         """The API server's version, such as `v1.37.2`."""
         try:
             answer = await self._request("GET", Kind("", "", "version", "version"), None, path="/version")
         except NotServed:
-            raise _unreadable(f"reading the version{_at(self.name)}", 404) from None
+            raise responses.unreadable(f"reading the version{self.connection.where}", 404) from None
         return str(answer.get("gitVersion", ""))
 
     async def get(self, kind: Kind, namespace: str | None, name: str) -> Object | None:
@@ -112,7 +83,7 @@ class Cluster:
         try:
             return await self._request("GET", kind, namespace, name)
         except ClusterError as error:
-            if error.status == 404 and not isinstance(error, NotServed):
+            if error.absent:
                 return None
             raise
 
@@ -154,7 +125,7 @@ class Cluster:
         while more is not None:
             page = await self._request("GET", kind, namespace, query=query, accept=accept)
             if not isinstance(page.get("metadata"), dict):
-                raise _unreadable(f"listing {kind.plural}{_at(self.name)}", 200)
+                raise responses.unreadable(f"listing {kind.plural}{self.connection.where}", 200)
             more = page["metadata"].get("continue") or None
             query = {**query, "continue": more or ""}
             yield {**page, "items": page.get("items") or []}
@@ -163,7 +134,7 @@ class Cluster:
     async def apply(self, kind: Kind, body: Object, *, force: bool) -> Object:
         """Server-side apply as our field manager. Returns the live object, including its status."""
         meta = body["metadata"]
-        full = {"apiVersion": kind.api_version, "kind": kind.kind, **body}
+        full = {**body, "apiVersion": kind.api_version, "kind": kind.kind}
         query = {"fieldManager": FIELD_MANAGER, "force": "true" if force else "false"}
         return await self._request(
             "PATCH", kind, meta.get("namespace"), meta["name"], body=full, query=query,
@@ -171,7 +142,7 @@ class Cluster:
         )  # fmt: skip
 
     async def create(self, kind: Kind, body: Object) -> Object:
-        full = {"apiVersion": kind.api_version, "kind": kind.kind, **body}
+        full = {**body, "apiVersion": kind.api_version, "kind": kind.kind}
         query = {"fieldManager": FIELD_MANAGER}
         return await self._request("POST", kind, body["metadata"].get("namespace"), body=full, query=query)
 
@@ -207,7 +178,7 @@ class Cluster:
             found = await self.list(kind, namespace, name=name)
             return next(iter(found["items"]), None)
         except ClusterError as error:
-            if error.status != 404 or isinstance(error, NotServed):
+            if not error.absent:
                 raise
             return None
         # An object without finalizers is gone at once. The response is then a Status or the object's last state.
@@ -246,31 +217,12 @@ class Cluster:
             query["labelSelector"] = selector(labels)
         if name:
             query["fieldSelector"] = f"metadata.name={name}"
-        doing = f"watching {kind.plural}{_at(self.name)}"
+        doing = f"watching {kind.plural}{self.connection.where}"
         accept = _METADATA.format("PartialObjectMetadata") if metadata_only else _WHOLE
-        limit = aiohttp.ClientTimeout(total=None, sock_connect=5, sock_read=silence)
-        await self._pauses.wait(kind, doing, time.monotonic())
-        try:
-            async with await self._send("GET", kind.path(namespace), query, None, None, limit, accept) as response:
-                if response.status == 401:
-                    await self._renew_login()
-                if response.status >= 400:
-                    refusal = _refusal(doing, response.status, await response.read())
-                    self._pauses.record(kind, refusal, response.headers.get("Retry-After", ""))
-                    raise refusal
-                async for line in _lines(response.content):
-                    event = json.loads(line)
-                    if event["type"] == "ERROR":
-                        status = event["object"]
-                        code, reason = int(status.get("code") or 500), status.get("reason") or ""
-                        refusal = ClusterError(doing, code, reason, status.get("message") or "")
-                        self._pauses.record(kind, refusal, str((status.get("details") or {}).get("retryAfterSeconds")))
-                        raise refusal
-                    yield event
-        except aiohttp.SocketTimeoutError:
-            raise ClusterError(doing, 0, SILENT, f"nothing was heard for {silence:g} s") from None
-        except (TimeoutError, aiohttp.ClientError, OSError) as error:
-            raise ClusterError(doing, 0, type(error).__name__, self._api.explain(error)) from None
+        request = Request("GET", kind, f"{kind.path(namespace)}?{urlencode(query)}", doing, {"Accept": accept})
+        async with aclosing(self.connection.stream(request, silence)) as events:
+            async for event in events:
+                yield event
 
     async def _request(
         self,
@@ -288,90 +240,15 @@ class Cluster:
     ) -> Object:
         made = ((body or {}).get("metadata") or {}).get("name") if method == "POST" else None
         target = "/".join(part for part in (namespace, name or made, sub) if part)
-        doing = f"{_VERBS[method]} {kind.kind} {target}".rstrip() + _at(self.name)
+        doing = f"{_VERBS[method]} {kind.kind} {target}".rstrip() + self.connection.where
         attributes = {"k8s.cluster": self.name or "management", "k8s.kind": kind.kind, "k8s.object": target}
+        path = path or kind.path(namespace, name, sub)
+        if query:
+            path += f"?{urlencode(query)}"
+        headers = {"Accept": accept, "Content-Type": content_type or "application/json"}
+        request = Request(method, kind, path, doing, headers, _yaml(body) if content_type == _APPLY else body)
         with _span(f"{method} {kind.plural}", attributes) as span:
-            self._refuse_while_silent(doing)
-            limit = aiohttp.ClientTimeout(total=None, sock_connect=5)
-            busy = ClusterError(doing, 0, "NoAnswer", "the cluster is slow, and other orders already wait for it")
-            try:
-                path = path or kind.path(namespace, name, sub)
-                # Pauses count towards the time limit, which bounds how late a write can reach the server.
-                async with slots.using(self.name, busy), asyncio.timeout(REQUEST_SECONDS):
-                    began, repeat = time.monotonic(), True
-                    while repeat:
-                        async with self._requests:
-                            await self._pauses.wait(kind, doing, began)
-                            response = await self._send(method, path, query or {}, body, content_type, limit, accept)
-                            async with response:
-                                data = await response.read()
-                        repeat = await self._may_repeat(kind, response, data)
-            except (TimeoutError, aiohttp.ClientError, OSError, ValueError) as error:
-                self._silent_since = self._silent_since if self._silences else time.monotonic()
-                self._silences += 1
-                raise ClusterError(doing, 0, type(error).__name__, self._api.explain(error)) from None
-            self._silences, self._silent_until = 0, 0.0
-            span.set_attribute("http.response.status_code", response.status)
-            self.refused = f"the API server{_at(self.name)} does not accept our login" if response.status == 401 else ""
-            if response.status >= 400:
-                raise _refusal(doing, response.status, data)
-            if (result := _object(data)) is None:
-                raise _unreadable(doing, response.status)
-            return result
-
-    async def _may_repeat(self, kind: Kind, response: aiohttp.ClientResponse, data: bytes) -> bool:
-        """Renews the login or starts a pause. True if the request had no effect and may succeed after that."""
-        if response.status == 401:
-            return await asyncio.shield(self._renew_login())  # a login plugin may take longer than the request
-        pause = response.headers.get("Retry-After")
-        paused = pause is not None and self._pauses.record(kind, _refusal("", response.status, data), pause)
-        return paused and response.status == 429
-
-    async def _renew_login(self) -> bool:
-        """Reloads the credentials and returns True if it did. Open requests continue on the previous client."""
-        if self._renew is None or time.monotonic() < self._renewed_at + RENEWED_SECONDS:
-            return False
-        self._renewed_at = time.monotonic()
-        try:
-            api = await self._renew()
-        except Exception as error:
-            _log.warning("the login%s was refused and cannot be renewed: %s", _at(self.name), error)
-            return False
-        self._former.append(self._api)
-        self._api = api
-        if len(self._former) > 2:  # watches on the closed client reconnect
-            await self._former.pop(0).close()
-        return True
-
-    def _refuse_while_silent(self, doing: str) -> None:
-        """Fails at once while a target cluster is down, except for one trial request every `SILENT_SECONDS`.
-
-        Otherwise the steps that wait for the cluster would occupy all slots of the worker.
-        """
-        if not self.name or self._silences < SILENCES:
-            return
-        now = time.monotonic()
-        if now < self._silent_until:
-            error = Outage if now - self._silent_since > SILENT_SECONDS else ClusterError
-            raise error(doing, 0, "NoAnswer", "the cluster has not answered lately; it is asked every few seconds")
-        self._silent_until = now + SILENT_SECONDS
-
-    async def _send(
-        self,
-        method: str,
-        path: str,
-        query: Mapping[str, str],
-        body: Object | None,
-        content_type: str | None,
-        limit: aiohttp.ClientTimeout,
-        accept: str,
-    ) -> aiohttp.ClientResponse:
-        headers = {
-            "Accept": accept,
-            **({"Content-Type": content_type or "application/json"} if body is not None else {}),
-        }
-        payload = None if body is None else _yaml(body) if content_type == _APPLY else json.dumps(body).encode()
-        return await self._api.send(method, path + ("?" + urlencode(query) if query else ""), headers, payload, limit)
+            return await self.connection.call(request, span)
 
 
 def _span(name: str, attributes: Mapping[str, str]) -> AbstractContextManager[trace.Span]:
@@ -395,52 +272,6 @@ def _escape(code: int) -> str:
 def selector(labels: Mapping[str, str | None]) -> str:
     """A label selector. Each value must match exactly, even if it is empty. None matches any value."""
     return ",".join(key if value is None else f"{key}={value}" for key, value in labels.items())
-
-
-async def _lines(content: aiohttp.StreamReader) -> AsyncGenerator[bytes]:
-    """Yields lines of any length. An event can exceed the 4 MiB limit of aiohttp's own iteration."""
-    held = bytearray()
-    async for chunk in content.iter_any():
-        held += chunk
-        while (end := held.find(b"\n")) >= 0:
-            line = bytes(held[:end])
-            del held[: end + 1]
-            if line.strip():
-                yield line
-        await asyncio.sleep(0)
-
-
-def _object(data: bytes) -> Object | None:
-    try:
-        found = json.loads(data)
-    except ValueError:
-        return None
-    return found if isinstance(found, dict) else None
-
-
-def _unreadable(doing: str, status: int) -> ClusterError:
-    return ClusterError(doing, status, "Unreadable", "the response is not that of a Kubernetes API server")
-
-
-def _refusal(doing: str, status: int, data: bytes) -> ClusterError:
-    """The server's refusal as an error; the only text taken from it is the Status' message."""
-    body = _object(data)
-    if body is None or body.get("kind") != "Status":
-        if status == 404:
-            return NotServed(doing, status, "NotServed", "the API server does not serve this kind; is its CRD there?")
-        return ClusterError(doing, status, "TooManyRequests", "") if status == 429 else _unreadable(doing, status)
-    reason, message = body.get("reason") or "", body.get("message") or ""
-    details = body.get("details") or {}
-    if status == 404 and not details.get("name"):
-        return NotServed(doing, status, "NotServed", message)
-    if any(cause.get("field") == "metadata.uid" for cause in details.get("causes") or []):
-        # If the object was re-created, the server rejects the apply as a change of uid, possibly among other causes.
-        return Conflict(doing, 409, "Conflict", "another object has the name")
-    return (Conflict if status == 409 else ClusterError)(doing, status, reason, message)
-
-
-def _at(cluster: str) -> str:
-    return f" on cluster {cluster}" if cluster else ""
 
 
 _VERBS = {"GET": "reading", "POST": "creating", "PUT": "updating", "PATCH": "applying", "DELETE": "deleting"}

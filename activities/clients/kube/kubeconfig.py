@@ -2,7 +2,7 @@
 
 Only the chosen context counts, and unknown fields are ignored. A registration's kubeconfig must embed its credentials.
 Fields that run a program, read a local file or contact another server are refused there, because the Secret's author
-must not gain access to this machine. The official client runs login plugins, and is imported only for them.
+must not gain access to this machine. The `kubernetes` package runs login plugins.
 """
 
 from __future__ import annotations
@@ -19,6 +19,8 @@ from typing import Any, TypeVar
 from urllib.parse import quote
 
 import yaml
+from kubernetes.aio.client import Configuration
+from kubernetes.aio.config import ConfigException, exec_provider, kube_config
 from yarl import URL
 
 from activities.clients import proxies, saved
@@ -242,9 +244,6 @@ def _tls(cluster: Fields, user: Fields, folder: Path) -> ssl.SSLContext:
 
 async def _from_plugin(user: Fields, folder: Path) -> Fields:
     """The credentials that the user's `exec` or `auth-provider` returns, as fields of a user."""
-    from kubernetes.aio.client import Configuration
-    from kubernetes.aio.config import ConfigException, exec_provider, kube_config
-
     name = "exec" if user.get("exec") else "auth-provider"
     try:
         if plugin := user.get("exec"):

@@ -8,41 +8,54 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Callable, Coroutine
+from typing import Any
 
 from temporalio import activity
 
-from activities.clients.kube.cluster import Cluster, Object
 from workflows.api.kinds import Kind
 
 KEPT_SECONDS = 5.0
 
-_sent: dict[tuple[Cluster, Kind, str | None, str], tuple[float, asyncio.Task[Object | None]]] = {}
+_Found = dict[str, Any] | None
 
 
-async def after(moment: float, cluster: Cluster, kind: Kind, namespace: str | None, name: str) -> Object | None:
-    """The object's state at some time after `moment`, a value of `time.monotonic()`."""
-    key, now = (cluster, kind, namespace, name), time.monotonic()
-    if key in _sent and _sent[key][0] > max(moment, now - KEPT_SECONDS):
-        return await asyncio.shield(_sent[key][1])
-    request = asyncio.create_task(cluster.get(kind, namespace, name))
-    _sent[key] = now, request
+class SharedReads:
+    """The recent reads of one cluster. `get` is that cluster's."""
 
-    def forget() -> None:
-        if _sent.get(key) == (now, request):
-            del _sent[key]
+    def __init__(self, get: Callable[[Kind, str | None, str], Coroutine[Any, Any, _Found]]) -> None:
+        self._get = get
+        self._sent: dict[tuple[Kind, str | None, str], tuple[float, asyncio.Task[_Found]]] = {}
 
-    request.add_done_callback(lambda _: forget() if request.cancelled() or request.exception() else None)
-    asyncio.get_running_loop().call_later(KEPT_SECONDS, forget)
-    return await asyncio.shield(request)
+    async def after(self, moment: float, kind: Kind, namespace: str | None, name: str) -> _Found:
+        """The object's state at some time after `moment`, a value of `time.monotonic()`."""
+        key, now = (kind, namespace, name), time.monotonic()
+        if key in self._sent:
+            sent_at, request = self._sent[key]
+            if sent_at > max(moment, now - KEPT_SECONDS):
+                return await asyncio.shield(request)
+        request = asyncio.create_task(self._get(kind, namespace, name))
+        self._sent[key] = now, request
 
+        def forget() -> None:
+            if self._sent.get(key) == (now, request):
+                del self._sent[key]
 
-async def since_scheduled(cluster: Cluster, kind: Kind, namespace: str | None, name: str) -> Object | None:
-    """The object's state at some time after this activity was scheduled.
+        def forget_failure(_: object) -> None:
+            if request.cancelled() or request.exception():
+                forget()
 
-    Only for objects that the watcher watches: a later change signals the order, which is then reconciled again.
-    """
-    queued = 0.0
-    if activity.in_activity():
-        info = activity.info()  # both times are the server's
-        queued = (info.started_time - info.current_attempt_scheduled_time).total_seconds()
-    return await after(time.monotonic() - queued, cluster, kind, namespace, name)
+        request.add_done_callback(forget_failure)
+        asyncio.get_running_loop().call_later(KEPT_SECONDS, forget)
+        return await asyncio.shield(request)
+
+    async def since_scheduled(self, kind: Kind, namespace: str | None, name: str) -> _Found:
+        """The object's state at some time after this activity was scheduled.
+
+        Only for objects that the watcher watches: a later change signals the order, which is then reconciled again.
+        """
+        queued = 0.0
+        if activity.in_activity():
+            info = activity.info()  # both times are the server's
+            queued = (info.started_time - info.current_attempt_scheduled_time).total_seconds()
+        return await self.after(time.monotonic() - queued, kind, namespace, name)

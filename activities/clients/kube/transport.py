@@ -1,7 +1,8 @@
 """The HTTP connections to one API server, with one login.
 
-aiohttp is used directly, because importing the official client takes a third of a program's start. The number of
-connections has no limit, because each watch holds a connection for minutes.
+Requests go through the `kubernetes` package's client, over plain dicts. It gets the TLS context and the proxy that
+`kubeconfig` has checked, and nothing from the environment. The number of connections has no limit, because each watch
+holds a connection for minutes.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 import aiohttp
+from kubernetes.aio.client import ApiClient, Configuration
 from yarl import URL
 
 RELOAD_SECONDS = 60.0
@@ -38,29 +40,41 @@ class Transport:
     authorization: str = ""
     reload: Callable[[], str] | None = None
     _loaded_at: float = field(default_factory=time.monotonic, init=False)
-    _session: aiohttp.ClientSession | None = field(default=None, init=False)
+    _client: ApiClient | None = field(default=None, init=False)
+    _connector: aiohttp.TCPConnector | None = field(default=None, init=False)
 
     async def send(
-        self, method: str, path: str, headers: Mapping[str, str], body: bytes | None, limit: aiohttp.ClientTimeout
+        self, method: str, path: str, headers: Mapping[str, str], body: object, limit: aiohttp.ClientTimeout
     ) -> aiohttp.ClientResponse:
-        if self._session is None:
-            self._session = aiohttp.ClientSession(
-                connector=aiohttp.TCPConnector(limit=0, ssl=self.tls or True),
-                headers=[("User-Agent", "c5c3-orders"), *self.headers],
-            )
+        """Returns once the response's headers have arrived. A body of a JSON content type is serialized."""
+        if self._client is None:
+            self._client = self._connect()
         if self.reload and time.monotonic() >= self._loaded_at + RELOAD_SECONDS:
             with suppress(ValueError):  # the file is being replaced, and the previous token may still be valid
                 self.authorization, self._loaded_at = self.reload(), time.monotonic()
+        sent = dict(headers)
         if self.authorization:
-            headers = {**headers, "Authorization": self.authorization}
-        return await self._session.request(
-            method, self.server + path, headers=headers, data=body, timeout=limit, proxy=self.proxy,
-            server_hostname=self.server_name,
-        )  # fmt: skip
+            sent["Authorization"] = self.authorization
+        answer = await self._client.call_api(method, self.server + path, sent, body, _request_timeout=limit)
+        response: aiohttp.ClientResponse = answer.response
+        return response
 
     async def close(self) -> None:
-        if self._session is not None:
-            await self._session.close()
+        if self._client is not None and self._connector is not None:
+            await self._client.close()
+            await self._connector.close()
+
+    def _connect(self) -> ApiClient:
+        self._connector = aiohttp.TCPConnector(limit=0, ssl=self.tls or True)
+        configuration = Configuration(host=self.server)
+        configuration.proxy = self.proxy
+        configuration.tls_server_name = self.server_name
+        configuration.client_session_kwargs = {
+            "connector": self._connector,
+            "trust_env": False,
+            "headers": [("User-Agent", "c5c3-orders"), *self.headers],  # a list, because a header may repeat
+        }
+        return ApiClient(configuration)
 
     def explain(self, error: Exception) -> str:
         """The cause of a failed request. aiohttp's own texts contain object addresses and the proxy's password."""

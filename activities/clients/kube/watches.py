@@ -12,7 +12,6 @@ from collections import deque
 from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
 from contextvars import Context
-from math import inf
 from typing import Any, Protocol
 
 from activities.clients.errors import ClusterError
@@ -140,12 +139,9 @@ class _Shared:
             self._timeout = None
 
     def _restart_timeout(self) -> None:
-        """Moves the deadline only if it is off by more than a fifth, because a new timer for each event is costly."""
         if self._timeout is not None and not self._timeout.expired():
             seconds = _SILENT_SECONDS if self.listeners else KEPT_SECONDS
-            deadline = asyncio.get_running_loop().time() + seconds
-            if abs(deadline - (self._timeout.when() or -inf)) > seconds / 5:
-                self._timeout.reschedule(deadline)
+            self._timeout.reschedule(asyncio.get_running_loop().time() + seconds)
 
     def _publish(self, version: int, event: Event) -> None:
         self._recent.append((version, event))

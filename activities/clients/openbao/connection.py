@@ -26,10 +26,8 @@ from opentelemetry import trace
 from activities.clients import saved
 from activities.clients.errors import OpenBaoError
 from activities.clients.keyfile import nameless
-from activities.step.instrument import openbao_request
-from workflows.api.mariadbdatabase import Bao
-from workflows.mariadbdatabase.gates import ONBOARDING
-from workflows.mariadbdatabase.manifests import creds_path
+from activities.clients.metrics import openbao_request
+from workflows.api.openbao import ONBOARDING, Bao, creds_path
 
 ROLE = "c5c3-operator"
 _CONNECT_SECONDS = 5.0
@@ -47,7 +45,7 @@ _NO_REVIEW = (
     " token has expired (python -m deploy.openbao setup-auth --reviewer-token-file). "
 )
 _OLD_POLICY = (
-    "Policy c5c3-operator in OpenBao does not let the product ask the MariaDB whose a schema is: run `python -m"
+    "Policy c5c3-operator in OpenBao does not let the product check a schema's owner on the MariaDB: run `python -m"
     " deploy.openbao setup-policies` once more. "
 )
 
@@ -238,7 +236,9 @@ def _claims(jwt: str) -> str:
 def _hint(status: int, path: str, words: str) -> str:
     """The remedy for this response, addressed to OpenBao's operator."""
     if path.startswith(creds_path("")):
-        return _OLD_POLICY if status == 403 else _OLD_ONBOARDING if _NOT_ALLOWED in words else ""
+        if status == 403:
+            return _OLD_POLICY
+        return _OLD_ONBOARDING if _NOT_ALLOWED in words else ""
     # A missing permission gives 403. A missing auth role or mount fails the login with 400 or 404.
     return _BOOTSTRAP if status == 403 or (status in (400, 404) and path.startswith("auth/")) else ""
 

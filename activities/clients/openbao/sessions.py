@@ -15,9 +15,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from activities.clients import saved, slots
 from activities.clients.errors import OpenBaoError, UsersStay
-from workflows.api.mariadbdatabase import Bao
-from workflows.mariadbdatabase.manifests import ENGINE, creds_path
-from workflows.mariadbdatabase.schema import TAKEN
+from workflows.api.openbao import ENGINE, TAKEN, Bao, creds_path
 
 if TYPE_CHECKING:
     from activities.clients.openbao.connection import Body, OpenBaoConnection

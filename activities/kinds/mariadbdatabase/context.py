@@ -5,26 +5,29 @@ from __future__ import annotations
 import logging
 import time
 from base64 import b64decode
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 
 from activities.clients.errors import OpenBaoError
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import Object
+from activities.clients.openbao.stores import OtherProvider, bao_of, stored_bao
 from activities.projection.guard import WriteGuard
-from activities.projection.projection import child_of
 from activities.step.context import StepContext
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import LEASE, SECRET, SECRET_STORE, STORE_KINDS, VAULT_DYNAMIC_SECRET
-from workflows.api.mariadbdatabase import Bao, MariaDBDatabaseSpec, Vault
+from workflows.api.kinds import LEASE, SECRET, VAULT_DYNAMIC_SECRET, Kind
+from workflows.api.mariadbdatabase import MariaDBDatabaseSpec
+from workflows.api.openbao import CLIENT, CLIENT_KEYS, Bao, Vault
 from workflows.mariadbdatabase import manifests, reasons
-from workflows.mariadbdatabase.manifests import CLIENT, CLIENT_KEYS, Ordered
+from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.mariadbdatabase.removal import Claim
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.observed import child_of
 from workflows.reconcile.payloads import START_TO_CLOSE, STEP_DEADLINE
-from workflows.reconcile.verdict import WAIT_SECONDS, Decision, Verdict
+from workflows.reconcile.verdict import WAIT_SECONDS, Verdict
 
 _log = logging.getLogger(__name__)
 
@@ -38,10 +41,6 @@ _NEW = timedelta(minutes=10)
 
 _LAST_RESORT = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
 """The store that the reference operator uses when the plane is gone."""
-
-
-class OtherProvider(OpenBaoError):
-    """The plane's store has no `vault` provider, so OpenBao's address is unknown."""
 
 
 @dataclass(frozen=True)
@@ -59,17 +58,12 @@ class DatabaseContext(StepContext):
         return self.spec.effective_name(self.inputs.ref.name)
 
     @cached_property
-    def want(self) -> Ordered:
+    def order(self) -> DatabaseOrder:
         order, new = self.inputs.order, not self.inputs.order.status.get("roleName")
-        return Ordered(
-            order=self.inputs.ref, uid=order.uid, namespace_uid=order.namespace_uid,
+        return DatabaseOrder(
+            ref=self.inputs.ref, uid=order.uid, namespace_uid=order.namespace_uid,
             spec=self.spec, plane=self.plane, bao=self.bao, new=new, inherited=order.inherited, refresh=order.refresh,
         )  # fmt: skip
-
-
-async def bao_of(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao:
-    """OpenBao's address from the plane's store, or the reference operator's default if the store is missing."""
-    return await _stored_bao(management, ref, namespace) or Bao()
 
 
 async def issuer_of(ctx: DatabaseContext) -> Bao | None:
@@ -81,7 +75,7 @@ async def issuer_of(ctx: DatabaseContext) -> Bao | None:
     if ctx.inputs.plane is not None:
         ref = ctx.plane.store_ref
         with suppress(OtherProvider):
-            if (stored := await _stored_bao(management, ref, namespace)) is not None:
+            if (stored := await stored_bao(management, ref, namespace)) is not None:
                 return stored
     generator = await management.get(VAULT_DYNAMIC_SECRET, namespace, manifests.credentials_name(ctx.inputs.ref))
     if generator is not None:
@@ -89,22 +83,6 @@ async def issuer_of(ctx: DatabaseContext) -> Bao | None:
     with suppress(OtherProvider):
         return await bao_of(management, ref, namespace)
     return None
-
-
-async def _stored_bao(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao | None:
-    kind = STORE_KINDS.get(ref["kind"])
-    raw = await management.get(kind, namespace if kind is SECRET_STORE else None, ref["name"]) if kind else None
-    if raw is None:
-        return None
-    provider = (raw.get("spec") or {}).get("provider") or {}
-    if provider and "vault" not in provider:
-        name = f"{namespace}/{ref['name']}" if kind is SECRET_STORE else ref["name"]
-        raise OtherProvider(
-            f"{ref['kind']} {name} has spec.provider.{min(provider)}, but databases take OpenBao's address from"
-            " spec.provider.vault: set spec.secretStoreRef of the ControlPlane to a store with that provider",
-            passing=False,
-        )
-    return Bao.of(Vault.model_validate(provider.get("vault") or {}))
 
 
 @asynccontextmanager
@@ -148,8 +126,8 @@ async def claim_of(ctx: DatabaseContext, name: str) -> Claim | None:
     )
 
 
-def child(raw: Object | None) -> KorcObject | None:
-    return child_of(raw) if raw else None
+def child(kind: Kind, raw: Object | None) -> Child | None:
+    return child_of(kind, raw) if raw else None
 
 
 def values(secret: Object | None) -> dict[str, bytes]:

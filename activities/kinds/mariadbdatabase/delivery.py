@@ -13,14 +13,15 @@ from activities.clients.kube.cluster import FIELD_MANAGER, Object
 from activities.clients.kube.clusters import BadKubeconfig, Unregistered
 from activities.kinds.mariadbdatabase.context import DatabaseContext, child, unavailable, values
 from activities.projection.guard import WriteGuard
-from activities.projection.projection import apply_onto
+from activities.projection.writes import apply_onto
 from activities.step.context import StepContext
-from workflows.api.child import KorcObject
+from activities.step.functions import implements
+from workflows.api.child import Child
 from workflows.api.kinds import EXTERNAL_SECRET, MARIADB, SECRET
 from workflows.delivery.secret import delivered_name
-from workflows.keystone.child import Seen, fingerprint, the
-from workflows.mariadbdatabase import delivery, manifests, reasons
-from workflows.reconcile.verdict import Decision
+from workflows.mariadbdatabase import delivery, kind, manifests, reasons
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.observed import Seen, fingerprint, mention
 
 _log = logging.getLogger(__name__)
 
@@ -28,21 +29,22 @@ _STATUS_SECONDS = 3.0
 """How long to wait for External Secrets to update `refreshTime` after it has written the Secret."""
 
 
+@implements(kind.DELIVER)
 async def deliver_database(shared: StepContext) -> Decision:
     """Writes the credential and the database's address into the Secret beside the order."""
     ctx = DatabaseContext.of(shared)
     known = next(iter(ctx.earlier), None)
     try:
-        to = delivery.address(ctx.want, await _server(ctx, known))
+        to = delivery.address(ctx.order, await _server(ctx, known))
         if isinstance(to, Decision):
             return to
         state, data = await _read(ctx, to, known)
     except (Unregistered, BadKubeconfig) as error:
         return unavailable(reasons.DELIVERY_READY, ctx.plane, error)
-    decision = delivery.decide_delivery(ctx.want, to, state)
+    decision = delivery.decide_delivery(ctx.order, to, state)
     if not decision.do or ctx.guard is None:
         return decision
-    return delivery.decide_delivery(ctx.want, to, await _write(ctx, ctx.guard, state, data))
+    return delivery.decide_delivery(ctx.order, to, await _write(ctx, ctx.guard, state, data))
 
 
 async def _read(
@@ -54,7 +56,7 @@ async def _read(
         ctx.home.get(SECRET, ctx.inputs.ref.namespace, delivered_name(ctx.inputs.ref)),
         _credential(ctx, known),
     )
-    place = {"host": to.host, "port": str(to.port), "database": ctx.want.schema_name}
+    place = {"host": to.host, "port": str(to.port), "database": ctx.order.schema_name}
     data = {key: value.encode() for key, value in place.items()} | login
     ca = None
     if where is not None:
@@ -65,7 +67,7 @@ async def _read(
     if credential is not None:
         wanted |= {key: credential.data.get(key, "") for key in ("username", "password")}
     state = delivery.DeliveryState(
-        credential=credential, refreshed=refreshed, ca=ca, live=child(live), ours=_ours(live), wanted=wanted
+        credential=credential, refreshed=refreshed, ca=ca, live=child(SECRET, live), ours=_ours(live), wanted=wanted
     )
     return state, data
 
@@ -73,13 +75,13 @@ async def _read(
 async def _write(
     ctx: DatabaseContext, guard: WriteGuard, state: delivery.DeliveryState, data: dict[str, bytes]
 ) -> delivery.DeliveryState:
-    want, live = ctx.want, state.live
+    order, live = ctx.order, state.live
     await guard.check()
     encoded = {key: b64encode(value).decode() for key, value in data.items()}
     uid = live.metadata.uid if live else None
-    after = await apply_onto(ctx.home, SECRET, {**manifests.delivered(want), "data": encoded}, uid)
-    _log.info("credential delivered", extra={**ctx.log, "child": f"Secret {delivered_name(want.order)}"})
-    state = state.model_copy(update={"live": child(after), "ours": _ours(after)})
+    after = await apply_onto(ctx.home, SECRET, {**manifests.delivered(order), "data": encoded}, uid)
+    _log.info("credential delivered", extra={**ctx.log, "child": f"Secret {delivered_name(order.ref)}"})
+    state = state.model_copy(update={"live": child(SECRET, after), "ours": _ours(after)})
     if _another_user(live, state):
         state = state.model_copy(update={"refreshed": await _refreshed(ctx, guard, state.refreshed)})
         # Logged once per change of user, so that the log shows the cadence of refreshes.
@@ -100,33 +102,33 @@ async def _refreshed(ctx: DatabaseContext, guard: WriteGuard, read: str) -> str:
     return read
 
 
-async def _credential(ctx: DatabaseContext, known: Seen | None) -> tuple[KorcObject | None, str, dict[str, bytes]]:
+async def _credential(ctx: DatabaseContext, known: Seen | None) -> tuple[Child | None, str, dict[str, bytes]]:
     """The Secret that External Secrets wrote, its refresh time, and its values unless it comes from `known`."""
-    want = ctx.want
+    order = ctx.order
     if known is not None:
-        external = known.of(manifests.external_secret(want))
-        return known.of(manifests.credentials(want)), external.status.refresh_time if external else "", {}
+        external = known.of(manifests.external_secret(order))
+        return known.of(manifests.credentials(order)), external.status.refresh_time if external else "", {}
     secret, fetched = await asyncio.gather(
-        ctx.management.get(SECRET, want.plane.namespace, manifests.credentials_name(want.order)),
-        ctx.management.get(EXTERNAL_SECRET, want.plane.namespace, manifests.credentials_name(want.order)),
+        ctx.management.get(SECRET, order.plane.namespace, manifests.credentials_name(order.ref)),
+        ctx.management.get(EXTERNAL_SECRET, order.plane.namespace, manifests.credentials_name(order.ref)),
     )
     login = {key: value for key, value in values(secret).items() if key in ("username", "password")}
-    return child(secret), _refresh_time(fetched), login
+    return child(SECRET, secret), _refresh_time(fetched), login
 
 
-async def _server(ctx: DatabaseContext, known: Seen | None) -> KorcObject | None:
+async def _server(ctx: DatabaseContext, known: Seen | None) -> Child | None:
     """The MariaDB, for an order that is on its cluster and reaches it by its Service."""
     if ctx.inputs.ref.cluster != ctx.plane.keystone_cluster:
         return None
-    body = manifests.mariadb(ctx.want)
+    body = manifests.mariadb(ctx.order)
     if known is not None:
         return known.of(body)
     keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
     meta = body["metadata"]
     live = await keystone.get(MARIADB, meta["namespace"], meta["name"])
     if live is None:
-        raise ClusterError(f"reading {the(body)}", 404, "NotFound", "so its address is unknown")
-    return child(live)
+        raise ClusterError(f"reading {mention(body)}", 404, "NotFound", "so its address is unknown")
+    return child(MARIADB, live)
 
 
 async def _ca(ctx: DatabaseContext) -> tuple[Object | None, str | None]:
@@ -144,7 +146,7 @@ def _refresh_time(external: Object | None) -> str:
     return str(((external or {}).get("status") or {}).get("refreshTime") or "")
 
 
-def _another_user(before: KorcObject | None, state: delivery.DeliveryState) -> bool:
+def _another_user(before: Child | None, state: delivery.DeliveryState) -> bool:
     """True if the delivered user replaces an earlier one."""
     old = before.data.get("username") if before else ""
     return bool(old) and old != state.wanted["username"]

@@ -10,13 +10,13 @@ import logging
 from contextlib import suppress
 from dataclasses import replace
 
-from activities.clients.errors import ClusterError, OpenBaoError, with_status
+from activities.clients.errors import ClusterError, OpenBaoError
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Unregistered
 from activities.clients.openbao.sessions import Session
+from activities.clients.openbao.stores import bao_of
 from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
-    bao_of,
     claim_of,
     complete,
     trusted,
@@ -27,12 +27,15 @@ from activities.kinds.mariadbdatabase.context import (
 from activities.kinds.mariadbdatabase.delivery import deliver_database
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
-from workflows.api.kinds import DATABASE, SECRET
-from workflows.keystone.child import Seen, fingerprint
-from workflows.mariadbdatabase import manifests, provision, reasons
-from workflows.mariadbdatabase.manifests import CLIENT_KEYS, SCHEMA_HASH
+from activities.step.errors import with_status
+from activities.step.functions import implements
+from workflows.api.kinds import DATABASE, MARIADB, SECRET
+from workflows.api.openbao import CLIENT, CLIENT_KEYS
+from workflows.mariadbdatabase import kind, manifests, provision, reasons
+from workflows.mariadbdatabase.manifests import SCHEMA_HASH
 from workflows.mariadbdatabase.schema import Role, checking, claiming, recreated, same_role
-from workflows.reconcile.verdict import Decision
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.observed import Seen, fingerprint
 
 _log = logging.getLogger(__name__)
 
@@ -41,6 +44,7 @@ _CHECK_SECONDS = 1.5
 """Time limit for looking up a user. A MariaDB that hangs must not make OpenBao count as slow."""
 
 
+@implements(kind.PROVISION)
 async def provision_database(shared: StepContext) -> Decision:
     """Creates schema, OpenBao role and credential, up to the Secret that External Secrets writes."""
     ctx = DatabaseContext.of(shared)
@@ -49,9 +53,9 @@ async def provision_database(shared: StepContext) -> Decision:
         keystone = await ctx.clusters.get(ctx.plane.keystone_cluster)
     except (Unregistered, BadKubeconfig) as error:
         return unavailable(reasons.DATABASE_READY, ctx.plane, error)
-    async with ctx.projection({"MariaDB": keystone, "Database": keystone}) as projection:
+    async with ctx.projection_over({MARIADB: keystone, DATABASE: keystone}) as projection:
         await _read_server(ctx, projection, keystone)
-        decision = provision.decide_name(ctx.want, projection.seen) or await _provision(ctx, projection)
+        decision = provision.decide_name(ctx.order, projection.seen) or await _provision(ctx, projection)
     _log_collision(ctx, decision, projection.seen)
     ctx.earlier.append(projection.seen)
     return decision
@@ -69,13 +73,13 @@ async def _keep_delivered(ctx: DatabaseContext) -> None:
 
 async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: Cluster) -> None:
     """Reads the MariaDB and the order's Database. Before that is created, reads those that may have its schema."""
-    place, name = ctx.plane.keystone_namespace, manifests.database(ctx.want)["metadata"]["name"]
+    place, name = ctx.plane.keystone_namespace, manifests.database(ctx.order)["metadata"]["name"]
     # The worker has no right to get a Database. A list by name costs the same.
     found, _ = await asyncio.gather(
-        keystone.list(DATABASE, place, name=name), projection.get(manifests.mariadb(ctx.want))
+        keystone.list(DATABASE, place, name=name), projection.get(manifests.mariadb(ctx.order))
     )
     for live in found["items"]:
-        projection.take("Database", live)
+        projection.take(DATABASE, live)
     if found["items"] or ctx.guard is None:
         return
     same, unlabelled = await asyncio.gather(
@@ -84,55 +88,55 @@ async def _read_server(ctx: DatabaseContext, projection: Projection, keystone: C
     )
     for live in (*same["items"], *unlabelled["items"]):
         if ((live.get("spec") or {}).get("name") or live["metadata"]["name"]) == ctx.schema_name:
-            projection.take("Database", live)
+            projection.take(DATABASE, live)
 
 
 async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
     """The two decisions, with OpenBao between them."""
     ctx, client, user = await _read(ctx, projection)
-    want, order, revoked = ctx.want, ctx.inputs.order, ""
-    ground = await projection.drive(lambda seen: provision.decide_ground(want, seen))
+    order, revoked = ctx.order, ""
+    ground = await projection.drive(lambda seen: provision.decide_ground(order, seen))
     if not ground.verdict.status:
         return ground
-    if ctx.guard is not None or order.was_ready:  # a waiting order would log in at every poll
+    if ctx.guard is not None or ctx.inputs.order.was_ready:  # a waiting order would log in at every poll
         if not all(client.get(key) for key in CLIENT_KEYS):  # it was issued while this step waited
-            client = values(await ctx.management.get(SECRET, want.plane.namespace, manifests.CLIENT))
+            client = values(await ctx.management.get(SECRET, order.plane.namespace, CLIENT))
         async with trusted(ctx), ctx.openbao.session(ctx.bao, client, until(ctx.guard)) as bao:
-            stored = await bao.read_role(want.role_name)
+            stored = await bao.read_role(order.role_name)
             if refusal := await _claim_schema(ctx, projection.seen, bao) or await _write_role(ctx, bao, stored):
                 return refusal
             revoked = await _revoked(ctx, projection.seen, bao, user)
-    elif order.status.get("roleName") != want.role_name:
-        return provision.role_due(want)
+    elif ctx.inputs.order.status.get("roleName") != order.role_name:
+        return provision.role_due(order)
     if revoked:
-        projection.follow_secret(ctx.plane.namespace, manifests.credentials_name(want.order))
-    with with_status(roleName=want.role_name):
-        return await projection.drive(lambda seen: provision.decide_credential(want, seen, revoked))
+        projection.follow_secret(ctx.plane.namespace, manifests.credentials_name(order.ref))
+    with with_status(roleName=order.role_name):
+        return await projection.drive(lambda seen: provision.decide_credential(order, seen, revoked))
 
 
 async def _read(ctx: DatabaseContext, projection: Projection) -> tuple[DatabaseContext, dict[str, bytes], bytes]:
     """Reads the children beside the plane. Returns a context with `bao` set, the client certificate and the user."""
-    namespace, want = ctx.plane.namespace, ctx.want
+    namespace, order = ctx.plane.namespace, ctx.order
     client = manifests.client_secret(namespace)["metadata"]
     raw, credential, bao, _ = await asyncio.gather(
         ctx.management.get(SECRET, namespace, client["name"]),
-        ctx.management.get(SECRET, namespace, manifests.credentials_name(want.order)),
+        ctx.management.get(SECRET, namespace, manifests.credentials_name(order.ref)),
         bao_of(ctx.management, ctx.plane.store_ref, namespace),
         projection.get(
             manifests.certificate(namespace),
-            manifests.generator(want),
-            manifests.external_secret(want),
+            manifests.generator(order),
+            manifests.external_secret(order),
         ),
     )
-    projection.take("Secret", raw)
-    projection.take("Secret", credential)
+    projection.take(SECRET, raw)
+    projection.take(SECRET, credential)
     user = values(credential).get("username", b"")
-    if not provision.fetched(want, projection.seen):
+    if not provision.fetched(order, projection.seen):
         await projection.get(manifests.service_account(namespace))
     if not complete(raw):
         projection.follow_secret(namespace, client["name"])
-    if not provision.issued(want, projection.seen):
-        projection.follow_secret(namespace, manifests.credentials_name(want.order))
+    if not provision.issued(order, projection.seen):
+        projection.follow_secret(namespace, manifests.credentials_name(order.ref))
     return replace(ctx, bao=bao), values(raw), user
 
 
@@ -141,42 +145,42 @@ async def _claim_schema(ctx: DatabaseContext, seen: Seen, bao: Session) -> Decis
 
     An order with a Database and no role in its status may come from a backup that is older than the schema's owner.
     """
-    want, place = ctx.want, ctx.plane.keystone_namespace
-    created = seen.of(manifests.database(want)) is not None
-    if ctx.guard is None or (created and not want.new):
+    order, place = ctx.order, ctx.plane.keystone_namespace
+    created = seen.of(manifests.database(order)) is not None
+    if ctx.guard is None or (created and not order.new):
         return None
-    claim = await claim_of(ctx, manifests.claim(want))
-    if claim is not None and claim.holder != want.order.workflow_id:
-        return provision.taken(want)
-    unclaimed = want.uid if want.new and not created else ""
+    claim = await claim_of(ctx, manifests.claim(order))
+    if claim is not None and claim.holder != order.ref.workflow_id:
+        return provision.taken(order)
+    unclaimed = order.uid if order.new and not created else ""
     if not (key := claim.key if claim else unclaimed):
         return None
     await ctx.guard.check()
     try:
-        ours = await bao.run(want.asking_role_name, claiming(want.schema_name, key, place))
+        ours = await bao.run(order.asking_role_name, claiming(order.schema_name, key, place))
         if created and not ours:
-            ours = await bao.run(want.asking_role_name, recreated(want.schema_name, place))
+            ours = await bao.run(order.asking_role_name, recreated(order.schema_name, place))
     except OpenBaoError as error:
         if not error.closed:
             raise
         return provision.closed(str(error))
-    return provision.there_already(want, key) if want.new and not ours else None
+    return provision.there_already(order, key) if order.new and not ours else None
 
 
 async def _write_role(ctx: DatabaseContext, bao: Session, stored: Role | None) -> Decision | None:
     """Writes the role if it differs, and reads it back. A read-only check returns that the write is due."""
-    want = ctx.want
-    if stored is not None and same_role(stored, want.role):
+    order = ctx.order
+    if stored is not None and same_role(stored, order.role):
         return None
     if ctx.guard is None:
-        return provision.role_due(want)
+        return provision.role_due(order)
     await ctx.guard.check()
-    with with_status(roleName=want.role_name):  # the write may have succeeded although its response was lost
-        await bao.write_role(want.role_name, want.role)
-        if not same_role(await bao.read_role(want.role_name) or {}, want.role):
-            text = f"OpenBao stores database role {want.role_name} otherwise than it was written"
+    with with_status(roleName=order.role_name):  # the write may have succeeded although its response was lost
+        await bao.write_role(order.role_name, order.role)
+        if not same_role(await bao.read_role(order.role_name) or {}, order.role):
+            text = f"OpenBao stores database role {order.role_name} otherwise than it was written"
             raise OpenBaoError(f"{text}: remove what changes it there", passing=False)
-    _log.info("role written", extra={**ctx.log, "role": want.role_name, "repaired": stored is not None})
+    _log.info("role written", extra={**ctx.log, "role": order.role_name, "repaired": stored is not None})
     return None
 
 
@@ -186,7 +190,11 @@ async def _revoked(ctx: DatabaseContext, seen: Seen, bao: Session, user: bytes) 
     A new credential is not checked before its delivery is reported, so a wrong result cannot cause a fetch loop.
     """
     order = ctx.inputs.order
-    if order.paused or not user or order.status.get("credentialsRefreshedAt") != provision.refresh_time(ctx.want, seen):
+    if (
+        order.paused
+        or not user
+        or order.status.get("credentialsRefreshedAt") != provision.refresh_time(ctx.order, seen)
+    ):
         return ""
     name = manifests.checking_role_name(ctx.inputs.ref, ctx.plane.namespace)
     try:
@@ -200,6 +208,6 @@ async def _revoked(ctx: DatabaseContext, seen: Seen, bao: Session, user: bytes) 
 def _log_collision(ctx: DatabaseContext, decision: Decision, seen: Seen) -> None:
     """Logs the schema's owner for the plane's operator. The order's owner must not see it."""
     if ctx.guard is not None and decision.verdict.reason == reasons.COLLISION:
-        taken = provision.taken_by(ctx.want, seen) or "the server"
-        more = {**ctx.log, "takenBy": taken, "schema": ctx.want.schema_name}
+        taken = provision.taken_by(ctx.order, seen) or "the server"
+        more = {**ctx.log, "takenBy": taken, "schema": ctx.order.schema_name}
         _log.info("the database an order names is taken on the shared MariaDB", extra=more)

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from activities.clients.errors import ClusterError, NotServed, OpenBaoError, UsersStay, holding_nothing
+from activities.clients.errors import ClusterError, NotServed, OpenBaoError, UsersStay
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Unregistered
 from activities.kinds.mariadbdatabase.context import (
@@ -23,19 +23,24 @@ from activities.kinds.mariadbdatabase.context import (
 )
 from activities.projection import claims
 from activities.projection.guard import WriteGuard
+from activities.projection.reader import Elsewhere
 from activities.step.context import StepContext
-from workflows.api.kinds import DATABASE, MARIADB, SECRET
-from workflows.api.mariadbdatabase import Bao
-from workflows.delivery.secret import delivered_name
-from workflows.keystone.child import Seen
-from workflows.keystone.removal import Removing
-from workflows.mariadbdatabase import manifests, removal
+from activities.step.errors import holding_nothing
+from activities.step.functions import implements
+from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, MARIADB, SECRET, VAULT_DYNAMIC_SECRET
+from workflows.api.openbao import CLIENT, Bao, creds_path
+from workflows.children.declared import Children
+from workflows.children.removal import Removing
+from workflows.delivery.secret import DELIVERED_SECRET, delivered_reference
+from workflows.mariadbdatabase import kind, manifests, removal
 from workflows.mariadbdatabase.removal import Schema
 from workflows.mariadbdatabase.schema import HELD, clearing, dropping, owning
+from workflows.reconcile.observed import Seen
 
 _log = logging.getLogger(__name__)
 
 _WITHOUT_PLANE_SECONDS = 5.0
+_BESIDE_THE_PLANE = (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)
 _DROPS = (Schema.DROP, Schema.DROP_IF_EMPTY)
 
 Answer = TypeVar("Answer")
@@ -55,6 +60,7 @@ class Claimed:
     created: bool
 
 
+@implements(kind.WITHDRAW)
 async def withdraw_database(shared: StepContext) -> Removing:
     """The only stage of the removal. The calls to OpenBao stand between the deletes."""
     ctx = DatabaseContext.of(shared)
@@ -74,24 +80,24 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
     except ClusterError:
         await _withdraw(ctx, bao, guard)  # revoke the credentials even if Keystone's cluster is unavailable
         raise
-    async with ctx.projection(around) as projection:
+    async with ctx.projection_over(around) as projection:
         await asyncio.gather(
-            *(_if_served(ctx, projection.follow(kind, ctx.plane.namespace)) for kind in removal.BESIDE_THE_PLANE),
-            projection.get(manifests.delivered(ctx.want)),
+            *(_if_served(ctx, projection.follow(resource, ctx.plane.namespace)) for resource in _BESIDE_THE_PLANE),
+            projection.get(manifests.delivered(ctx.order)),
         )
-        fetched = _decided(ctx, projection.seen).left
+        could_fetch = bool(_decided(ctx, projection.seen).left)
         try:
             withdrawn = await _withdraw(ctx, bao, guard)
         except UsersStay as error:
             _log.warning("the deletion waits: %s", error, extra=ctx.log)
             return Removing(left=(_to_be_withdrawn(ctx),))
-        await _if_served(ctx, projection.follow(removal.DATABASE, ctx.plane.keystone_namespace))
+        await _if_served(ctx, projection.follow(DATABASE, ctx.plane.keystone_namespace))
         if _decided(ctx, projection.seen).do:  # log once; later reconciliations only wait
             _log_withdrawal(ctx, bao, withdrawn=withdrawn)
-        want = ctx.want
-        created = bool(ctx.inputs.order.status.get("databaseName") or projection.seen.of(manifests.database(want)))
+        order = ctx.order
+        created = bool(ctx.inputs.order.status.get("databaseName") or projection.seen.of(manifests.database(order)))
         place = ctx.plane.keystone_namespace
-        claimed = Claimed(manifests.claim(want), around[removal.DATABASE], place, want.mariadb, created)
+        claimed = Claimed(manifests.claim(order), around[DATABASE], place, order.mariadb, created)
         schema, key = await _fate(ctx, claimed)
         removing = await projection.drive(lambda seen: _decided(ctx, seen, schema=schema))
     # The drop follows the Database's deletion, because mariadb-operator creates the schema of a live Database again.
@@ -104,8 +110,8 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
             return Removing(left=(removal.held_schema(ctx.schema_name), *removing.left))
         await _drop_claims(ctx, guard, claimed.name, result)
     if removing.left:
-        return Removing(left=await _explained(ctx, removing.left))
-    if fetched:
+        return Removing(left=await _explained(ctx, removing.left, projection.seen))
+    if could_fetch:
         await _withdraw(ctx, bao, guard)
     await _delete_fetched(ctx, guard)
     if schema not in _DROPS:
@@ -116,7 +122,7 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
 async def _delete_fetched(ctx: DatabaseContext, guard: WriteGuard) -> None:
     """Deletes a restored Secret of External Secrets. It has no owner until the next fetch, so nothing collects it."""
     namespace, name = ctx.plane.namespace, manifests.credentials_name(ctx.inputs.ref)
-    live = child(await ctx.management.get(SECRET, namespace, name))
+    live = child(SECRET, await ctx.management.get(SECRET, namespace, name))
     if live is not None and not live.metadata.owner_references and ctx.marks.own(live.metadata):
         await guard.check()
         await ctx.management.delete(SECRET, namespace, name, live.metadata.uid)
@@ -124,44 +130,44 @@ async def _delete_fetched(ctx: DatabaseContext, guard: WriteGuard) -> None:
 
 async def _remaining(ctx: DatabaseContext) -> Removing:
     """The remaining children, determined without a write or a call to OpenBao."""
-    async with ctx.projection(await _around(ctx)) as projection:
+    async with ctx.projection_over(await _around(ctx)) as projection:
         await asyncio.gather(
-            *(_if_served(ctx, projection.list(ctx.plane.namespace, (kind,))) for kind in removal.BESIDE_THE_PLANE),
-            _if_served(ctx, projection.list(ctx.plane.keystone_namespace, (removal.DATABASE,))),
-            projection.get(manifests.delivered(ctx.want)),
+            *(_if_served(ctx, projection.list(ctx.plane.namespace, (resource,))) for resource in _BESIDE_THE_PLANE),
+            _if_served(ctx, projection.list(ctx.plane.keystone_namespace, (DATABASE,))),
+            projection.get(manifests.delivered(ctx.order)),
         )
         removing = await projection.drive(lambda seen: _decided(ctx, seen))
-    return removing.model_copy(update={"left": await _explained(ctx, removing.left)})
+    return replace(removing, left=await _explained(ctx, removing.left, projection.seen))
 
 
-async def _explained(ctx: DatabaseContext, left: tuple[str, ...]) -> tuple[str, ...]:
+async def _explained(ctx: DatabaseContext, left: tuple[str, ...], seen: Seen) -> tuple[str, ...]:
     """Adds the MariaDB's state while a Database is left."""
-    if not any(each.startswith(removal.DATABASE) for each in left):
+    if not removal.own_databases(ctx.marks, seen):
         return left
-    keystone = (await _around(ctx))[removal.DATABASE]
-    server = await _if_served(ctx, keystone.get(MARIADB, ctx.plane.keystone_namespace, ctx.want.mariadb))
-    return (*left, *removal.unready_server(child(server)))
+    keystone = (await _around(ctx))[DATABASE]
+    server = await _if_served(ctx, keystone.get(MARIADB, ctx.plane.keystone_namespace, ctx.order.mariadb))
+    return (*left, *removal.unready_server(child(MARIADB, server)))
 
 
 def _decided(
     ctx: DatabaseContext,
     seen: Seen,
-    kinds: tuple[str, ...] = removal.KINDS,
+    children: tuple[Children, ...] = removal.CHILDREN,
     *,
     schema: Schema = Schema.UNKEYED,
 ) -> Removing:
     marks = manifests.marks(ctx.inputs.ref, ctx.inputs.order.uid)
-    return removal.decide_teardown(ctx.spec, marks, ctx.inputs.plane, seen, kinds, schema)
+    return removal.decide_teardown(ctx.spec, marks, ctx.inputs.plane, seen, children, schema)
 
 
-async def _around(ctx: DatabaseContext) -> dict[str, Cluster]:
+async def _around(ctx: DatabaseContext) -> Elsewhere:
     """The clusters of the kinds that may be outside the management cluster."""
     cluster = ctx.inputs.plane.keystone_cluster if ctx.inputs.plane else ""
     try:
         keystone = await ctx.clusters.get(cluster)
     except (Unregistered, BadKubeconfig) as error:
         raise ClusterError(f"reaching Keystone's cluster {cluster}", 0, "Unregistered", str(error)) from None
-    return {removal.DATABASE: keystone, removal.DELIVERED: ctx.home}
+    return {DATABASE: keystone, SECRET: ctx.home}
 
 
 async def _withdraw(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, seconds: float = 60.0) -> bool:
@@ -171,7 +177,7 @@ async def _withdraw(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, se
     """
     namespace = ctx.inputs.order.plane_namespace
     role = manifests.role_name(ctx.inputs.ref, namespace)
-    client = await ctx.management.get(SECRET, namespace, manifests.CLIENT)
+    client = await ctx.management.get(SECRET, namespace, CLIENT)
     if bao is None or not complete(client):
         return False
     try:
@@ -196,7 +202,7 @@ def _to_be_withdrawn(ctx: DatabaseContext) -> str:
     role = manifests.role_name(ctx.inputs.ref, ctx.inputs.order.plane_namespace)
     return (
         f'OpenBao database role "{role}" to be removed, whose users cannot be dropped while the MariaDB does not'
-        f" answer; if it is gone for good, run `bao lease revoke -force -prefix {manifests.creds_path(role)}`"
+        f" answer; if it is gone for good, run `bao lease revoke -force -prefix {creds_path(role)}`"
     )
 
 
@@ -225,7 +231,7 @@ async def _drop(
         _log.warning("a schema is kept because its owner cannot be checked without OpenBao", extra=more)
         return Schema.KEPT
     role = dropping(ctx.schema_name, key, claimed.namespace, with_data=goes)
-    client = values(await ctx.management.get(SECRET, order.plane_namespace, manifests.CLIENT))
+    client = values(await ctx.management.get(SECRET, order.plane_namespace, CLIENT))
     async with ctx.openbao.session(bao, client, until(guard, seconds)) as session:
         await guard.check()
         name = manifests.asking_role_name(ctx.inputs.ref, order.plane_namespace)
@@ -266,12 +272,12 @@ async def _fail_open(ctx: DatabaseContext, guard: WriteGuard) -> None:
         claimed = await _claim_left(ctx)
         if claimed is not None:
             schema, key = await _fate(ctx, claimed)
-    for kind in ("ExternalSecret", removal.DELIVERED):
+    for children in (removal.FETCHES, DELIVERED_SECRET):
         with holding_nothing(ctx.log):
-            await _sweep(ctx, kind, schema)
+            await _sweep(ctx, children, schema)
     with holding_nothing(ctx.log):
         # The new policy wakes mariadb-operator, which would create the schema again right after the drop.
-        await _sweep(ctx, removal.DATABASE, schema, waits=bao is not None and schema in _DROPS)
+        await _sweep(ctx, removal.DATABASES, schema, waits=bao is not None and schema in _DROPS)
     if claimed is not None and schema in _DROPS:
         wanted, schema = schema, Schema.KEPT
         with holding_nothing(ctx.log):
@@ -280,7 +286,7 @@ async def _fail_open(ctx: DatabaseContext, guard: WriteGuard) -> None:
             except OpenBaoError as error:
                 _log.error("the ControlPlane is gone, and a schema is kept: %s", error, extra=ctx.log)
     with holding_nothing(ctx.log):
-        await _sweep(ctx, removal.GENERATOR, schema)  # last, because a retry needs it to find OpenBao
+        await _sweep(ctx, removal.GENERATORS, schema)  # last, because a retry needs it to find OpenBao
     with holding_nothing(ctx.log):
         await _drop_claims(ctx, guard, claimed.name if claimed else "", schema)
     _log.warning("the ControlPlane is gone: the children's deletes are issued, not waited for", extra=ctx.log)
@@ -302,30 +308,29 @@ async def _claim_left(ctx: DatabaseContext) -> Claimed | None:
     """The schema's claim, derived from the order's Database."""
     order, marks = ctx.inputs.order, manifests.marks(ctx.inputs.ref, ctx.inputs.order.uid)
     for live in (await ctx.management.list(DATABASE, order.plane_namespace, labels=marks.labels))["items"]:
-        found = child(live)
-        if found is not None and marks.sweeps(removal.DATABASE, found.metadata):
+        found = child(DATABASE, live)
+        if found is not None and marks.sweeps(DATABASE, found.metadata):
             place, server = found.metadata.namespace, (found.spec.get("mariaDbRef") or {}).get("name", "")
             name = manifests.claim_of(order.plane_key, "", place, server, ctx.schema_name)
             return Claimed(name, ctx.management, place, server, created=True)
     return None
 
 
-async def _sweep(ctx: DatabaseContext, kind: str, schema: Schema, *, waits: bool = False) -> None:
-    """Issues the deletes of the order's children of this kind.
+async def _sweep(ctx: DatabaseContext, children: Children, schema: Schema, *, waits: bool = False) -> None:
+    """Issues the deletes of these children.
 
     waits  give their controller a few seconds to release them
     """
 
     def decide(seen: Seen) -> Removing:
-        removing = _decided(ctx, seen, (kind,), schema=schema)
-        return removing.model_copy(update={"stays": waits and bool(removing.left)})
+        removing = _decided(ctx, seen, (children,), schema=schema)
+        return replace(removing, stays=waits and bool(removing.left))
 
-    async with ctx.projection({removal.DELIVERED: ctx.home}) as projection:
-        if kind == removal.DELIVERED:
-            name, where = delivered_name(ctx.inputs.ref), ctx.inputs.ref.namespace
-            await projection.get({"kind": kind, "metadata": {"name": name, "namespace": where}})
+    async with ctx.projection_over({SECRET: ctx.home}) as projection:
+        if children is DELIVERED_SECRET:
+            await projection.get(delivered_reference(ctx.inputs.ref))
         else:
-            await projection.list(ctx.inputs.order.plane_namespace, (kind,))
+            await projection.list(ctx.inputs.order.plane_namespace, (children.resource,))
         await projection.drive(decide)
 
 

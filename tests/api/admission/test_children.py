@@ -9,7 +9,7 @@ import pytest
 from tests.api.admission.api import Api, plural_path
 from tests.support.registration import FULL, everything, registration
 from workflows.keystoneservice.kind import KIND
-from workflows.keystoneservice.manifests import Body, Registration
+from workflows.keystoneservice.manifests import Body, ServiceOrder
 
 ELSEWHERE = {
     "Secret": ("v1", "secrets"),
@@ -23,12 +23,12 @@ KORC = {
 KINDS = {**ELSEWHERE, **KORC}
 
 
-def here(reg: Registration, namespace: str) -> Registration:
+def here(reg: ServiceOrder, namespace: str) -> ServiceOrder:
     """The same registration with plane and order in the one namespace that the test has."""
     meta = reg.plane.metadata.model_copy(update={"namespace": namespace})
     return reg.model_copy(
         update={
-            "order": reg.order.model_copy(update={"namespace": namespace}),
+            "ref": reg.ref.model_copy(update={"namespace": namespace}),
             "plane": reg.plane.model_copy(update={"metadata": meta}),
         }
     )
@@ -50,6 +50,7 @@ NAMES = [f"{body['kind']}-{body['metadata']['name']}" for body in everything(reg
 @pytest.mark.parametrize("number", range(len(NAMES)), ids=NAMES)
 def test_a_child_is_taken_as_it_is(api: Api, namespace: str, number: int) -> None:
     child: Body = everything(here(registration(), namespace), FULL)[number]
+    child = {**child, "kind": child["kind"].kind}
     version, plural = KINDS[child["kind"]]
     path = f"{plural_path(version, plural, namespace)}/{child['metadata']['name']}"
     taken = api.apply(path, {"apiVersion": version, **child}, dryRun="All", fieldValidation="Strict")

@@ -17,11 +17,12 @@ from tests.support.audit import Audit, writes
 from tests.support.fakes import korc_status as words
 from tests.support.fakes.rules import MAIN
 from tests.support.hooks import Call, Meddled
+from tests.support.kinds import KINDS
 from tests.support.runner import Runner
 from tests.support.services import ACCOUNT, Registered
 from tests.support.waiting import next_second, until
 from tests.support.world import retried, run
-from workflows.api.kinds import CONTROL_PLANE, KINDS, PUSH_SECRET, SECRET, SECRET_STORE
+from workflows.api.kinds import CONTROL_PLANE, PUSH_SECRET, SECRET, SECRET_STORE
 from workflows.keystoneservice import delivery, manifests
 from workflows.logins.passwords import GENERATION
 from workflows.reconcile.order import OrderRef

@@ -11,7 +11,7 @@ from tests.support.fakes.korc_status import REFUSED
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, Tenant
 from tests.support.waiting import next_second
 from tests.support.world import TARGET
-from workflows.reconcile.payloads import Removal
+from workflows.reconcile.payloads import Remains
 
 
 @pytest.mark.row("R02")
@@ -107,7 +107,7 @@ async def test_a_korc_without_assignments_is_reported_and_holds_nothing(tenant: 
     with tenant.refusing("GET roleassignments", unserved=True):
         await order.reads("RoleAssignmentError", 10, "does not serve RoleAssignment", "Install a K-ORC")
         await order.delete()
-        assert await order.tear_down() == Removal()
+        assert await order.tear_down() == Remains()
 
 
 @pytest.mark.row("R17")

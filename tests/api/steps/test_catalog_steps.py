@@ -146,7 +146,7 @@ async def test_an_own_service_settles_the_verdict_and_a_probe_that_was_left_goes
     await done(registered, ref)
     inputs = await registered.world.inputs(ref)
     assert inputs.plane is not None
-    reg = manifests.Registration(order=ref, uid=inputs.order.uid, plane=inputs.plane)
+    reg = manifests.ServiceOrder(ref=ref, uid=inputs.order.uid, plane=inputs.plane)
     entry = Catalog.model_validate(CATALOG)
     hand, probe = registered.hand(ref, "service-probe")
     audit = Audit(registered.world.stack)

@@ -39,7 +39,7 @@ from workflows.api.kinds import (
     SERVICE_ACCOUNT,
     Kind,
 )
-from workflows.api.mariadbdatabase import Bao
+from workflows.api.openbao import CLIENT, Bao
 from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.kind import KIND
@@ -676,7 +676,7 @@ async def test_a_client_certificate_of_a_former_authority_is_issued_anew_once(
     ref = await ordering.ready()
 
     async def certificate() -> str:
-        live = await ordering.admin.get(SECRET, world.plane_ns, manifests.CLIENT)
+        live = await ordering.admin.get(SECRET, world.plane_ns, CLIENT)
         return str(live["metadata"]["uid"]) if live else ""
 
     async def fail() -> None:
@@ -845,9 +845,9 @@ async def test_a_role_is_said_to_be_left_once_whatever_is_there_of_the_order(
     assert held is not None
     hold = {"metadata": {"finalizers": ["example.org/hold"]}}
     await ordering.admin.patch(DATABASE, ordering.world.plane_ns, held["metadata"]["name"], hold)
-    client = await ordering.admin.get(SECRET, ordering.world.plane_ns, manifests.CLIENT)
+    client = await ordering.admin.get(SECRET, ordering.world.plane_ns, CLIENT)
     assert client is not None
-    await ordering.admin.delete(SECRET, ordering.world.plane_ns, manifests.CLIENT, client["metadata"]["uid"])
+    await ordering.admin.delete(SECRET, ordering.world.plane_ns, CLIENT, client["metadata"]["uid"])
     await ordering.delete(ref)
     with caplog.at_level("WARNING"):
         for _ in range(2):

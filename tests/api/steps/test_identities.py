@@ -12,7 +12,7 @@ from activities.clients.kube.cluster import Object
 from activities.projection import projection
 from tests.support.services import ACCOUNT, CATALOG, Registered
 from workflows.api.kinds import KEYSTONE_SERVICE, KORC_USER, LEASE
-from workflows.keystone import probe
+from workflows.keystone import probing
 from workflows.keystoneservice import delivery, manifests
 from workflows.reconcile.order import OrderRef
 
@@ -97,7 +97,7 @@ async def test_two_orders_that_trade_names_do_not_wait_for_each_other(
     registered: Registered, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each releases its claim before it gets the other's. Resolved probes expire quickly here."""
-    monkeypatch.setattr(probe, "PROBE_TRUST", timedelta(seconds=1))
+    monkeypatch.setattr(probing, "PROBE_TRUST", timedelta(seconds=1))
     await registered.plane()
     one, two = [
         await registered.ready(name, catalog=None, account={"project": {"name": name, "create": True}})

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import dataclasses
 import time
 from collections.abc import AsyncIterator
@@ -17,22 +16,21 @@ from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
 from activities.projection import projection
+from activities.projection.writes import apply_onto
 from tests.support.audit import Audit, writes
 from tests.support.fakes import korc_status as words
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
+from tests.support.things import project_manifests
 from tests.support.waiting import next_second, until
 from tests.support.world import REGISTRATIONS, World, retried, run
-from workflows.api.child import KorcObject
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, Kind
-from workflows.keystone.child import Seen, write
 from workflows.keystone.korc import UNLATCHED_AT
-from workflows.keystone.removal import Removing
 from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import TRANSPORT_RETRY_FAILED
-from workflows.reconcile.verdict import Act, Outcome, Verdict
+from workflows.reconcile.verdict import Outcome, Verdict
 
 POLICY = Kind("admissionregistration.k8s.io", "v1beta1", "mutatingadmissionpolicies", "MutatingAdmissionPolicy")
 BINDING = Kind(
@@ -94,33 +92,6 @@ async def test_nothing_is_created_while_the_probe_is_pending(world: World) -> No
         assert await world.names() == [world.probe_of(ref)]
         assert await world.leases() == []
     assert "bad filter" in found.message
-
-
-@pytest.mark.parametrize("reported", [True, False])
-async def test_interim_states_are_decided_on_at_the_end_of_a_wait(world: World, reported: bool) -> None:
-    await world.plane()
-    ref, decided = await world.order(), list[KorcObject]()
-    inputs, probe = await world.inputs(ref), world.probe_of(ref)
-    body = manifests.probe(ref, inputs.admitted_plane, "reporting")
-
-    def decide(seen: Seen) -> Removing:
-        if (live := seen.of(body)) is None:
-            return Removing(do=(write(Act.CREATE, body),))
-        decided.append(live)
-        return Removing(stays=not live.status.conditions)
-
-    async def react() -> None:
-        await world.korc.projects.notice(probe)
-        await world.korc.cluster.patch(KORC_PROJECT, world.plane_ns, probe, {"status": {"id": "1"}}, sub="status")
-        if reported:
-            await world.korc.projects.available(probe)
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(projection, "LINGER_SECONDS", 6.0)
-        async with (await world.steps._writing(inputs)).projection() as children:
-            await asyncio.gather(children.drive(decide), react())
-    states = [(bool(each.metadata.finalizers), each.status.id, bool(each.status.conditions)) for each in decided]
-    assert states == [(False, "", False), (True, "1", reported)]
 
 
 async def test_the_probe_and_the_project_are_what_the_contract_lists(world: World) -> None:
@@ -385,9 +356,9 @@ async def test_a_project_that_appears_between_look_and_apply_is_not_overwritten(
     plane = inputs.plane
     assert plane is not None
     theirs = await world.child(world.project_of(ref), FOREIGN)
-    body = manifests.project(ref, plane, "reporting")
+    body = manifests.project(project_manifests(ref, plane), "reporting")
     with pytest.raises(Conflict):
-        await projection.apply_onto(world.clusters.management, KORC_PROJECT, body, None)
+        await apply_onto(world.clusters.management, KORC_PROJECT, body, None)
     assert await world.korc.projects.get(world.project_of(ref)) == theirs
 
 
@@ -397,12 +368,12 @@ async def test_an_apply_lands_on_the_object_that_was_read_or_on_none(world: Worl
     inputs = await world.inputs(ref)
     plane = inputs.plane
     assert plane is not None
-    body = manifests.project(ref, plane, "reporting")
-    meta = (await projection.apply_onto(world.clusters.management, KORC_PROJECT, body, None))["metadata"]
+    body = manifests.project(project_manifests(ref, plane), "reporting")
+    meta = (await apply_onto(world.clusters.management, KORC_PROJECT, body, None))["metadata"]
     await world.admin.delete(KORC_PROJECT, world.plane_ns, meta["name"], meta["uid"])
     again = await world.child(meta["name"], FOREIGN)
     with pytest.raises(Conflict):
-        await projection.apply_onto(world.clusters.management, KORC_PROJECT, body, meta["uid"])
+        await apply_onto(world.clusters.management, KORC_PROJECT, body, meta["uid"])
     await world.clusters.management.delete(KORC_PROJECT, world.plane_ns, meta["name"], meta["uid"])
     assert await world.korc.projects.get(meta["name"]) == again
     assert again["metadata"]["uid"] != meta["uid"]

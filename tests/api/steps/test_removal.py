@@ -18,6 +18,7 @@ from tests.support.audit import Audit, writes
 from tests.support.fakes import korc_status as words
 from tests.support.hooks import Call, Meddled
 from tests.support.runner import Runner
+from tests.support.things import project_manifests
 from tests.support.waiting import next_second, until
 from tests.support.world import REGISTRATIONS, TARGET, World, retried, run
 from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
@@ -26,7 +27,7 @@ from workflows.keystoneproject import manifests
 from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import Removal
+from workflows.reconcile.payloads import Remains
 
 
 @pytest.fixture(autouse=True)
@@ -34,7 +35,7 @@ def _short_lingering(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(projection, "LINGER_SECONDS", 0.2)
 
 
-async def remove(world: World, ref: OrderRef) -> Removal:
+async def remove(world: World, ref: OrderRef) -> Remains:
     return await retried(world.steps.remove_project, await world.removal(ref))
 
 
@@ -139,7 +140,7 @@ async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(
     ref = await world.ready()
     plane = (await world.inputs(ref)).plane
     assert plane is not None
-    await world.clusters.management.create(KORC_PROJECT, manifests.probe(ref, plane, ref.name))
+    await world.clusters.management.create(KORC_PROJECT, manifests.probe(project_manifests(ref, plane), ref.name))
     await world.korc.projects.available(world.probe_of(ref))
     await world.delete(ref)
     audit = Audit(world.stack)
@@ -164,7 +165,7 @@ async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(
     assert (await world.steps.check_removal(await world.removal(ref))).left == removal.left
     await world.korc.projects.let_go(world.probe_of(ref))
     await world.korc.projects.let_go(world.project_of(ref))
-    assert (await world.torn_down(ref)) == Removal()
+    assert (await world.torn_down(ref)) == Remains()
     assert await world.find(ref) is None
     assert await world.leases() == []
 
@@ -174,7 +175,7 @@ async def test_with_the_plane_gone_the_deletes_are_issued_and_the_order_goes(wor
     ref = await world.ready()
     await world.delete_plane()
     await world.delete(ref)
-    assert await world.torn_down(ref) == Removal()
+    assert await world.torn_down(ref) == Remains()
     assert await world.find(ref) is None
     onDelete, deleting = await policy(world, ref)
     assert (onDelete, deleting) == (None, True)
@@ -196,7 +197,7 @@ async def test_with_the_plane_gone_a_server_that_does_not_answer_is_asked_again(
 
     meddled.before = refuse
     steps = Runner(Clusters(meddled, REGISTRATIONS))
-    assert await retried(steps.remove_project, await world.removal(ref)) == Removal()
+    assert await retried(steps.remove_project, await world.removal(ref)) == Remains()
     assert (refused, await policy(world, ref)) == (["DELETE projects"], (None, True))
 
 
@@ -214,7 +215,7 @@ async def test_with_plane_and_k_orc_gone_no_claim_is_left(world: World) -> None:
 
     meddled.before = unserved
     steps = Runner(Clusters(meddled, REGISTRATIONS))
-    assert await run(steps.remove_project, await world.removal(ref)) == Removal()
+    assert await run(steps.remove_project, await world.removal(ref)) == Remains()
     assert await world.leases() == []
 
 
@@ -226,7 +227,7 @@ async def test_a_plane_that_went_first_does_not_let_a_child_without_an_id_take_a
     await world.delete_plane()
     await world.delete(ref)
     world.keystone.add("Project", ref.name)
-    assert await world.torn_down(ref) == Removal()
+    assert await world.torn_down(ref) == Remains()
     assert await world.find(ref) is None
     assert await policy(world, ref) == ("detach", True)
     async with world.korc.playing():
@@ -246,10 +247,12 @@ async def test_nothing_that_only_looks_like_a_child_is_deleted(world: World) -> 
     other = labels | {"c5c3.io/keystoneproject-namespace": "elsewhere"}
     kept = [
         await world.child("labels-but-not-the-name", {"metadata": {"labels": labels}, "spec": spec}),
-        await world.child(f"{manifests.prefix(ref)}name-but-not-the-labels", {"spec": spec}),
-        await world.child(f"{manifests.prefix(ref)}anothers", {"metadata": {"labels": other}, "spec": spec}),
+        await world.child(f"{manifests.marks(ref).prefix}name-but-not-the-labels", {"spec": spec}),
+        await world.child(f"{manifests.marks(ref).prefix}anothers", {"metadata": {"labels": other}, "spec": spec}),
     ]
-    leftover = await world.child(f"{manifests.prefix(ref)}leftover", {"metadata": {"labels": labels}, "spec": spec})
+    leftover = await world.child(
+        f"{manifests.marks(ref).prefix}leftover", {"metadata": {"labels": labels}, "spec": spec}
+    )
     await world.delete(ref)
     async with asyncio.timeout(60):
         while await world.find(ref) is not None:
@@ -281,7 +284,7 @@ async def test_what_korc_never_took_up_is_simply_deleted(world: World) -> None:
     await world.reconcile(ref)
     await world.korc.projects.let_go(world.probe_of(ref))
     await world.delete(ref)
-    assert await world.torn_down(ref) == Removal()
+    assert await world.torn_down(ref) == Remains()
     assert await world.find(ref) is None
 
 
@@ -387,7 +390,9 @@ async def test_a_probe_older_than_the_failure_decides_nothing(world: World) -> N
     ref = await without_id(world)
     inputs = await world.inputs(ref)
     assert inputs.plane is not None
-    await world.clusters.management.create(KORC_PROJECT, manifests.probe(ref, inputs.plane, ref.name))
+    await world.clusters.management.create(
+        KORC_PROJECT, manifests.probe(project_manifests(ref, inputs.plane), ref.name)
+    )
     await world.korc.projects.absent(world.probe_of(ref))
     old = (await world.korc.projects.there(world.probe_of(ref)))["metadata"]["uid"]
     await next_second()
@@ -461,5 +466,5 @@ async def test_the_children_of_an_order_that_went_unseen_go_unless_another_has_c
     await world.delete(ref)  # it has no finalizer yet
     assert world.project_of(ref) in (await retried(world.steps.remove_project, inputs)).left[0]
     await world.korc.projects.let_go(world.project_of(ref))
-    assert (await retried(world.steps.remove_project, inputs)) == Removal()
+    assert (await retried(world.steps.remove_project, inputs)) == Remains()
     assert (await world.children(), await world.leases()) == ([], [])

@@ -30,14 +30,14 @@ async def test_an_order_becomes_ready_within_15_requests(world: World, cluster: 
     assert [one for one in asked if one.code >= 400 and one.verb != "get"] == []
 
 
-async def test_a_reconciliation_that_changes_nothing_reads_three_objects_and_writes_none(world: World) -> None:
+async def test_a_reconciliation_that_changes_nothing_reads_four_objects_and_writes_none(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     audit = Audit(world.stack)
     await world.reconcile(ref)
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert [f"{one.verb} {one.resource}" for one in asked] == [
-        "get keystoneprojects", "get controlplanes", "get projects",
+        "get keystoneprojects", "get controlplanes", "get projects", "get projects",
     ]  # fmt: skip
 
 

@@ -15,7 +15,7 @@ from tests.support.telemetry import Told
 from tests.support.tenants import CREDENTIAL, READY, ROLE, USER, Order, Tenant, ago, encoded, labels
 from tests.support.world import TARGET
 from workflows.api.kinds import CONTROL_PLANE, EVENT, KEYSTONE_USER, SECRET
-from workflows.reconcile.payloads import Removal
+from workflows.reconcile.payloads import Remains
 
 every_kind = pytest.mark.parametrize("kind", [USER, ROLE, CREDENTIAL])
 CONDITIONS = {
@@ -99,7 +99,7 @@ async def test_without_the_plane_one_reconciliation_deletes_everything(tenant: T
     order = await given.order_of(tenant, kind)
     await tenant.world.delete_plane()
     await order.delete()
-    assert await order.tear_down() == Removal()
+    assert await order.tear_down() == Remains()
     assert (await tenant.world.find(order.ref), await order.children(), await order.delivered.get()) == (
         None,
         set(),

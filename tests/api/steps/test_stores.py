@@ -10,18 +10,19 @@ from activities.delivery import stores
 from tests.support.hooks import Call, Meddled
 from tests.support.services import Registered
 from tests.support.world import NAMESPACE, World
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET, SECRET_STORE
 
 STORE = "openbao-tenant-store"
 NO_CERTIFICATE = 'could not get secrets client for store x: cannot get Kubernetes secret "tls": secrets "tls" not found'
 
 
-def push(namespace: str, message: str = NO_CERTIFICATE, **ref: str) -> KorcObject:
+def push(namespace: str, message: str = NO_CERTIFICATE, **ref: str) -> Child:
     """A PushSecret whose key External Secrets has not removed."""
     condition = {"type": "Ready", "status": "False", "reason": "Errored", "message": message}
-    return KorcObject.model_validate(
+    return Child.model_validate(
         {
+            "kind": PUSH_SECRET,
             "metadata": {"name": "backup", "namespace": namespace},
             "spec": {"deletionPolicy": "Delete", "secretStoreRefs": [ref or {"kind": "SecretStore", "name": STORE}]},
             "status": {"conditions": [condition]},
@@ -39,13 +40,11 @@ async def test_a_store_that_lacks_its_client_certificate_is_not_given_up(registe
     await registered.store(ready=False)
     world, mine = registered.world, push(registered.world.order_ns)
     management = world.clusters.management
-    assert await stores.lost(management, [mine]) == frozenset()
-    assert await stores.lost(management, [mine], last=True) == frozenset()
+    assert not await stores.is_stranded(management, mine)
+    assert not await stores.is_stranded(management, mine, last=True)
     await drop_store(world, world.order_ns)
-    assert await stores.lost(management, [mine]) == {"backup"}
-    assert await stores.lost(management, [push(world.order_ns, "PushSecret synced")]) == {"backup"}, (
-        "words do not count"
-    )
+    assert await stores.is_stranded(management, mine)
+    assert await stores.is_stranded(management, push(world.order_ns, "PushSecret synced")), "words do not count"
 
 
 async def test_a_store_that_nobody_can_ask_for_is_not_given_up(registered: Registered) -> None:
@@ -56,9 +55,9 @@ async def test_a_store_that_nobody_can_ask_for_is_not_given_up(registered: Regis
 
     meddled.before = refuse
     with pytest.raises(ClusterError):
-        await stores.lost(meddled, [push(registered.world.order_ns)])
+        await stores.is_stranded(meddled, push(registered.world.order_ns))
     found_by_labels = push(registered.world.order_ns, kind="SecretStore")
-    assert await stores.lost(registered.world.clusters.management, [found_by_labels]) == frozenset()
+    assert not await stores.is_stranded(registered.world.clusters.management, found_by_labels)
 
 
 async def test_in_a_namespace_that_is_deleted_missing_login_data_counts(registered: Registered) -> None:
@@ -74,10 +73,10 @@ async def test_in_a_namespace_that_is_deleted_missing_login_data_counts(register
     await registered.store(ready=False, namespace=namespace)
     keep = {"metadata": {"finalizers": ["example.org/held"]}}  # like a store that is still in use
     await world.admin.patch(SECRET_STORE, namespace, STORE, keep)
-    assert await stores.lost(management, [push(namespace)]) == frozenset()
+    assert not await stores.is_stranded(management, push(namespace))
     await world.admin._request("DELETE", NAMESPACE, None, namespace)
-    assert await stores.lost(management, [push(namespace)]) == {"backup"}
-    assert await stores.lost(management, [push(namespace, "Vault is sealed")]) == frozenset()
-    assert await stores.lost(management, [push(namespace, "Vault is sealed")], last=True) == {"backup"}
+    assert await stores.is_stranded(management, push(namespace))
+    assert not await stores.is_stranded(management, push(namespace, "Vault is sealed"))
+    assert await stores.is_stranded(management, push(namespace, "Vault is sealed"), last=True)
     for kind, name in ((SECRET_STORE, STORE), (PUSH_SECRET, "held")):
         await world.admin.patch(kind, namespace, name, {"metadata": {"finalizers": None}})

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from deploy.local.part import Stack
+from tests.support.kinds import KINDS
 from tests.support.registration import FULL, everything
 from tests.support.waiting import until
 from tests.support.watcher.objects import service
@@ -27,10 +28,20 @@ from tests.support.watcher.place import (
 )
 from watcher.queue.workqueue import Rates
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, KINDS, KORC_PROJECT, KORC_USER, PUSH_SECRET, SECRET
-from workflows.keystoneservice import delivery, sweep
+from workflows.api.kinds import (
+    CONTROL_PLANE,
+    EXTERNAL_SECRET,
+    KEYSTONE_SERVICE,
+    KORC_APPLICATION_CREDENTIAL,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_USER,
+    PUSH_SECRET,
+    SECRET,
+)
+from workflows.keystoneservice import delivery
 from workflows.keystoneservice.kind import KIND
-from workflows.keystoneservice.manifests import Registration, prefix
+from workflows.keystoneservice.manifests import ServiceOrder, prefix
 from workflows.logins.passwords import GENERATION
 from workflows.reconcile.order import OrderRef
 
@@ -57,13 +68,13 @@ class Services:
         """Everything that a registration with both blocks makes."""
         meta = order["metadata"]
         plane = {"metadata": {"name": self.place.plane, "namespace": PLANE_NAMESPACE, "uid": "p"}, "spec": {}}
-        reg = Registration(
-            order=service(meta["name"], meta["namespace"]), uid=meta["uid"], plane=ControlPlane.model_validate(plane)
+        reg = ServiceOrder(
+            ref=service(meta["name"], meta["namespace"]), uid=meta["uid"], plane=ControlPlane.model_validate(plane)
         )
         return everything(reg, FULL)
 
     async def make(self, body: Object) -> Object:
-        return await self.place.create(KINDS[body["kind"]], body)
+        return await self.place.create(body["kind"], body)
 
     async def says(self, child: Object, status: str, **more: object) -> None:
         """Updates an object's status as its controller would. A Secret has no status, so it is written instead."""
@@ -84,7 +95,7 @@ class Services:
         return await patiently(lambda: to.patch(kind, meta["namespace"], meta["name"], body))
 
     async def secret(self, name: str, namespace: str) -> Object:
-        return await self.make({"kind": "Secret", "metadata": {"name": name, "namespace": namespace}})
+        return await self.make({"kind": SECRET, "metadata": {"name": name, "namespace": namespace}})
 
     async def delete(self, child: Object) -> None:
         await self.place.delete(KINDS[child["kind"]], child)
@@ -120,7 +131,7 @@ async def test_each_source_wakes_exactly_its_registrations(
         kinds = {child["kind"] for child in made}
         assert kinds == {each.resource.kind for each in KIND.children}
         first = {child["kind"]: child for child in reversed(made)}
-        secrets = [child for child in made if child["kind"] == "Secret"]
+        secrets = [child for child in made if child["kind"] == SECRET.kind]
         assert [child["metadata"]["namespace"] for child in secrets] == [PLANE_NAMESPACE, services.near]
         for child in (*(first[kind] for kind in sorted(kinds - {"Secret"})), *secrets):
             await services.says(child, "False")
@@ -140,7 +151,7 @@ def undeclared_credential(mine: OrderRef, made: list[Object]) -> Object:
     user = next(child for child in made if child["kind"] == KORC_USER.kind)
     meta = {"name": f"{prefix(mine)}stale", "namespace": PLANE_NAMESPACE, "labels": user["metadata"]["labels"]}
     spec = {"cloudCredentialsRef": user["spec"]["cloudCredentialsRef"], "resource": {"userRef": "u", "secretRef": "s"}}
-    return {"kind": "ApplicationCredential", "metadata": meta, "spec": spec}
+    return {"kind": KORC_APPLICATION_CREDENTIAL, "metadata": meta, "spec": spec}
 
 
 async def of_nobody(services: Services, signaller: Mine, mine: OrderRef, made: list[Object]) -> None:
@@ -149,7 +160,7 @@ async def of_nobody(services: Services, signaller: Mine, mine: OrderRef, made: l
     name, namespace = "c5c3.io/keystoneservice-name", "c5c3.io/keystoneservice-namespace"
     for labels in ({}, {name: mine.name}, {name: "", namespace: mine.namespace}):
         meta = {"name": f"{prefix(mine)}{len(labels)}{len(str(labels))}", "namespace": PLANE_NAMESPACE}
-        for body in ({"kind": "Project", "spec": spec}, {"kind": "Secret"}):
+        for body in ({"kind": KORC_PROJECT, "spec": spec}, {"kind": SECRET}):
             child = await services.make({**body, "metadata": {**meta, "labels": labels}})
             await services.says(child, "True")
             await services.delete(child)
@@ -159,7 +170,7 @@ async def of_nobody(services: Services, signaller: Mine, mine: OrderRef, made: l
 async def by_owner(services: Services, signaller: Mine, mine: OrderRef, order: Object) -> None:
     """The reference operator leaves the labels off its delivery objects."""
     for body in services.children(order):
-        if body["kind"] in sweep.BESIDE_THE_ORDER:
+        if body["kind"] in (PUSH_SECRET, EXTERNAL_SECRET):
             meta = {**body["metadata"], "name": f"{body['metadata']['name']}-x", "labels": {}}
             assert meta["ownerReferences"][0]["uid"] == order["metadata"]["uid"]
             child = await services.make({**body, "metadata": meta})
@@ -223,7 +234,7 @@ async def test_one_that_is_ready_hears_of_what_people_do_and_not_that_all_is_wel
         await until(lambda: engine.index.is_ready(mine))
         await quiet(signaller)
         for child in made:
-            if child["kind"] != "Secret":
+            if child["kind"] != SECRET.kind:
                 more = {"syncedResourceVersion": "1-a"} if child["kind"] == PUSH_SECRET.kind else {}
                 await services.says(child, "True", **more)
         by_name = {child["metadata"]["name"].removeprefix(prefix(mine)): child for child in made}
@@ -232,7 +243,7 @@ async def test_one_that_is_ready_hears_of_what_people_do_and_not_that_all_is_wel
 
         await services.touch(by_name["user"], {GENERATION: ""})
         await woken(signaller, mine)
-        for child in (by_name["domain"], next(child for child in made if child["kind"] == "Role")):
+        for child in (by_name["domain"], next(child for child in made if child["kind"] == KORC_ROLE.kind)):
             await services.delete(child)
             await woken(signaller, mine)
         await services.says(by_name["service"], "False")

@@ -18,7 +18,7 @@ from deploy.local import kube
 from deploy.local.parts import openbao, operator
 from tests.support.stack.databases import CLIENT, LOGIN, LOGOUT, Estate, Witness, estate
 from tests.support.stack.stage import Stage, unique
-from workflows.api.mariadbdatabase import Bao
+from workflows.api.openbao import Bao
 from workflows.mariadbdatabase.schema import role, same_role
 
 pytestmark = pytest.mark.timeout(1800)

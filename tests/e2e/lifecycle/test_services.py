@@ -27,7 +27,12 @@ from tests.support.stack.stage import Object, Stage, condition, until
 
 pytestmark = pytest.mark.timeout(900)
 Register = Callable[..., Service]
-RANKS = ("roleassignments", "roles", "endpoints", "services", "users", "projects")
+DELETED_BEFORE = (
+    ("roleassignments", "roles"),
+    ("roleassignments", "users"),
+    ("endpoints", "services"),
+    ("users", "projects"),
+)
 """K-ORC's kinds in deletion order."""
 
 
@@ -181,9 +186,10 @@ def _was_made_in_order(service: Service, asked: Iterable[Request]) -> None:
 
 def _went_in_order(service: Service, asked: Iterable[Request], korcs: Iterable[Request]) -> None:
     deletes = [each for each in asked if each.verb == "delete" and each.group == KORC]
-    ranks = [RANKS.index(each.resource) for each in deletes]
-    assert ranks == sorted(ranks), [str(each) for each in deletes]
-    assert set(ranks) == set(range(len(RANKS)))
+    resources = [each.resource for each in deletes if not each.name.endswith("-probe")]
+    for first, then in DELETED_BEFORE:
+        assert first in resources[: resources.index(then)], resources
+        assert first not in resources[resources.index(then) :], resources
     release = max(each.at for each in asked if each.verb == "update" and each.resource == "keystoneservices")
     written = [each for each in korcs if each.verb in WRITES and each.code < 300]
     let_go = max(each.at for each in written if each.name.startswith(service.prefix))

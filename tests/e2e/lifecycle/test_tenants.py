@@ -87,13 +87,14 @@ async def test_deletions_wait_for_the_orders_that_depend_on_them(tenants: Tenant
     unserved = await tenant.order("KeystoneApplicationCredential", f"{tenant.name}-other", **elsewhere).place()
     await tenant.credential.edit(credentialGeneration=2)
     await tenant.credential.ready_with(credentialGeneration=2)
-    for order in (tenant.user, tenant.role, reader):
+    await tenant.role.delete()
+    await tenant.role.gone()  # only the user's last role is held
+    for order in (tenant.user, reader):
         await order.delete()
     assert reader.name in (await tenant.user.reads("UserReady", "ReferencedByRoleAssignments"))["message"]
-    for order in (tenant.role, reader):
-        held = await order.reads("AssignmentReady", "ReferencedByApplicationCredentials")
-        assert tenant.credential.name in held["message"]
-    assert (await tenant.roles(), len(await tenant.credentials())) == ({"member", "reader"}, 2)
+    held = await reader.reads("AssignmentReady", "ReferencedByApplicationCredentials")
+    assert tenant.credential.name in held["message"]
+    assert (await tenant.roles(), len(await tenant.credentials())) == ({"reader"}, 2)
 
     await tenant.credential.delete()
     assert unserved.name in (await tenant.user.reads("UserReady", "ReferencedByApplicationCredentials"))["message"]

@@ -14,6 +14,7 @@ import pytest
 
 from activities.clients.kube.clusters import connect_management
 from deploy.local import kube
+from tests.support.kinds import KINDS
 from tests.support.stack import browser
 from tests.support.stack.services import (
     Service,
@@ -23,7 +24,6 @@ from tests.support.stack.services import (
     whole,
 )
 from tests.support.stack.stage import Order, Stage, condition, until
-from workflows.api.kinds import KINDS
 
 pytestmark = pytest.mark.timeout(900)
 Place = Callable[..., Order]
@@ -170,7 +170,7 @@ async def test_the_ui_shows_what_an_order_waits_for(real_stack: Stage, place: Pl
                 "is serving",
                 "ProjectReady False ProbingForCollision",
                 order.name,
-                "exists already is not known yet",
+                "has no result yet",
             )
             await window.shows(f"{where}/user-metadata", *waits, "next look in 10 s")
             await window.picture(images / "temporal-waiting.png")

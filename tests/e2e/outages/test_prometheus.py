@@ -32,6 +32,7 @@ SELDOM = {
     "temporal_workflow_task_execution_failed_total",
     "temporal_request_failure_total",
     "c5c3_watcher_cluster_duplicate_orders",
+    "c5c3_oldest_due_rotation_age_seconds",
 }
 WITHOUT_DATA = {"Failures at Temporal"}
 

@@ -27,7 +27,7 @@ from deploy.local.ports import is_free
 from deploy.openbao.bootstrap import Bootstrap, Reviewer
 from deploy.openbao.layout import Encryption, Tenant
 from tests.unit.deploy.test_openbao_bootstrap import JWT
-from workflows.api.mariadbdatabase import Bao
+from workflows.api.openbao import Bao
 from workflows.mariadbdatabase.schema import CHARACTER_SET, COLLATION, claiming, clearing, dropping, role
 
 NAME = "order.openstack.reports-12345678-database-claim"

@@ -7,49 +7,80 @@ import json
 import sys
 from base64 import b64decode
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest_asyncio
 
+from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, connect_management
 from activities.clients.openbao.sessions import OpenBao
 from deploy.local import kube
-from tests.support.example_kind import KORC_GROUP, REGISTRY, RESOURCE, marks
+from tests.support.example_kind import BROKER_USER, FUNCTIONS, KIND, REGISTRY, RESOURCE
 from tests.support.stack.stage import Stage, unique
 from tests.support.waiting import until
 from tests.support.watcher.running import running
+from tests.support.world import CRD
 from watcher.engine import Engine
 from watcher.queue.signals import TemporalSignaller
 from watcher.queue.workqueue import Rates
 from worker import assembly
 from worker.settings import WorkerSettings
-from workflows.api.kinds import SECRET
+from workflows.api.kinds import PUSH_SECRET, SECRET, Kind
 from workflows.reconcile.order import OrderRef
 
 NAMESPACE, QUEUE, NO_TARGETS = "team-a", "example", "default"
-READY = ["GroupProvisioned", "Delivered", "AllReady"]
-DEFINITION: Object = {
-    "apiVersion": "apiextensions.k8s.io/v1",
-    "kind": "CustomResourceDefinition",
-    "metadata": {"name": f"{RESOURCE.plural}.{RESOURCE.group}"},
-    "spec": {
-        "group": RESOURCE.group,
-        "names": {"kind": RESOURCE.kind, "plural": RESOURCE.plural},
-        "scope": "Namespaced",
-        "versions": [
-            {
-                "name": RESOURCE.version,
-                "served": True,
-                "storage": True,
-                "subresources": {"status": {}},
-                "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}},
-            }
-        ],
-    },
-}
+READY = ["AccountProvisioned", "Delivered", "AllReady"]
+FINALIZER = "broker.example.org/user"
+
+
+def definition(kind: Kind) -> Object:
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    version = {"name": kind.version, "served": True, "storage": True, "subresources": {"status": {}}, "schema": schema}
+    names = {"kind": kind.kind, "plural": kind.plural}
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"{kind.plural}.{kind.group}"},
+        "spec": {"group": kind.group, "names": names, "scope": "Namespaced", "versions": [version]},
+    }
+
+
+class Broker:
+    """The broker with its operator. A User is held until its login is removed, and its spec is never to change."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.passwords: dict[str, str] = {}
+        self.specs: set[tuple[str, ...]] = set()
+
+    async def run(self) -> None:
+        while True:
+            for user in (await self.cluster.list(BROKER_USER, "openstack"))["items"]:
+                self.specs.add(tuple(user["spec"]))
+                with suppress(ClusterError):
+                    await self._reconcile(user)
+            await asyncio.sleep(0.3)
+
+    async def _reconcile(self, user: Object) -> None:
+        name = user["metadata"]["name"]
+        place = (BROKER_USER, "openstack", name)
+        if user["metadata"].get("deletionTimestamp"):
+            self.passwords.pop(name, None)
+            await self.cluster.patch(*place, {"metadata": {"finalizers": None}})
+        elif "status" not in user and (
+            secret := await self.cluster.get(SECRET, "openstack", user["spec"]["secretName"])
+        ):
+            await self.cluster.patch(*place, {"metadata": {"finalizers": [FINALIZER]}})
+            self.passwords[name] = b64decode(secret["data"]["password"]).decode()
+            await self.cluster.patch(
+                *place, {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}, sub="status"
+            )
+
+    def accepts(self, login: dict[str, str]) -> bool:
+        return bool(login) and self.passwords.get(login["username"]) == login["password"]
 
 
 @dataclass
@@ -73,9 +104,15 @@ class Example:
     async def secret(self) -> Object:
         return await self.cluster.get(SECRET, NAMESPACE, f"{self.name}-credentials") or {}
 
-    async def groups(self) -> list[str]:
-        found = await self.cluster.list(KORC_GROUP, "openstack", labels=marks(self.ref, "").labels)
-        return [each.get("status", {}).get("id") for each in found["items"]]
+    async def login(self) -> dict[str, str]:
+        return {key: b64decode(value).decode() for key, value in (await self.secret()).get("data", {}).items()}
+
+    async def children(self) -> list[str]:
+        labels = KIND.marks(self.ref, "").labels
+        lists = [
+            await self.cluster.list(kind, "openstack", labels=labels) for kind in (BROKER_USER, SECRET, PUSH_SECRET)
+        ]
+        return [each["metadata"]["name"] for found in lists for each in found["items"]]
 
     async def reads(self, *reasons: str) -> None:
         """Waits for these reasons at the current generation. Without reasons it waits until the order is gone."""
@@ -88,9 +125,6 @@ class Example:
 
         await until(holds, seconds=180)
 
-    async def delivers_its_only_group(self) -> bool:
-        return await self.groups() == [b64decode((await self.secret()).get("data", {}).get("group_id", "")).decode()]
-
     async def delete(self) -> None:
         await self.cluster.delete(RESOURCE, NAMESPACE, self.name, (await self.live())["metadata"]["uid"])
 
@@ -98,11 +132,12 @@ class Example:
 @pytest_asyncio.fixture(scope="module", loop_scope="session")
 async def cluster(real_stack: Stage) -> AsyncIterator[Cluster]:
     """The management cluster, with a worker and a watcher for the example's registry."""
-    await kube.apply(real_stack.stack, "management", [DEFINITION])
-    await kube.served(real_stack.stack, "management", [DEFINITION["metadata"]["name"]])
+    definitions = [definition(RESOURCE), definition(BROKER_USER)]
+    await kube.apply(real_stack.stack, "management", definitions)
+    await kube.served(real_stack.stack, "management", [each["metadata"]["name"] for each in definitions])
     management = await connect_management(kube.kubeconfig(real_stack.stack, "management"))
     clusters, client = Clusters(management, NO_TARGETS), real_stack.temporal
-    activities = assembly.activities_over(clusters, OpenBao(), REGISTRY)
+    activities = assembly.activities_over(clusters, OpenBao(), REGISTRY, FUNCTIONS)
     async with (
         assembly.build(client, WorkerSettings(task_queue=QUEUE), REGISTRY.workflows, activities),
         running(
@@ -110,7 +145,18 @@ async def cluster(real_stack: Stage) -> AsyncIterator[Cluster]:
         ),
     ):
         yield management
+    for each in definitions:  # a second kind `users` would make the name ambiguous for other tests' kubectl
+        await management._request("DELETE", CRD, None, each["metadata"]["name"])
     await clusters.close()
+
+
+@pytest_asyncio.fixture(loop_scope="session")
+async def broker(cluster: Cluster) -> AsyncIterator[Broker]:
+    made = Broker(cluster)
+    task = asyncio.create_task(made.run())
+    yield made
+    task.cancel()
+    assert made.specs == {("secretName",)}, "nothing of K-ORC's is written to a User of another group"
 
 
 async def command(stage: Stage, *arguments: str) -> Any:
@@ -126,63 +172,56 @@ async def command(stage: Stage, *arguments: str) -> Any:
     return json.loads(output)
 
 
-async def test_it_is_created_listed_repaired_edited_and_deleted(real_stack: Stage, cluster: Cluster) -> None:
-    order = Example(cluster, unique("group"))
+async def test_it_is_created_listed_repaired_and_deleted(real_stack: Stage, cluster: Cluster, broker: Broker) -> None:
+    order = Example(cluster, unique("account"))
     await order.apply()
     await order.reads(*READY)
-    assert await order.delivers_its_only_group()
-    (first,) = await order.groups()
-    assert first in str(await real_stack.keystone.request("GET", "/groups"))
+    login = await order.login()
+    assert broker.accepts(login)
     history = await real_stack.temporal.get_workflow_handle(order.ref.workflow_id).fetch_history()
     steps = (event.activity_task_scheduled_event_attributes.activity_type.name for event in history.events)
-    assert set(steps) >= {"admit", "provision_group", "deliver_group", "report"}
-
-    listed = await command(real_stack, "list", "--cluster", "management", "--kind", "examplegroups")
+    assert set(steps) >= {"admit", "provision_example", "deliver_example", "report"}
+    listed = await command(real_stack, "list", "--cluster", "management", "--kind", "exampleaccounts")
     assert (order.name, True) in [(each["name"], each["ready"]) for each in listed["orders"]]
 
     meta = (await order.secret())["metadata"]
     await cluster.delete(SECRET, NAMESPACE, meta["name"], meta["uid"])
-    await until(order.delivers_its_only_group)
-
-    await order.apply(revision=2)
-    await order.reads(*READY)
-    await until(order.delivers_its_only_group)
-    assert await order.groups() != [first]
+    await until(order.login, login.__eq__)
 
     await order.delete()
     await order.reads()
-    assert (await order.groups(), await order.secret()) == ([], {})
-    assert order.name not in str(await real_stack.keystone.request("GET", "/groups"))
+    assert (await order.children(), await order.secret(), broker.passwords) == ([], {}, {})
 
 
-async def test_a_reference_wakes_its_source_and_holds_its_target(cluster: Cluster) -> None:
+async def test_the_old_login_works_until_its_grace_period_ends(
+    real_stack: Stage, cluster: Cluster, broker: Broker
+) -> None:
+    order = Example(cluster, unique("rotating"))
+    await order.apply(rotation={"gracePeriod": "1h"})
+    await order.reads(*READY)
+    old = await order.login()
+
+    await real_stack.temporal.get_workflow_handle(order.ref.workflow_id).execute_update("rotate")
+    new = await until(order.login, old.__ne__)
+    assert (broker.accepts(old), broker.accepts(new)) == (True, True)
+
+    await order.apply(rotation={"gracePeriod": "3s"})  # the run's timer ends the overlap
+    await until(lambda: not broker.accepts(old))
+    assert broker.accepts(await order.login())
+    await order.delete()
+    await order.reads()
+
+
+async def test_a_reference_wakes_its_source_and_holds_its_target(cluster: Cluster, broker: Broker) -> None:
     parent, child = Example(cluster, unique("parent")), Example(cluster, unique("child"))
     await child.apply(parentRef={"name": parent.name})
-    await child.reads("WaitingForParent", "WaitingForGroup", "NotAllReady")
+    await child.reads("WaitingForParent", "WaitingForAccount", "NotAllReady")
     assert await child.secret() == {}
     await parent.apply()
     await child.reads(*READY)
 
     await parent.delete()
-    await parent.reads("ReferencedByGroups", "Delivered", "NotAllReady")
-    assert await parent.delivers_its_only_group()
+    await parent.reads("ReferencedByAccounts", "Delivered", "NotAllReady")
+    assert broker.accepts(await parent.login())
     await child.delete()
     await parent.reads()
-
-
-async def test_a_date_ends_the_wait(real_stack: Stage, cluster: Cluster) -> None:
-    order = Example(cluster, unique("dated"))
-    await order.apply()
-    await order.reads(*READY)
-    await order.apply(expires=(datetime.now(UTC) + timedelta(days=1)).isoformat())
-    await order.reads(*READY)
-
-    async def has_timer() -> bool:
-        history = await real_stack.temporal.get_workflow_handle(order.ref.workflow_id).fetch_history()
-        return any(event.HasField("timer_started_event_attributes") for event in history.events)
-
-    await until(has_timer)
-    await order.apply(expires=(datetime.now(UTC) + timedelta(seconds=3)).isoformat())
-    await order.reads("Expired", "WaitingForGroup", "NotAllReady")
-    await order.delete()
-    await order.reads()

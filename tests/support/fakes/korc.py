@@ -15,7 +15,7 @@ from typing import Any
 import yaml
 
 from activities.clients.errors import ClusterError, NotServed
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import _APPLY, Cluster, Object
 from tests.support.fakes.keystone import FakeKeystone, Refused, Resource, Token, Unreachable
 from tests.support.fakes.korc_status import ABSENT, AMBIGUOUS, NOT_THERE, VANISHED, KorcStatus, conditions
 from tests.support.fakes.rules import BROKEN_ENDS, FOLLOWED_BY, MADE_ANEW, MAIN, V2_6
@@ -186,7 +186,7 @@ class FakeKorc:
         applied = await self.cluster._request(
             "PATCH", SECRET, self.namespace, meta["name"], body=body,
             query={"fieldManager": f"{_finalizer(kind)}controller", "force": "true"},
-            content_type="application/apply-patch+yaml",
+            content_type=_APPLY,
         )  # fmt: skip
         self._keep(applied)
 

@@ -15,7 +15,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from activities.clients.errors import ClusterError
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.kube.cluster import _APPLY, Cluster, Object
 from workflows.api.kinds import KORC_PROJECT, KORC_ROLE, KORC_SERVICE, KORC_USER, Kind
 
 ABSENT = "Waiting for OpenStack resource to be created externally"
@@ -167,7 +167,7 @@ class KorcStatus:
         return await self.cluster._request(
             "PATCH", self.kind, self.namespace, name, sub=sub, body=body,
             query={"fieldManager": f"{self.finalizer}controller", "force": "true"},
-            content_type="application/apply-patch+yaml",
+            content_type=_APPLY,
         )  # fmt: skip
 
     async def _found(self, live: Object) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.connection import Body, OpenBaoConnection
 from activities.clients.openbao.sessions import OpenBao, Session
 from tests.support.fakes.mariadb import Away, FakeMariaDB, SqlError, order_of
-from workflows.api.mariadbdatabase import Bao
+from workflows.api.openbao import Bao
 
 
 class _Inline(Executor):

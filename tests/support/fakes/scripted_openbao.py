@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from deploy.local.authority import Pair, authority, issue
-from workflows.api.mariadbdatabase import Bao
+from workflows.api.openbao import Bao
 
 TOKEN = "s.the-client-token"
 LOGIN = "/v1/auth/kubernetes/management/login"

@@ -9,13 +9,13 @@ from typing import Any
 
 from temporalio.exceptions import ApplicationError
 
-from activities.clients.errors import at_boundary
+from activities.step.errors import at_boundary
 from activities.step.runner import CheckResult, StepRunner
 from tests.support.flows.world import Dictated, FakeWorld, found
 from workflows.api.kinds import KEYSTONE_SERVICE
 from workflows.keystoneservice import gates, reasons
 from workflows.keystoneservice.kind import KIND
-from workflows.reconcile.payloads import Removal, RotationRequest, StepInput
+from workflows.reconcile.payloads import Remains, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 
 CATALOG = {"serviceType": "image", "serviceName": "images"}
@@ -114,7 +114,7 @@ class FakeService(Dictated):
         if nudge.generation == self._world.generation:
             self._world.nudged = True
 
-    async def remove_registration(self, inputs: StepInput) -> Removal:
+    async def remove_registration(self, inputs: StepInput) -> Remains:
         return found(self._world.remove)
 
     async def check(self, inputs: StepInput) -> CheckResult:

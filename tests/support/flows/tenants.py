@@ -8,10 +8,11 @@ from typing import ClassVar
 
 from activities.step.runner import CheckResult, StepRunner
 from tests.support.flows.world import Dictated, FakeWorld, found
-from workflows.declaration.kind import OrderKind, Step
+from workflows.declaration.kind import OrderKind
 from workflows.declaration.sequence import run_steps
-from workflows.reconcile.payloads import Removal, RotationRequest, StepInput
-from workflows.reconcile.verdict import Outcome, Verdict, false
+from workflows.declaration.steps import Step
+from workflows.reconcile.payloads import Remains, RotationRequest, StepInput
+from workflows.reconcile.verdict import Outcome, Verdict, not_ready
 from workflows.registry import REGISTRY
 
 
@@ -27,7 +28,8 @@ class TenantWorld(FakeWorld):
     def __init_subclass__(cls, kind: str) -> None:
         cls.declaration = of = REGISTRY[kind]
         cls.order_kind, cls.finalizer = of.resource, of.finalizer
-        cls.steps = tuple(filter(None, (*(step.name for step in of.steps), of.removal, of.rotation)))
+        others = (each.activity for each in (of.removal, of.rotation) if each)
+        cls.steps = (*(step.name for step in of.steps), *others)
 
     def __init__(self, name: str, *, cluster: str = "") -> None:
         self.faults: dict[int, str | Exception] = {}
@@ -64,7 +66,7 @@ class _Steps(Dictated):
     _world: TenantWorld
 
     def __init__(self, world: TenantWorld) -> None:
-        async def remove(inputs: StepInput) -> Removal:
+        async def remove(inputs: StepInput) -> Remains:
             return found(world.remove)
 
         async def rotate(request: RotationRequest) -> None:
@@ -87,7 +89,7 @@ class _Steps(Dictated):
 
         async def run(inputs: StepInput) -> Outcome:
             if reason := found(world.faults.get(world.steps.index(step.name), "")):
-                return Outcome(verdicts=(false(type_, reason, "It waits."),))
+                return Outcome(verdicts=(not_ready(type_, reason, "It waits."),))
             date = None if step.after else world.date
             verdict = Verdict(type=type_, status=True, reason="Done", message="It is done.", until=date)
             return Outcome(verdicts=(verdict,), fields=world.fields())

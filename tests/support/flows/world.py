@@ -12,17 +12,20 @@ from typing import Any, ClassVar, TypeVar, cast, get_type_hints
 
 from temporalio import activity
 
-from activities.clients.errors import ClusterError, Conflict, at_boundary
+from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, Registration
+from activities.clients.kube.reads import SharedReads
 from activities.orders.shared import Orders
+from activities.step.errors import at_boundary
 from activities.step.runner import CheckResult, StepRunner
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, Kind
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
+from workflows.reconcile.decision import Decision
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import Removal, StepInput
-from workflows.reconcile.verdict import Decision, Outcome, Verdict
+from workflows.reconcile.payloads import Remains, StepInput
+from workflows.reconcile.verdict import Outcome, Verdict
 from workflows.registry import REGISTRY
 
 PLANE_KEY = "openstack/cp"
@@ -37,7 +40,8 @@ class FakeCluster:
     def __init__(self) -> None:
         self._version = 100
         self.objects: dict[tuple[str, str, str], Object] = {}
-        self.reads: dict[str, int] = {}
+        self.reads = SharedReads(self.get)
+        self.gets: dict[str, int] = {}
         self.writes: list[str] = []
         self.refuse: dict[str, ClusterError] = {}
         """Errors to raise, by request: `get controlplanes`, `patch keystoneprojects` and so on."""
@@ -50,7 +54,7 @@ class FakeCluster:
 
     async def get(self, kind: Kind, namespace: str, name: str) -> Object | None:
         self._say("get", kind)
-        self.reads[kind.plural] = self.reads.get(kind.plural, 0) + 1
+        self.gets[kind.plural] = self.gets.get(kind.plural, 0) + 1
         return self.objects.get((kind.plural, namespace, name))
 
     async def update(self, kind: Kind, body: Object) -> Object:
@@ -107,11 +111,11 @@ class FakeWorld:
         self.names: tuple[str, ...] = (cluster,)
         """The registered names of the order's cluster, oldest first."""
         self.find: Decision | Exception = provisioned(name)
-        self.remove: Removal | Exception = Removal()
+        self.remove: Remains | Exception = Remains()
         self.hold: Mapping[str, Hook] = {}
         """Hooks that run after a step's work and before it returns, by step name."""
         self.provision: Callable[[StepInput], Awaitable[Outcome]] | None = None
-        self.take_down: Callable[[StepInput], Awaitable[Removal]] | None = None
+        self.take_down: Callable[[StepInput], Awaitable[Remains]] | None = None
         """Replacements for the kind's two steps, which otherwise return `find` and `remove`."""
         self.calls: list[str] = []
         self.running: set[str] = set()
@@ -183,8 +187,8 @@ class FakeWorld:
         return provisioned(self.ref.name)
 
     @staticmethod
-    def left(*words: str) -> Removal:
-        return Removal(left=words)
+    def left(*words: str) -> Remains:
+        return Remains(left=words)
 
     # -- observations -----------------------------------------------------------------------------------------
 
@@ -268,7 +272,7 @@ class Dictated(StepRunner):
         self._world.looks += 1
         return CheckResult(outcome, due=due)
 
-    async def check_removal(self, inputs: StepInput) -> Removal:
+    async def check_removal(self, inputs: StepInput) -> Remains:
         self._world.looks += 1
         return raised(self._world.remove)
 
@@ -283,7 +287,7 @@ class FakeProject(Dictated):
         with at_boundary():
             return await self._world.provision(inputs) if self._world.provision else raised(self._world.find).outcome
 
-    async def remove_project(self, inputs: StepInput) -> Removal:
+    async def remove_project(self, inputs: StepInput) -> Remains:
         with at_boundary():
             return await self._world.take_down(inputs) if self._world.take_down else raised(self._world.remove)
 

@@ -13,7 +13,8 @@ from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import urlencode
 
-from activities.clients.kube.cluster import Object, _refusal
+from activities.clients.kube.cluster import Object
+from activities.clients.kube.responses import refusal
 from deploy.local import kube
 from deploy.local.api import Api
 from deploy.local.part import Stack
@@ -60,7 +61,7 @@ class RealServer(FakeApiServer):
         # A story ignores failed steps, so a missing right would otherwise go unnoticed.
         assert answer.status != 403, answer.data
         if answer.status >= 400:
-            raise _refusal(f"{method} {path}", answer.status, answer.data)
+            raise refusal(f"{method} {path}", answer.status, answer.data)
         if method != "GET":
             self._kinds[kind.plural] = kind
             self._relist(kind.plural, namespace or "")

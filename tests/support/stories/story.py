@@ -19,11 +19,12 @@ from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.fakes.keystone import INSTALLATION, SOMEBODY
+from tests.support.kinds import KINDS
 from tests.support.services import Registered
 from tests.support.stories.real import RealServer
 from tests.support.world import REGISTRATIONS, World
 from workflows.api.controlplane import PAUSED
-from workflows.api.kinds import CONTROL_PLANE, KINDS, Kind
+from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 

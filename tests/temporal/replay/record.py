@@ -20,7 +20,8 @@ from temporalio.client import WorkflowUpdateFailedError
 from temporalio.common import RetryPolicy
 from temporalio.testing import WorkflowEnvironment
 
-from activities.clients.errors import ClusterError, Conflict, Moved, OpenBaoError
+from activities.clients.errors import ClusterError, Conflict, OpenBaoError
+from activities.projection.errors import Moved
 from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.databases import delivered as database_delivered
 from tests.support.flows.databases import there as database_there
@@ -39,8 +40,8 @@ from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.keystoneservice import reasons as service_reasons
 from workflows.mariadbdatabase import reasons as database_reasons
 from workflows.reconcile import payloads
-from workflows.reconcile.payloads import Removal
-from workflows.reconcile.verdict import Verdict, false
+from workflows.reconcile.payloads import Remains
+from workflows.reconcile.verdict import Verdict, not_ready
 from workflows.run.loop import MANY_SIGNALS
 from workflows.run.state import RunState
 
@@ -121,7 +122,7 @@ async def is_deleted(flow: Flow) -> None:
     held = Verdict(
         type=reasons.PROJECT_READY, status=False, reason=reason, message="Deletion waits: 'a'", requeue_after=60
     )
-    world.remove = Removal(held=(held,))
+    world.remove = Remains(held=(held,))
     await flow.send_signal()
     await flow.settled()
     world.remove = FakeWorld.left("Project openstack/x to be gone")
@@ -136,7 +137,7 @@ async def is_deleted(flow: Flow) -> None:
     await flow.send_signal()
     await until(lambda: "no right" in world.condition("Ready")["message"])
     await flow.settled()
-    world.remove = Removal()
+    world.remove = Remains()
     await flow.send_signal()
     await flow.ended()
 
@@ -185,7 +186,7 @@ async def comes_back_in_teardown(flow: Flow) -> None:
     limit, payloads.START_TO_CLOSE = payloads.START_TO_CLOSE, timedelta(seconds=3)
     try:
         async with serving(flow.env, world, after=other) as back:
-            world.remove = Removal()
+            world.remove = Remains()
             await back.send_signal()
             await back.ended()
     finally:
@@ -290,7 +291,7 @@ async def is_unregistered(flow: Flow) -> None:
     await flow.send_signal()
     await until(lambda: PAUSED in world.condition("Ready")["message"])
     world.touch(annotations={})
-    world.remove = Removal()
+    world.remove = Remains()
     await flow.send_signal()
     await flow.ended()
 
@@ -314,14 +315,14 @@ async def _serves_a_tenant(flow: Flow) -> None:
         world.faults = {position: ClusterError("applying a child", 403, "Forbidden", "no right")}
         await flow.resync_now()
         assert world.reasons[position] == step.condition.error
-    held = false(kind.condition_types[0], membership.REFERENCED_BY_CREDENTIALS, "Deletion waits: 'a'", 60)
-    world.remove = Removal(held=(held,))
+    held = not_ready(kind.condition_types[0], membership.REFERENCED_BY_CREDENTIALS, "Deletion waits: 'a'", 60)
+    world.remove = Remains(held=(held,))
     world.delete()
     await flow.send_signal()
     await until(lambda: world.reasons[0] == held.reason)
     world.remove = FakeWorld.left("a child to be gone")
     await flow.resync_now()
-    world.remove = Removal()
+    world.remove = Remains()
     await flow.send_signal()
     await flow.ended()
 
@@ -391,7 +392,7 @@ async def drops_a_database(flow: Flow) -> None:
     world.remove = FakeWorld.left("Database openstack/x to be gone")
     await flow.resync_now()
     await flow.settled()
-    world.remove = Removal()
+    world.remove = Remains()
     await flow.send_signal()
     await flow.ended()
 

@@ -105,7 +105,7 @@ async def test_what_a_step_raises_on_purpose_is_a_sentence(log: logging.Logger, 
 COMPLAINS = """
 import logging, threading
 from temporalio.runtime import MetricBuffer
-from worker import telemetry
+from worker.runtime.telemetry import providers as telemetry
 telemetry.log_as_json("info")
 forwarded = threading.Semaphore(0)
 logging.getLogger("temporal").addFilter(lambda _: forwarded.release() or True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import AsyncIterator
+from dataclasses import replace
 
 import aiohttp
 import pytest
@@ -18,7 +19,8 @@ from tests.support.flows.server import clock_server, serving
 from tests.support.flows.world import FakeWorld, waiting
 from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
-from workflows.reconcile.verdict import Act, Write
+from workflows.api.kinds import KORC_PROJECT
+from workflows.reconcile.decision import Act, Write
 
 pytestmark = [pytest.mark.prove, pytest.mark.timeout(900)]
 
@@ -57,8 +59,8 @@ def world_in(state: str) -> FakeWorld:
     if state == "waits-on-target":
         world.find = waiting("K-ORC")
     if state == "collides":
-        probe = Write(act=Act.CREATE, kind="Project", name="probe")
-        world.find = waiting("taken", reason="ProjectCollision").model_copy(update={"do": (probe,)})
+        probe = Write(act=Act.CREATE, kind=KORC_PROJECT, name="probe")
+        world.find = replace(waiting("taken", reason="ProjectCollision"), do=(probe,))
     if state == "refused":
         world.find = ClusterError("applying Project", 422, "Invalid", "the name is too long")
     if state in ("fails", "deletion-fails"):

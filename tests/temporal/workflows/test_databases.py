@@ -12,7 +12,7 @@ from tests.support.flows.server import Serve
 from tests.support.waiting import until
 from workflows.mariadbdatabase import reasons
 from workflows.reconcile import payloads
-from workflows.reconcile.payloads import Removal
+from workflows.reconcile.payloads import Remains
 
 
 @pytest.mark.row("M27")
@@ -142,7 +142,7 @@ async def test_a_deletion_that_openbao_holds_says_so_in_ready(serve: Serve) -> N
         await flow.send_signal()
         await until(lambda: world.condition("Ready")["message"].startswith('removing OpenBao database role "x"'))
         await flow.settled()
-        world.remove = Removal()
+        world.remove = Remains()
         await flow.pass_time(seconds=11)
         await flow.ended()
         assert world.live is None

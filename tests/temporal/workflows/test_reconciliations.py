@@ -15,8 +15,9 @@ from workflows.api.controlplane import PAUSED
 from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
 from workflows.reconcile import payloads
+from workflows.reconcile.decision import Decision
 from workflows.reconcile.payloads import StepInput
-from workflows.reconcile.verdict import Decision, Outcome, Verdict
+from workflows.reconcile.verdict import Outcome, Verdict
 from workflows.run import search
 
 
@@ -105,10 +106,10 @@ async def test_a_converged_order_at_home_waits_for_a_signal_alone(serve: Serve) 
     async with serve(world) as flow:
         await flow.send_signal()
         await flow.idle(1)
-        events, reads = len(await flow.events()), dict(world.management.reads)
+        events, reads = len(await flow.events()), dict(world.management.gets)
         await flow.pass_time(hours=24)
         assert len(await flow.events()) == events
-        assert world.management.reads == reads
+        assert world.management.gets == reads
         assert (await flow.describe()).next_look_seconds is None
 
 

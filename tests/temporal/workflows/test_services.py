@@ -11,7 +11,8 @@ from temporalio.api.enums.v1 import EventType
 from temporalio.client import WorkflowUpdateFailedError
 from temporalio.exceptions import ApplicationError
 
-from activities.clients.errors import ClusterError, Conflict, Moved
+from activities.clients.errors import ClusterError, Conflict
+from activities.projection.errors import Moved
 from tests.support.flows.flow import Flow, let_step_time_out
 from tests.support.flows.server import Serve
 from tests.support.flows.services import ServiceWorld, provisioned, waits

@@ -11,9 +11,10 @@ from types import SimpleNamespace
 import pytest
 from temporalio.api.enums.v1 import EventType
 
-from activities.clients.errors import ClusterError, StepExpired
+from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from activities.projection import guard as pens
+from activities.projection.errors import StepExpired
 from activities.projection.guard import WriteGuard
 from tests.support.flows.flow import Flow, let_step_time_out
 from tests.support.flows.server import Serve
@@ -27,7 +28,7 @@ from workflows.keystoneproject import reasons
 from workflows.keystoneproject.kind import KIND
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.reconcile import payloads
-from workflows.reconcile.payloads import Removal, StepInput
+from workflows.reconcile.payloads import Remains, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
 from workflows.run import search
 from workflows.run.state import RunState
@@ -61,7 +62,7 @@ async def test_a_deletion_goes_on_under_the_same_id_and_ends_with_the_finalizer(
         await flow.pass_time(minutes=1)
         assert len(await flow.events()) == events, "waiting for a deletion costs no history either"
 
-        world.remove = Removal()
+        world.remove = Remains()
         await flow.pass_time(seconds=35)
         await flow.ended()
         assert world.live is None
@@ -80,9 +81,9 @@ async def test_an_order_that_went_while_its_finalizer_was_written_leaves_nothing
 
     seen: list[StepInput] = []
 
-    async def take_down(inputs: StepInput) -> Removal:
+    async def take_down(inputs: StepInput) -> Remains:
         seen.append(inputs)
-        return FakeWorld.left(LEFT) if len(seen) == 1 else Removal()
+        return FakeWorld.left(LEFT) if len(seen) == 1 else Remains()
 
     world.provision, world.take_down = provision, take_down
     async with serve(world) as flow:
@@ -120,7 +121,7 @@ async def test_one_that_comes_after_an_order_that_went_so_keeps_its_children(ser
             world.vanish()
         return world.provisioned().outcome
 
-    async def take_down(_: StepInput) -> Removal:
+    async def take_down(_: StepInput) -> Remains:
         world.order(uid="uid-2")
         return FakeWorld.left(LEFT)
 
@@ -159,7 +160,7 @@ async def test_what_refers_to_the_order_holds_its_deletion_and_is_checked_every_
     held = Verdict(
         type=reasons.PROJECT_READY, status=False, reason=reason, message="Deletion waits: 'a'", requeue_after=60
     )
-    world.remove = Removal(held=(held,))
+    world.remove = Remains(held=(held,))
     async with serve(world) as flow:
         world.delete()
         await flow.send_signal(run_state=RunState())
@@ -168,7 +169,7 @@ async def test_what_refers_to_the_order_holds_its_deletion_and_is_checked_every_
         await flow.pass_time(minutes=10)
         assert world.looks == 3
         assert world.count("remove_project") == 1
-        world.remove = Removal()
+        world.remove = Remains()
         await flow.pass_time(seconds=190)
         await flow.ended()
         assert world.live is None
@@ -206,7 +207,7 @@ async def test_trouble_holds_the_finalizer_and_is_told(serve: Serve) -> None:
         assert "no right to delete it" in world.condition("Ready")["message"]
         assert world.live is not None
         assert KIND.finalizer in world.live["metadata"]["finalizers"]
-        world.remove = Removal()
+        world.remove = Remains()
         await flow.pass_time(seconds=15)
         await flow.ended()
         assert world.live is None
@@ -309,9 +310,9 @@ class Late:
         self.wrote = True
         return self.world.provisioned().outcome
 
-    async def take_down(self, inputs: StepInput) -> Removal:
+    async def take_down(self, inputs: StepInput) -> Remains:
         self.children.clear()
-        return Removal()
+        return Remains()
 
 
 async def _through_cancellation(stalled: Stop) -> None:
@@ -428,7 +429,7 @@ async def test_a_teardown_that_comes_back_outwaits_its_own_steps(serve, long_lim
         await flow.settled()
     removals = world.count("remove_project")
     async with serve(world, after=flow) as flow:
-        world.remove = Removal()
+        world.remove = Remains()
         await flow.send_signal()
         await until(flow.awaits_late_writes)
         assert (await flow.events())[0].workflow_execution_started_event_attributes.attempt == 2
@@ -456,10 +457,10 @@ async def test_the_finalizer_waits_for_what_was_made_under_every_name_of_the_clu
     world.names = ("edge-1", "renamed")
     seen: list[str] = []
 
-    async def take_down(inputs: StepInput) -> Removal:
+    async def take_down(inputs: StepInput) -> Remains:
         seen.append(inputs.ref.labelled_cluster)
         assert world.live is not None
-        return FakeWorld.left(LEFT) if seen == ["edge-1", "renamed"] else Removal()
+        return FakeWorld.left(LEFT) if seen == ["edge-1", "renamed"] else Remains()
 
     world.take_down = take_down
     world.delete()

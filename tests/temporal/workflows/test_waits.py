@@ -15,10 +15,10 @@ from tests.support.flows.server import Serve
 from tests.support.flows.world import FakeWorld, waiting
 from tests.support.waiting import until
 from workflows.api.kinds import CONTROL_PLANE
-from workflows.keystone.child import Seen
 from workflows.keystoneproject.decide import decide
 from workflows.reconcile import payloads
-from workflows.reconcile.verdict import Decision
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.observed import Seen
 from workflows.run.state import RunState
 
 PLANES = CONTROL_PLANE.plural
@@ -94,10 +94,10 @@ async def test_an_order_on_a_target_cluster_is_checked_every_ten_minutes(serve: 
         for checks in (0, 1, 2):
             await until(lambda checks=checks: world.looks == checks)  # type: ignore[misc]
             assert await interval(flow) == pytest.approx(600, abs=5)
-            assert world.home.reads["keystoneprojects"] == checks + 1, "nothing is read between two checks"
+            assert world.home.gets["keystoneprojects"] == checks + 1, "nothing is read between two checks"
             await flow.pass_time(minutes=10, seconds=30)
         assert world.count("admit") == world.count("report") == 1
-        world.find = world.provisioned().model_copy(update={"fields": {"projectID": "id-2"}})
+        world.find = replace(world.provisioned(), fields={"projectID": "id-2"})
         await flow.pass_time(minutes=10, seconds=30)
         await until(lambda: world.live and world.live["status"]["projectID"] == "id-2")
 
@@ -193,7 +193,7 @@ async def test_a_reserved_name_is_looked_at_every_ten_minutes(serve: Serve, clus
     async with serve(world) as flow:
         await flow.send_signal()
         for times in (1, 2, 3):
-            await until(lambda times=times: world.management.reads.get(PLANES) == times)  # type: ignore[misc]
+            await until(lambda times=times: world.management.gets.get(PLANES) == times)  # type: ignore[misc]
             assert await interval(flow) == pytest.approx(600, abs=5)
             await flow.pass_time(minutes=10, seconds=30)
         assert world.condition("ProjectReady")["reason"] == "ProjectCollision"
@@ -207,7 +207,7 @@ async def test_a_frozen_order_is_checked_every_three_minutes(serve: Serve, clust
     async with serve(world) as flow:
         await flow.send_signal()
         for times in (1, 2, 3, 4):
-            await until(lambda times=times: world.management.reads.get(PLANES, 0) >= times)  # type: ignore[misc]
+            await until(lambda times=times: world.management.gets.get(PLANES, 0) >= times)  # type: ignore[misc]
             assert await interval(flow) == pytest.approx(180, abs=1)
             await flow.pass_time(minutes=3, seconds=20)
         assert world.count("admit") == 1
@@ -228,7 +228,7 @@ async def test_an_order_on_a_cluster_whose_name_is_too_long_is_never_looked_at(s
         await flow.pass_time(hours=5)
         assert len(await flow.events()) == events
         assert world.count("settle") == 0
-        assert world.management.reads == {}, "nothing is read but the order"
+        assert world.management.gets == {}, "nothing is read but the order"
         await flow.send_signal()
         await flow.idle(2)
 

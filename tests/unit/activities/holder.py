@@ -19,7 +19,7 @@ from activities.clients.kube.clusters import connect_management, connect_target
 from activities.clients.openbao.sessions import OpenBao
 from tests.support.fakes.scripted_openbao import NAME
 from worker.cli import kubeconfig
-from workflows.api.mariadbdatabase import Bao
+from workflows.api.openbao import Bao
 
 WRITES = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TMPFILE
 

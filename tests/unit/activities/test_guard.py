@@ -14,10 +14,11 @@ from unittest.mock import AsyncMock
 import pytest
 from temporalio.testing import ActivityEnvironment
 
-from activities.clients.errors import Moved
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
+from activities.clients.kube.reads import SharedReads
 from activities.clients.openbao.sessions import OpenBao
+from activities.projection.errors import Moved
 from activities.projection.guard import WriteGuard
 from tests.support import clock
 from tests.support.runner import Runner
@@ -57,6 +58,7 @@ class OrderAndPlane:
 
     def __init__(self, plane: dict[str, Any] | None, *, deleting: bool) -> None:
         self._plane = plane
+        self.reads = SharedReads(self.get)
         self._order = {"metadata": {"uid": "u", **({"deletionTimestamp": "now"} if deleting else {})}}
 
     async def get(self, kind: Kind, *_: Any) -> dict[str, Any] | None:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
-from activities.clients.errors import ClusterError, Moved, at_boundary
+from activities.clients.errors import ClusterError
+from activities.projection.errors import Moved
+from activities.step.errors import at_boundary
 from activities.step.instrument import instrument
 from tests.support.metrics import DURATION, ERRORS, Change, read
 from tests.support.telemetry import Told

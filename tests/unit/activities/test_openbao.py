@@ -37,7 +37,7 @@ from tests.support.fakes.scripted_openbao import (
     serving,
 )
 from tests.support.telemetry import Told
-from workflows.api.mariadbdatabase import Bao
+from workflows.api.openbao import Bao
 from workflows.mariadbdatabase.schema import claiming, role
 
 JWT = "eyJhbGciOi.the-jwt.signature"

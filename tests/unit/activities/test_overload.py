@@ -11,7 +11,8 @@ import pytest
 from aiohttp import web
 from temporalio.exceptions import ApplicationError
 
-from activities.clients.errors import ClusterError, Overloaded, at_boundary
+from activities.clients.errors import ClusterError, Overloaded
+from activities.step.errors import at_boundary
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import refusal, saying, serving, silent
 from tests.support.watcher.objects import order

@@ -11,7 +11,6 @@ import pytest
 from temporalio.testing import ActivityEnvironment
 
 from activities.clients.errors import ClusterError
-from activities.clients.kube import reads
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.apiserver import FakeApiServer
 from workflows.api.kinds import CONTROL_PLANE, Kind
@@ -35,25 +34,25 @@ class Counting(FakeApiServer):
 
 async def test_only_a_read_sent_after_the_moment_is_shared() -> None:
     server, begun = Counting(), time.monotonic()
-    first, second = (asyncio.create_task(reads.after(begun, server, *PLANE)) for _ in range(2))
+    first, second = (asyncio.create_task(server.reads.after(begun, *PLANE)) for _ in range(2))
     await asyncio.sleep(0)
     first.cancel()
-    assert await second == await reads.after(begun, server, *PLANE) == {"read": 1}
-    assert await reads.after(time.monotonic(), server, *PLANE) == {"read": 2}
+    assert await second == await server.reads.after(begun, *PLANE) == {"read": 1}
+    assert await server.reads.after(time.monotonic(), *PLANE) == {"read": 2}
 
 
 async def test_a_failure_is_not_kept() -> None:
     server, begun = Counting(), time.monotonic()
     server.down = True
     with pytest.raises(ClusterError):
-        await reads.after(begun, server, *PLANE)
+        await server.reads.after(begun, *PLANE)
     server.down = False
-    assert await reads.after(begun, server, *PLANE) == {"read": 2}
+    assert await server.reads.after(begun, *PLANE) == {"read": 2}
 
 
 @pytest.mark.parametrize(("queued", "read"), [(0, 2), (60, 1)])
 async def test_an_activity_uses_a_read_made_while_it_was_queued(queued: int, read: int) -> None:
     server, env = Counting(), ActivityEnvironment()
     env.info = replace(env.info, started_time=env.info.started_time + timedelta(seconds=queued))
-    await reads.since_scheduled(server, *PLANE)
-    assert await env.run(reads.since_scheduled, server, *PLANE) == {"read": read}
+    await server.reads.since_scheduled(*PLANE)
+    assert await env.run(server.reads.since_scheduled, *PLANE) == {"read": read}

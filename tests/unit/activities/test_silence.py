@@ -11,9 +11,10 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 from temporalio.exceptions import ApplicationError
 
-from activities.clients.errors import ClusterError, at_boundary
-from activities.clients.kube import cluster as requests
+from activities.clients.errors import ClusterError
+from activities.clients.kube import connection
 from activities.clients.kube.clusters import connect_management
+from activities.step.errors import at_boundary
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import client, mute
 from workflows.api.kinds import KEYSTONE_PROJECT
@@ -22,8 +23,8 @@ from workflows.api.kinds import KEYSTONE_PROJECT
 @clock.virtual
 async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
     """Two hundred orders on that cluster do not delay others, and one request detects its recovery."""
-    monkeypatch.setattr(requests, "REQUEST_SECONDS", 0.3)
-    monkeypatch.setattr(requests, "SILENT_SECONDS", 600.0)
+    monkeypatch.setattr(connection, "REQUEST_SECONDS", 0.3)
+    monkeypatch.setattr(connection, "SILENT_SECONDS", 600.0)
     async with mute() as (server, url):
         cluster = client(url, "edge-1")
 
@@ -33,14 +34,14 @@ async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: 
             except ClusterError as error:
                 return None if error.passing else error
 
-        for _ in range(requests.SILENCES):
+        for _ in range(connection.SILENCES):
             assert await asked() is None
-        assert server.asked == requests.SILENCES
+        assert server.asked == connection.SILENCES
         assert await asked() is None
         await asyncio.gather(*(asked() for _ in range(200)))
-        assert server.asked == requests.SILENCES + 1
+        assert server.asked == connection.SILENCES + 1
         server.answers = True
-        cluster._silent_until -= requests.SILENT_SECONDS
+        cluster.connection._silence.trial_at -= connection.SILENT_SECONDS
         assert await asked()
         assert all(await asyncio.gather(*(asked() for _ in range(5))))
         await cluster.close()
@@ -48,13 +49,13 @@ async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: 
 
 @clock.virtual
 async def test_the_management_cluster_is_always_asked(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(requests, "REQUEST_SECONDS", 0.1)
+    monkeypatch.setattr(connection, "REQUEST_SECONDS", 0.1)
     async with mute() as (server, url):
         cluster = client(url)
-        for _ in range(requests.SILENCES + 3):
+        for _ in range(connection.SILENCES + 3):
             with pytest.raises(ClusterError):
                 await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
-        assert server.asked == requests.SILENCES + 3
+        assert server.asked == connection.SILENCES + 3
         await cluster.close()
 
 
@@ -85,17 +86,17 @@ async def test_a_login_that_has_ended_is_read_anew(tmp_path: Path) -> None:
         valid = "second"
         write(str(server.make_url("")).rstrip("/"), valid)
         assert await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
-        assert cluster.refused == ""
+        assert cluster.connection.refused == ""
         valid = "third"
         with pytest.raises(ClusterError):
             await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
-        assert "does not accept our login" in cluster.refused
+        assert "does not accept our login" in cluster.connection.refused
         await cluster.close()
 
 
 @clock.virtual
 async def test_an_activity_is_not_retried_during_a_long_silence(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(requests, "REQUEST_SECONDS", 0.05)
+    monkeypatch.setattr(connection, "REQUEST_SECONDS", 0.05)
     async with mute() as (_, url):
         cluster = client(url, "edge-1")
 
@@ -104,7 +105,7 @@ async def test_an_activity_is_not_retried_during_a_long_silence(monkeypatch: pyt
                 await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
             return not failed.value.non_retryable
 
-        assert all([await retried() for _ in range(requests.SILENCES + 2)])
-        monkeypatch.setattr(requests, "SILENT_SECONDS", 0.01)
+        assert all([await retried() for _ in range(connection.SILENCES + 2)])
+        monkeypatch.setattr(connection, "SILENT_SECONDS", 0.01)
         assert not await retried()
         await cluster.close()

@@ -109,7 +109,7 @@ def test_children_speak_in_their_controllers_words() -> None:
     meta = {"name": "x", "namespace": "openstack", "generation": 2, "uid": "u"}
 
     def state(kind: Any, **more: Any) -> tuple[str, str]:
-        child = children.child_of(kind, "management", {"metadata": {**meta, **more.pop("meta", {})}, **more})
+        child = children.explained_child(kind, "management", {"metadata": {**meta, **more.pop("meta", {})}, **more})
         return child.state, child.words
 
     def status(type_: str, value: str, reason: str = "R", message: str = "words", generation: int = 2) -> Object:

@@ -18,14 +18,13 @@ from types import ModuleType
 from tests import ROOT
 from tests.support.pages import rows
 from worker.cli.explain.remedies import remedy
-from workflows.declaration.kind import AWAIT_CONSUMERS
 from workflows.delivery import backup
 from workflows.keystone import korc, membership
-from workflows.keystone.consumers import SECRET_IN_USE
-from workflows.logins import clouds
+from workflows.keystone.consumers import AWAIT_CONSUMERS, SECRET_IN_USE
+from workflows.logins.delivery import NOT_PUBLISHED
 from workflows.reconcile import conditions, gates, payloads
 from workflows.registry import REGISTRY
-from workflows.run.loop import DELETING
+from workflows.run.display import DELETING
 
 KINDS = {kind.name.lower(): kind.name for kind in REGISTRY}
 NEVER = {("KeystoneService", "ClusterNameTooLong"), ("KeystoneRoleAssignment", "TransportErrorRetryFailed")}
@@ -40,12 +39,14 @@ Reasons = set[tuple[str, str, str]]
 
 def sources(kind: str) -> Iterator[ast.Module]:
     """The modules that are about one kind, with every node's parent on it."""
-    for file in sorted([*(ROOT / "workflows" / kind).glob("*.py"), *(ROOT / "activities").glob("*.py")]):
+    for file in sorted([*(ROOT / "workflows" / kind).glob("*.py"), *(ROOT / "activities" / "kinds").rglob("*.py")]):
         tree = ast.parse(file.read_text())
         imported = {node.module or "" for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
-        if file.parent.name == "activities" and not any(f"workflows.{kind}" in module for module in imported):
+        if file.is_relative_to(ROOT / "activities") and not any(f"workflows.{kind}" in module for module in imported):
             continue
         for node in ast.walk(tree):
+            if isinstance(node, ast.keyword) and node.arg == "awaits":  # it only reads reasons
+                node.value = ast.Constant(None)
             for child in ast.iter_child_nodes(node):
                 child.parent = node  # type: ignore[attr-defined]
         yield tree
@@ -91,11 +92,11 @@ def _declared(name: str) -> Iterator[tuple[str, str]]:
     kind = REGISTRY[name]
     yield from product([conditions.READY], set(constants(conditions).values()) - {conditions.READY})
     yield from product(kind.condition_types, [DELETING])
-    for gate in (gates.cluster_name, kind.consent, *kind.gates):
+    for gate in (gates.cluster_name, kind.plane.consent, *kind.plane.gates):
         yield from product(kind.condition_types, _gates().get(gate.__name__, ()))
     holds = (each.hold for each in REGISTRY.references if each.target.kind == name and each.hold)
     yield from product(kind.condition_types[:1], holds)
-    if AWAIT_CONSUMERS in kind.stages:
+    if AWAIT_CONSUMERS in kind.removal.stages:
         yield kind.condition_types[-1], SECRET_IN_USE
 
 
@@ -108,18 +109,21 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
     known = {f"reasons.{key}": {value} for key, value in own.items() if key not in types} | {
         "blocked": of_korc,
         "Reporting": of_korc,
-        "backup.NOT_PUBLISHED": {backup.NOT_PUBLISHED},
-        "membership.refusal": set(constants(membership).values()) - {each.hold for each in REGISTRY.references},
+        "NOT_PUBLISHED": {NOT_PUBLISHED},
+        "membership.refusal": set(constants(membership).values())
+        - {membership.ROTATION_REFUSED}
+        - {each.hold for each in REGISTRY.references},
     }
     for node in (node for tree in sources(name.lower()) for node in ast.walk(tree)):
-        text = ast.unparse(node) if isinstance(node, ast.Name | ast.Attribute) else ""
+        is_read = isinstance(node, ast.Name | ast.Attribute) and isinstance(node.ctx, ast.Load)
+        text = ast.unparse(node) if is_read else ""
         if text in known:
             yield from product(around(node, types), known[text])
         elif text.startswith("gates."):
             yield from product(kind.condition_types, _gates().get(text.removeprefix("gates."), ()))
-        elif isinstance(node, ast.Call) and ast.unparse(node.func) == "Layout":
-            (waiting,) = (known[ast.unparse(each.value)] for each in node.keywords if each.arg == "waiting")
-            shared = set(constants(backup).values()) - {backup.DELIVERY_READY, clouds.DOCUMENT}
+        elif isinstance(node, ast.Call) and ast.unparse(node.func) == "layout":
+            waiting = known[ast.unparse(node.args[-1])]
+            shared = {*constants(backup).values(), NOT_PUBLISHED} - {backup.DELIVERY_READY}
             yield from product([backup.DELIVERY_READY], shared | waiting)
 
 

@@ -1,36 +1,61 @@
-"""The parts of a declaration that no served kind uses: longer chains of steps, and references by shared fields."""
+"""The parts of a declaration that no served kind uses, and the policies of other controllers."""
 
 from __future__ import annotations
 
+import sys
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
-from tests.support.example_kind import DELIVER, DELIVERY_READY, KIND, PROVISION
+from activities.clients.kube.clusters import Clusters
+from activities.clients.openbao.sessions import OpenBao
+from activities.orders.shared import Orders
+from activities.step.context import StepContext
+from activities.step.functions import Functions, implements
+from activities.step.runner import StepRunner
+from tests.support import things
+from tests.support.example_kind import BROKER_USER, BROKER_USERS, DELIVER, DELIVERY_READY, KIND, PROVISION
+from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.world import run
+from watcher.events.handler import EventHandler
+from watcher.events.sources import sources_of
+from watcher.index.orders import Index
 from watcher.index.references import References
-from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, SECRET
-from workflows.api.meta import Meta
-from workflows.declaration.kind import Beside, Children, Reference, Step
+from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_USER, SECRET, Kind
+from workflows.api.meta import Meta, Model
+from workflows.children.declared import Beside, Children
+from workflows.children.removal import decide_removal
+from workflows.declaration.kind import OrderKind, Registry
+from workflows.declaration.references import Reference
 from workflows.declaration.sequence import run_steps
+from workflows.declaration.steps import ConditionType, Step
+from workflows.keystone.declared import USERS
+from workflows.reconcile import conditions
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.observed import Key, Seen, child_of, reference_to
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import OrderSeen, StepInput
-from workflows.reconcile.verdict import Outcome, Verdict, false
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.payloads import OrderSeen, State, StepInput
+from workflows.reconcile.verdict import Outcome, Verdict, not_ready
 
 
 @pytest.mark.parametrize(
-    ("fields", "reasons"), [({}, ["Ran", "WaitingForGroup", "Skipped"]), ({"id": "1"}, ["Ran"] * 3)]
+    ("fields", "reasons"), [({}, ["Ran", "WaitingForAccount", "Skipped"]), ({"id": "1"}, ["Ran"] * 3)]
 )
 async def test_steps_after_a_false_one_are_skipped_unless_they_run_despite_it(
     fields: dict[str, str], reasons: list[str]
 ) -> None:
     second = replace(DELIVER, despite=lambda inputs: "id" in inputs.order.status)
-    third = Step("third", "", replace(DELIVERY_READY, type="Third"), second, lambda _: false("Third", "Skipped", ""))
+    third = Step(
+        "third", "", replace(DELIVERY_READY, type="Third"), second, lambda _: not_ready("Third", "Skipped", "")
+    )
 
     async def execute(step: Step, _: StepInput) -> Outcome:
         verdict = Verdict(type=step.condition.type, status=step is not PROVISION, reason="Ran", message="")
         return Outcome(verdicts=(verdict,), fields=fields)
 
-    inputs = StepInput(ref=OrderRef.parse("ExampleGroup:a/b"), order=OrderSeen())
+    inputs = StepInput(ref=OrderRef.parse("ExampleAccount:a/b"), order=OrderSeen())
     outcome = await run_steps(replace(KIND, steps=(PROVISION, second, third)), inputs, execute)
     assert [verdict.reason for verdict in outcome.verdicts] == reasons
 
@@ -61,4 +86,59 @@ def test_children_of_one_kind_on_two_clusters_need_a_name() -> None:
 def test_an_orphaned_secret_of_another_kind_is_foreign() -> None:
     labels = {"c5c3.io/mariadbdatabase-name": "b", "c5c3.io/mariadbdatabase-namespace": "a"}
     meta = Meta(name="b-credentials", labels=labels, owner_references=({"kind": "Namespace"},))
-    assert not KIND.marks(OrderRef.parse("ExampleGroup:a/b"), "uid").own(meta)
+    assert not KIND.marks(OrderRef.parse("ExampleAccount:a/b"), "uid").own(meta)
+
+
+def test_two_kinds_named_user_are_removed_each_by_its_own_policy() -> None:
+    marks = Marks(labels={"a": "b"}, prefix="x-")
+    meta = {"name": "x-1", "namespace": "openstack", "labels": marks.labels, "finalizers": ["held"]}
+    raw = {"metadata": {**meta, "deletionTimestamp": things.NOW}}
+    children = [child_of(kind, raw) for kind in (KORC_USER, BROKER_USER)]
+    seen = Seen(children={Key.of(reference_to(child)): child for child in children}, now=things.NOW)
+    removing = decide_removal((USERS, BROKER_USERS), marks, things.plane(), seen)
+    assert [(write.kind, list(write.body["spec"])) for write in removing.do] == [(KORC_USER, ["cloudCredentialsRef"])]
+    assert [left.partition(" to be gone ")[2] for left in removing.left] == [
+        "(K-ORC: K-ORC has not reported on it yet)",
+        "(held by held)",
+    ]
+
+
+REQUEST = Step("answer_request", "answer {order}", ConditionType("Ready", metric="Request", error="RequestError"))
+REQUESTS = OrderKind(
+    resource=Kind("c5c3.io", "v1alpha1", "requests", "Request"),
+    spec=Model,
+    reasons=sys.modules[__name__],
+    plane=None,
+    steps=(REQUEST,),
+    removal=None,
+)
+
+
+@implements(REQUEST)
+async def answer_request(ctx: StepContext) -> Decision:
+    return Decision(verdict=Verdict(type="Ready", status=True, reason="Answered", message=ctx.inputs.ref.name))
+
+
+async def test_a_kind_may_have_no_plane_no_finalizer_and_only_the_condition_ready() -> None:
+    registry, server, ref = Registry(SimpleNamespace(kind=REQUESTS)), FakeApiServer(), OrderRef.parse("Request:a/b")
+    clusters = Clusters(server, "clusters")
+    runner = StepRunner(clusters, OpenBao(), registry, Functions(sys.modules[__name__]))
+    created = await server.create(REQUESTS.resource, {"metadata": {"name": "b", "namespace": "a"}, "spec": {}})
+
+    admitted = await run(Orders(clusters, runner).admit, ref)
+    assert (admitted.state, admitted.refused, admitted.plane) == (State.PRESENT, (), None)
+    assert await server.get(REQUESTS.resource, "a", "b") == created
+    outcome = await run(runner.activities[REQUEST.name], StepInput(ref=ref, order=admitted.order))
+    status = conditions.changes({}, 1, REQUESTS.condition_types, outcome.verdicts, {}, "", things.NOW)
+    assert [(each["type"], each["reason"]) for each in status["conditions"]] == [("Ready", "Answered")]
+
+    index, signalled = Index(registry), []
+    EventHandler(sources_of(registry)[0], "", index, lambda orders, **_: signalled.extend(orders), print).on_event(
+        "ADDED", created
+    )
+    assert signalled == [ref]
+
+
+def test_a_declaration_without_its_function_is_refused_at_the_start() -> None:
+    with pytest.raises(ValueError, match="Request: no function"):
+        StepRunner(Clusters(FakeApiServer(), ""), OpenBao(), Registry(SimpleNamespace(kind=REQUESTS)), Functions())

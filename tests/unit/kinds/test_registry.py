@@ -9,8 +9,10 @@ import pytest
 from activities.registry import FUNCTIONS
 from deploy.local.parts.crds import load
 from tests import ROOT
-from workflows.api.kinds import Kind
-from workflows.declaration.kind import Beside, Call, OrderKind
+from workflows.api.kinds import KORC_GROUP, Kind
+from workflows.children.declared import Beside
+from workflows.declaration.kind import OrderKind
+from workflows.keystone.removal import KORC
 from workflows.registry import REGISTRY
 
 each_kind = pytest.mark.parametrize("kind", list(REGISTRY), ids=lambda kind: kind.name)
@@ -55,15 +57,25 @@ def test_it_has_a_sample_a_page_and_documented_reasons(kind: OrderKind) -> None:
 
 
 @each_kind
-def test_it_has_both_workflows_and_every_condition_gets_a_verdict(kind: OrderKind) -> None:
-    assert {each.__name__ for each in REGISTRY.workflows if each.kind is kind} == {kind.name, f"{kind.name}Teardown"}
+def test_it_has_its_workflows_and_every_condition_gets_a_verdict(kind: OrderKind) -> None:
+    expected = {kind.name, f"{kind.name}Teardown"} if kind.removal else {kind.name}
+    assert {each.__name__ for each in REGISTRY.workflows if each.kind is kind} == expected
     for step in kind.steps:
         if step.after:
             assert step.after in kind.steps
             assert step.skipped or step.after.condition is step.condition
 
 
-def test_the_functions_are_exactly_those_that_declarations_name() -> None:
-    steps = {step.name for kind in REGISTRY for step in kind.steps if step.decide is None}
-    stages = {stage.function for kind in REGISTRY for stage in kind.stages if isinstance(stage, Call)}
-    assert set(FUNCTIONS) == steps | stages | {kind.rotation for kind in REGISTRY if kind.rotation}
+def test_every_function_implements_a_declaration_of_a_served_kind() -> None:
+    declared = set()
+    for kind in REGISTRY:
+        stages = kind.removal.stages if kind.removal else ()
+        declared |= {*kind.steps, *stages, kind.rotation, *(each.controller for each in kind.children)}
+    assert set(FUNCTIONS) <= declared
+
+
+@each_kind
+def test_korcs_children_have_korcs_policy_and_no_others(kind: OrderKind) -> None:
+    """With the plain policy, K-ORC could delete a foreign resource by its name."""
+    for children in kind.children:
+        assert (children.controller is KORC) == (children.resource.group == KORC_GROUP)

@@ -161,7 +161,7 @@ async def test_a_build_that_outlives_a_killed_run_is_waited_for(
     """kill -9 of the launcher leaves Go running: a second build beside it would write the same file."""
     fake_go(tmp_path, monkeypatch, "2")
     home = tmp_path / "home"
-    code = f"import asyncio, pathlib; from deploy.local import programs as p; {RUN}"
+    code = f"import asyncio, pathlib; from deploy.local.provide import programs as p; {RUN}"
     first = await asyncio.create_subprocess_exec(sys.executable, "-c", code.replace("HOME", repr(str(home))), cwd=ROOT)
     await appears(tmp_path / "built")
     first.kill()

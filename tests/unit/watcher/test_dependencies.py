@@ -21,7 +21,7 @@ from workflows.api.kinds import (
     SECRET_STORE,
     Kind,
 )
-from workflows.mariadbdatabase.manifests import CLIENT
+from workflows.api.openbao import CLIENT
 
 STORE = "openbao-tenant-store"
 HEALTH = "GET /v1/sys/health"

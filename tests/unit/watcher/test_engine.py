@@ -24,6 +24,7 @@ from watcher.engine import Engine
 from watcher.events.sources import sources_of
 from watcher.health import Health
 from watcher.informer.stream import Pace
+from watcher.queue import recovery
 from watcher.queue.signals import NotTaken
 from watcher.queue.workqueue import Rates
 from workflows.api.kinds import Kind
@@ -395,7 +396,7 @@ async def test_an_order_whose_run_somebody_ended_is_signalled_without_an_event(
     rig.server.of("keystoneservices").objects = [ready(order("images"))]
     every = [ref("served"), ref("ended"), ref("waits"), service()]
     rig.signaller.open = list(every)
-    monkeypatch.setattr(engine, "MISSED_SECONDS", 0.15)
+    monkeypatch.setattr(recovery, "MISSED_SECONDS", 0.15)
     async with running(rig.engine):
         await until(lambda: set(rig.signaller.signalled) == {*every, ref("over")})
         await asyncio.sleep(0.5)
@@ -423,7 +424,7 @@ async def test_a_run_that_is_not_listed_for_a_moment_is_not_missed(rig: Rig, mon
     """Visibility lags, so a run that just started or continued as new may be missing from the list."""
     rig.server.objects = [ready(order("served"))]
     rig.signaller.open = [ref("served")]
-    monkeypatch.setattr(engine, "MISSED_SECONDS", 0.15)
+    monkeypatch.setattr(recovery, "MISSED_SECONDS", 0.15)
     looks = 0
     listed = rig.signaller.open_runs
 
@@ -449,7 +450,7 @@ async def test_runs_are_counted_and_a_loss_that_the_count_hides_is_found_later(
 ) -> None:
     rig.server.objects = [ready(order("lost"))]
     rig.signaller.open = [ref("elsewhere", cluster="unregistered")]
-    monkeypatch.setattr(engine, "MISSED_SECONDS", 0.02)
+    monkeypatch.setattr(recovery, "MISSED_SECONDS", 0.02)
     counted, listed = Mock(wraps=rig.signaller.count_open_runs), Mock(wraps=rig.signaller.open_runs)
     async with running(rig.engine):
         await until(lambda: rig.signaller.signals)
@@ -464,7 +465,7 @@ async def test_orders_that_a_cold_start_has_not_reached_are_not_reported_as_miss
     rig: Rig, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     rig.server.objects = [ready(order(f"order-{number:02}")) for number in range(50)]
-    monkeypatch.setattr(engine, "MISSED_SECONDS", 0.1)
+    monkeypatch.setattr(recovery, "MISSED_SECONDS", 0.1)
 
     async def started(_kind: str) -> AsyncIterator[OrderRef]:
         for each in (*rig.signaller.signalled, *rig.engine.queue.unsent):
@@ -480,7 +481,7 @@ async def test_orders_that_a_cold_start_has_not_reached_are_not_reported_as_miss
 
 @clock.virtual
 async def test_a_stopped_run_is_started_again_if_its_order_exists(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(engine, "STOPPED_SECONDS", 0.02)
+    monkeypatch.setattr(recovery, "STOPPED_SECONDS", 0.02)
     rig.server.objects = [ready(order())]
     async with running(rig.engine):
         await until(lambda: rig.signaller.signals)

@@ -46,7 +46,7 @@ class House:
         return signalled
 
     def _enqueue(
-        self, orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, of: Hashable | None = None
+        self, orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, origin: Hashable | None = None
     ) -> None:
         self.signalled += orders
         self.irrelevant_when_ready.append(irrelevant_when_ready)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import count
 from typing import Any
 
 import pytest
@@ -62,8 +63,16 @@ def house() -> House:
     return house
 
 
+GENERATIONS = count(2)
+
+
+def edited(spec: Object) -> Object:
+    """The plane with another spec, and so with a new generation."""
+    return {**plane(), "metadata": {**plane()["metadata"], "generation": next(GENERATIONS)}, "spec": spec}
+
+
 def placed(**keystone: Any) -> Object:
-    return {**plane(), "spec": {"services": {"keystone": keystone}}}
+    return edited({"services": {"keystone": keystone}})
 
 
 @pytest.mark.row("M28")
@@ -184,8 +193,7 @@ def test_what_is_well_again_is_nothing_to_a_ready_order(house: House) -> None:
 
 
 def test_every_kind_that_is_taken_back_is_watched() -> None:
-    kinds = {kind.kind for kind in (*AT_HOME, DATABASE)}
-    assert set(removal.KINDS) <= kinds
+    assert {children.resource for children in removal.CHILDREN} <= {*AT_HOME, DATABASE}
     assert KIND.finalizer == "c5c3.io/mariadbdatabase-teardown"
 
 
@@ -239,7 +247,7 @@ def test_labels_that_were_listed_before_their_order_wake_it_from_its_own_places_
 def tls(**more: Any) -> Object:
     """A plane whose database has an authority of its own."""
     database = {"tls": {"mode": "verify-full", "caBundleSecretRef": {"name": "db-ca"}}, "clusterRef": {"name": "m"}}
-    return {**plane(), "spec": {"infrastructure": {"database": database}, **more}}
+    return edited({"infrastructure": {"database": database}, **more})
 
 
 def test_what_a_plane_names_wakes_the_orders_that_are_built_from_it(house: House) -> None:
@@ -262,7 +270,7 @@ def test_what_a_plane_names_wakes_the_orders_that_are_built_from_it(house: House
         assert house.changed() == expected, name
         assert not house.irrelevant_when_ready[-1]
     moved = tls(services={"keystone": {"targetClusterRef": {"name": EDGE}, "namespace": {"name": "identity"}}})
-    house.handler(CONTROL_PLANE).on_event("MODIFIED", {**moved, "metadata": {**moved["metadata"], "generation": 2}})
+    house.handler(CONTROL_PLANE).on_event("MODIFIED", moved)
     house.changed()
     house.handler(SECRET, EDGE).on_event("MODIFIED", made(None, "identity", name="db-ca"))
     assert house.changed() == ours

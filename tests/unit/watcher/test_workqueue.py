@@ -96,8 +96,8 @@ async def test_what_is_well_by_then_is_nothing_to_an_order_that_is_ready(tower: 
     await until(lambda: len(tower.signaller.signals) == 2)
     for name in ("reporting", "slow"):
         tower.index.put(ref(name), ("openstack", "cp"), ready=True)
-        tower.queue.enqueue([ref(name)], of_child=True, of=name)
-    tower.queue.enqueue([ref()], of_child=True, irrelevant_when_ready=True, of="reporting")
+        tower.queue.enqueue([ref(name)], of_child=True, origin=name)
+    tower.queue.enqueue([ref()], of_child=True, irrelevant_when_ready=True, origin="reporting")
     await until(lambda: not tower.queue.pending)
     assert [signalled for _, signalled, _ in tower.signaller.signals[2:]] == [ref("slow")]
 
@@ -123,19 +123,6 @@ async def test_events_of_children_wait_until_something_was_said_of_their_order(t
     await until(lambda: not tower.queue.pending)
     assert tower.signaller.signalled[2:] == [ref("silent")], "nobody waits for ever"
     assert time.monotonic() - began > 2
-
-
-@pytest.mark.parametrize("tower", [Rates(end=600)], indirect=True)
-@clock.virtual
-async def test_the_last_signal_to_a_removed_order_waits_unless_it_is_created_again(tower: Tower) -> None:
-    tower.index.put(ref(), ("openstack", "cp"), unreported=True)
-    tower.queue.enqueue([ref()], of_child=True)
-    tower.index.drop(ref())
-    tower.queue.enqueue([ref(), ref("vanished")])
-    await until(lambda: ref("vanished") in tower.signaller.signalled)
-    assert tower.queue.unsent == {ref()}
-    tower.index.put(ref(), ("openstack", "cp"), unreported=True)
-    await until(lambda: ref() in tower.signaller.signalled)
 
 
 @pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=0.1)], indirect=True)
@@ -267,7 +254,7 @@ async def test_a_first_lists_signal_is_owed_whatever_irrelevant_events_are_forgo
         tower.index.put(each, ("openstack", "cp"), ready=True)
     tower.queue.cold([], orders)
     tower.queue.enqueue([orders[2]], of_child=True, irrelevant_when_ready=True)
-    tower.queue.enqueue([orders[3]], of_child=True, irrelevant_when_ready=True, of="its Project")
+    tower.queue.enqueue([orders[3]], of_child=True, irrelevant_when_ready=True, origin="its Project")
     await until(lambda: not tower.queue.backlog and not tower.queue.pending)
     assert sorted(tower.signaller.signalled, key=lambda each: each.name) == orders
 

@@ -136,9 +136,9 @@ def test_arguments_start_nothing(
 
 def test_slow_libraries_are_imported_on_first_use() -> None:
     script = """import sys, worker.__main__, watcher.__main__
-print(sys.modules.keys() & {"temporalio", "aiohttp"})
+print(sys.modules.keys() & {"temporalio", "aiohttp", "kubernetes"})
 import worker.program, watcher.program
-print(sys.modules.keys() & {"kubernetes", "hvac", "requests"})"""
+print(sys.modules.keys() & {"hvac"})"""
     printed = subprocess.check_output([sys.executable, "-c", script], cwd=ROOT, text=True)
     assert printed.split() == ["set()", "set()"]
 

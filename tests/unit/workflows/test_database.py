@@ -7,18 +7,21 @@ from typing import Any
 
 import pytest
 
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.mariadbdatabase import Bao, MariaDBDatabaseSpec, Vault
+from workflows.api.kinds import DATABASE, SECRET, SERVICE_ACCOUNT
+from workflows.api.mariadbdatabase import MariaDBDatabaseSpec
+from workflows.api.openbao import CLIENT_KEYS, Bao, Vault
+from workflows.children.removal import Removing
 from workflows.delivery.secret import delivered_name
-from workflows.keystone.child import Seen, fingerprint, key
-from workflows.keystone.removal import Removing
 from workflows.mariadbdatabase import delivery, gates, manifests, provision, reasons, removal, schema
 from workflows.mariadbdatabase.kind import KIND
-from workflows.mariadbdatabase.manifests import Ordered
+from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.reconcile import gates as shared
+from workflows.reconcile.decision import Act, Decision
+from workflows.reconcile.observed import Key, Seen, fingerprint
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.verdict import Act, Decision, Verdict
+from workflows.reconcile.verdict import Verdict
 
 Object = dict[str, Any]
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
@@ -38,17 +41,17 @@ def plane(**spec: Any) -> ControlPlane:
     return ControlPlane.model_validate(body)
 
 
-def ordered(ref: OrderRef | None = None, of: ControlPlane | None = None, **spec: Any) -> Ordered:
+def ordered(ref: OrderRef | None = None, of: ControlPlane | None = None, **spec: Any) -> DatabaseOrder:
     declared = MariaDBDatabaseSpec.model_validate({"controlPlaneRef": {"name": "cp"}, **spec})
-    return Ordered(order=ref or order(), uid="u1", spec=declared, plane=of or plane())
+    return DatabaseOrder(ref=ref or order(), uid="u1", spec=declared, plane=of or plane())
 
 
 class Scene:
     """The input of a decision, built object by object as a cluster would hold it."""
 
-    def __init__(self, want: Ordered) -> None:
+    def __init__(self, want: DatabaseOrder) -> None:
         self.want = want
-        self.objects: dict[str, KorcObject] = {}
+        self.objects: dict[Key, Child] = {}
         self.claims: dict[str, str] = {}
 
     @property
@@ -58,7 +61,7 @@ class Scene:
     def put(self, body: Object, status: Object | None = None, **more: Any) -> None:
         meta = {"uid": "x", "resourceVersion": "1", "generation": 1, **body["metadata"], **more.pop("metadata", {})}
         made = {"spec": {}, **body, **more, "metadata": meta, "status": status or {}}
-        self.objects[key(body["kind"], meta["namespace"], meta["name"])] = KorcObject.model_validate(made)
+        self.objects[Key(body["kind"], meta["namespace"], meta["name"])] = Child.model_validate(made)
 
     def server(self) -> None:
         self.put(manifests.mariadb(self.want), READY)
@@ -67,7 +70,7 @@ class Scene:
         namespace = self.want.plane.namespace
         self.put(manifests.service_account(namespace))
         self.put(manifests.certificate(namespace), READY)
-        self.put(manifests.client_secret(namespace), data=dict.fromkeys(manifests.CLIENT_KEYS, "print"))
+        self.put(manifests.client_secret(namespace), data=dict.fromkeys(CLIENT_KEYS, "print"))
 
     def credential(self, username: str = "v-print") -> None:
         self.put(manifests.database(self.want), READY)
@@ -82,16 +85,16 @@ class Scene:
 @pytest.mark.row("M07")
 def test_names_follow_the_order_and_the_cluster_it_lives_on() -> None:
     want = ordered()
-    assert manifests.prefix(want.order) == "reports-db-2d0ebd20-database-"  # sha256 of "/team-a/reports-db"
+    assert manifests.prefix(want.ref) == "reports-db-2d0ebd20-database-"  # sha256 of "/team-a/reports-db"
     assert want.role_name == "order.openstack.reports-db-2d0ebd20-database"
-    assert manifests.credentials_name(want.order) == "reports-db-2d0ebd20-database-credentials"
+    assert manifests.credentials_name(want.ref) == "reports-db-2d0ebd20-database-credentials"
     assert manifests.database(want)["metadata"]["name"] == "reports-db-2d0ebd20-database-database"
-    assert delivered_name(want.order) == "reports-db-credentials"
+    assert delivered_name(want.ref) == "reports-db-credentials"
     assert want.schema_name == "reports_db"
     assert want.spec.effective_policy == "Retain"
     edge = manifests.prefix(order(cluster="edge-1"))
     other = manifests.prefix(order(namespace="team-b"))
-    assert len({manifests.prefix(want.order), edge, other}) == 3
+    assert len({manifests.prefix(want.ref), edge, other}) == 3
     assert ordered(databaseName="Other_1").schema_name == "Other_1"
     assert ordered(deletionPolicy="Delete").spec.effective_policy == "Delete"
 
@@ -246,14 +249,14 @@ def test_a_stored_role_that_differs_in_anything_differs(change: Object) -> None:
     ("spec", "word"),
     [
         ({"services": {"keystone": {"mode": "External"}}}, "External"),
-        ({"infrastructure": {"database": {"host": "db.example.org"}}}, "somebody else"),
+        ({"infrastructure": {"database": {"host": "db.example.org"}}}, "not run by the plane"),
         (
             {"services": {"keystone": {"dedicatedBackingServices": {"database": {"clusterRef": {"name": "own"}}}}}},
             "of its own",
         ),
         ({"services": {"keystone": {"databaseCredentialsMode": "Static"}}}, "Static"),
         ({"infrastructure": {"database": {"clusterRef": {"name": "m"}, "credentialsMode": "Static"}}}, "Static"),
-        ({"infrastructure": {}}, "somebody else"),
+        ({"infrastructure": {}}, "not run by the plane"),
     ],
 )
 def test_planes_that_issue_no_credentials(spec: Object, word: str) -> None:
@@ -331,7 +334,7 @@ def test_a_schema_that_another_database_has_is_a_collision(spec: Object, taken: 
     scene = Scene(ordered())
     scene.server()
     name = "reports_db" if "name" not in spec else "somebodys"
-    scene.put({"kind": "Database", "metadata": {"name": name, "namespace": "openstack"}}, spec=spec)
+    scene.put({"kind": DATABASE, "metadata": {"name": name, "namespace": "openstack"}}, spec=spec)
     decision = decided(scene)
     assert (decision.verdict.reason == "DatabaseCollision") == taken
     assert "somebodys" not in decision.verdict.message
@@ -363,7 +366,7 @@ def test_a_new_schema_is_claimed_and_another_orders_claim_is_a_collision() -> No
     assert "team-b" not in decision.verdict.message
     assert f"deleting Lease openstack/{write.name}" in decision.verdict.message
     assert provision.taken_by(scene.want, scene.seen) == "MariaDBDatabase:team-b/other"
-    scene.claims[write.name] = scene.want.order.workflow_id
+    scene.claims[write.name] = scene.want.ref.workflow_id
     assert decided(scene).verdict.reason == "WaitingForClientCertificate"
     assert manifests.claim(ordered(databaseName="Reports_db")) != manifests.claim(scene.want)
 
@@ -372,9 +375,9 @@ def test_a_new_schema_is_claimed_and_another_orders_claim_is_a_collision() -> No
 def test_the_client_certificate_is_waited_for_until_all_three_keys_are_there() -> None:
     scene = Scene(ordered())
     scene.server()
-    scene.claims[manifests.claim(scene.want)] = scene.want.order.workflow_id
+    scene.claims[manifests.claim(scene.want)] = scene.want.ref.workflow_id
     decision = decided(scene)
-    assert [(w.act, w.kind) for w in decision.do] == [(Act.APPLY, "ServiceAccount"), (Act.APPLY, "Certificate")]
+    assert [(w.act, w.kind.kind) for w in decision.do] == [(Act.APPLY, "ServiceAccount"), (Act.APPLY, "Certificate")]
     assert decision.verdict.reason == "WaitingForClientCertificate"
     scene.client()
     assert decided(scene).verdict.status
@@ -390,13 +393,13 @@ def test_the_client_certificate_is_waited_for_until_all_three_keys_are_there() -
 def test_a_certificate_that_somebody_has_changed_is_mended_and_their_other_fields_are_no_matter() -> None:
     scene = Scene(ordered())
     scene.server()
-    scene.claims[manifests.claim(scene.want)] = scene.want.order.workflow_id
+    scene.claims[manifests.claim(scene.want)] = scene.want.ref.workflow_id
     scene.client()
     spec = {**manifests.certificate("openstack")["spec"], "revisionHistoryLimit": 1, "renewBefore": "720h0m0s"}
     scene.put(manifests.certificate("openstack"), spec=spec)
     assert decided(scene).verdict.status
     scene.put(manifests.certificate("openstack"), spec={**spec, "duration": "24h"})
-    assert [(w.act, w.kind) for w in decided(scene).do] == [(Act.APPLY, "Certificate")]
+    assert [(w.act, w.kind.kind) for w in decided(scene).do] == [(Act.APPLY, "Certificate")]
 
 
 def test_the_identity_is_not_looked_for_once_it_has_served() -> None:
@@ -404,7 +407,7 @@ def test_the_identity_is_not_looked_for_once_it_has_served() -> None:
     scene.server()
     scene.client()
     scene.credential()
-    del scene.objects["ServiceAccount/openstack/order-db-creds"]
+    del scene.objects[Key(SERVICE_ACCOUNT, "openstack", "order-db-creds")]
     assert decided(scene).verdict.status
 
 
@@ -415,7 +418,7 @@ def credential(scene: Scene) -> Decision:
 def test_schema_before_generator_and_each_waited_for_by_name() -> None:
     scene = Scene(ordered())
     decision = credential(scene)
-    assert [(w.act, w.kind) for w in decision.do] == [(Act.APPLY, "Database")]
+    assert [(w.act, w.kind.kind) for w in decision.do] == [(Act.APPLY, "Database")]
     scene.put(manifests.database(scene.want), {"conditions": [{"type": "Ready", "status": "False", "reason": "Failed", "message": "no"}]})  # noqa: E501  # fmt: skip
     decision = credential(scene)
     assert (decision.verdict.reason, decision.do) == ("WaitingForDatabase", ())
@@ -423,7 +426,7 @@ def test_schema_before_generator_and_each_waited_for_by_name() -> None:
     scene.put(manifests.database(scene.want), READY)
     for kind in ("VaultDynamicSecret", "ExternalSecret"):
         decision = credential(scene)
-        assert [(w.act, w.kind) for w in decision.do] == [(Act.APPLY, kind)]
+        assert [(w.act, w.kind.kind) for w in decision.do] == [(Act.APPLY, kind)]
         assert decision.verdict.reason == "WaitingForCredentials"
         body = (
             manifests.generator(scene.want) if kind == "VaultDynamicSecret" else manifests.external_secret(scene.want)
@@ -478,7 +481,7 @@ def test_what_says_everything_that_is_wanted_is_not_applied_again() -> None:
     assert credential(scene).do == ()
     grown["spec"]["refreshInterval"] = "12h"
     scene.put(grown, READY)
-    assert [(write.act, write.kind) for write in credential(scene).do] == [(Act.APPLY, "ExternalSecret")]
+    assert [(write.act, write.kind.kind) for write in credential(scene).do] == [(Act.APPLY, "ExternalSecret")]
 
 
 def test_the_character_set_of_a_database_that_is_there_is_never_changed() -> None:
@@ -504,7 +507,7 @@ def test_a_strangers_database_is_refused_and_a_policy_edit_is_applied() -> None:
     scene.credential()
     scene.want = ordered(deletionPolicy="Delete")
     (write,) = credential(scene).do
-    assert (write.kind, write.body["spec"]["cleanupPolicy"]) == ("Database", "Delete")
+    assert (write.kind.kind, write.body["spec"]["cleanupPolicy"]) == ("Database", "Delete")
 
 
 # -- delivery ----------------------------------------------------------------------------------------------------------
@@ -587,13 +590,13 @@ def test_the_address_is_where_the_server_accepts_writes(spec: Object, host: str,
 TO = delivery.Address(host="h", port=1)
 
 
-def parcel(want: Ordered, **more: Any) -> delivery.DeliveryState:
+def parcel(want: DatabaseOrder, **more: Any) -> delivery.DeliveryState:
     issued = {"username": "v-1", "password": "p1"}
     meta = {"name": "c", "namespace": "openstack"}
     wanted = {"host": "h", "port": "1", "database": "d", **issued}
-    live = KorcObject.model_validate({"metadata": manifests.delivered(want)["metadata"], "data": wanted})
+    live = Child.model_validate({"kind": SECRET, "metadata": manifests.delivered(want)["metadata"], "data": wanted})
     base: dict[str, Any] = {
-        "credential": KorcObject.model_validate({"metadata": meta, "data": issued}),
+        "credential": Child.model_validate({"kind": SECRET, "metadata": meta, "data": issued}),
         "refreshed": "2026-01-01T00:00:00Z",
         "live": live,
         "ours": frozenset(wanted),
@@ -626,8 +629,8 @@ def test_what_differs_is_written_and_a_strangers_is_not() -> None:
         assert (decision.verdict.reason, len(decision.do)) == ("WaitingForCredentials", 1)
     more = right.live.model_copy(update={"data": {**right.live.data, "theirs": "kept"}})
     assert delivery.decide_delivery(want, TO, parcel(want, live=more)).verdict.status
-    theirs = KorcObject.model_validate(
-        {"metadata": {"name": "reports-db-credentials", "labels": right.live.metadata.labels}}
+    theirs = Child.model_validate(
+        {"kind": SECRET, "metadata": {"name": "reports-db-credentials", "labels": right.live.metadata.labels}}
     )
     assert [each.act for each in delivery.decide_delivery(want, TO, parcel(want, live=theirs)).do] == [Act.APPLY], (
         "a backup has no owner references, and the labels say whose it is"
@@ -685,7 +688,7 @@ def test_a_skipped_delivery_looks_again_when_the_schema_does() -> None:
 
 def teardown(scene: Scene, policy: str = "") -> Removing:
     spec = MariaDBDatabaseSpec.model_validate({"controlPlaneRef": {"name": "cp"}, "deletionPolicy": policy})
-    marks = manifests.marks(scene.want.order, scene.want.uid)
+    marks = manifests.marks(scene.want.ref, scene.want.uid)
     return removal.decide_teardown(spec, marks, scene.want.plane, scene.seen)
 
 
@@ -694,9 +697,7 @@ def test_deletes_come_in_order_and_the_policy_in_force_before_the_database() -> 
     scene = Scene(ordered())
     scene.credential()
     scene.put(manifests.delivered(scene.want))
-    del scene.objects[
-        f"Secret/openstack/{manifests.credentials_name(scene.want.order)}"
-    ]  # External Secrets' own; it goes with it
+    del scene.objects[Key.of(manifests.credentials(scene.want))]  # External Secrets' own; it goes with it
 
     def acts(removing: Removing) -> list[str]:
         return [f"{write.act.name} {write.kind}" for write in removing.do]
@@ -724,7 +725,7 @@ def test_what_is_left_is_said_in_the_words_of_whoever_serves_it() -> None:
 def test_what_is_not_ours_stays() -> None:
     scene = Scene(ordered())
     labels = manifests.database(scene.want)["metadata"]["labels"]
-    scene.put({"kind": "Database", "metadata": {"name": "theirs", "namespace": "openstack", "labels": labels}})
+    scene.put({"kind": DATABASE, "metadata": {"name": "theirs", "namespace": "openstack", "labels": labels}})
     delivered = manifests.delivered(scene.want)
     another = {"uid": "another", "controller": True}
     scene.put({**delivered, "metadata": {**delivered["metadata"], "ownerReferences": [another]}})

@@ -19,32 +19,36 @@ from tests.support.things import (
     korc,
     order,
     plane,
+    probe_name,
+    project_manifests,
+    project_name,
     stopped,
 )
-from workflows.api.child import KorcObject
-from workflows.keystone.child import Seen
+from workflows.api.child import Child
+from workflows.children.removal import Removing, decide_removal
+from workflows.keystone.declared import PROJECTS
 from workflows.keystone.korc import UNLATCHED_AT
-from workflows.keystone.removal import Removing, decide_removal
 from workflows.keystoneproject import manifests
 from workflows.keystoneproject.decide import decide
-from workflows.reconcile.verdict import Act, Decision
+from workflows.reconcile.decision import Act, Decision
+from workflows.reconcile.observed import Key, Seen, reference_to
 
 URL = "https://keystone.example.com/v3"
 ORDER = order()
 WORKING = (condition("Progressing", "True", "Progressing", "Waiting for Domain/cp-domain-default to be ready"),)
 
 
-def managed(*conditions: dict[str, Any], name: str = "billing", **more: Any) -> KorcObject:
-    return korc(*conditions, body=manifests.project(ORDER, plane(), name), **more)
+def managed(*conditions: dict[str, Any], name: str = "billing", **more: Any) -> Child:
+    return korc(*conditions, body=manifests.project(project_manifests(ORDER, plane()), name), **more)
 
 
-def probe(*conditions: dict[str, Any], name: str = "billing", **more: Any) -> KorcObject:
-    return korc(*conditions, body=manifests.probe(ORDER, plane(), name), **more)
+def probe(*conditions: dict[str, Any], name: str = "billing", **more: Any) -> Child:
+    return korc(*conditions, body=manifests.probe(project_manifests(ORDER, plane()), name), **more)
 
 
 def ask(
-    project: KorcObject | None = None,
-    probe: KorcObject | None = None,
+    project: Child | None = None,
+    probe: Child | None = None,
     *,
     claimed_by: str | None = None,
     name: str = "billing",
@@ -56,12 +60,12 @@ def ask(
     return decide(ORDER, name, where, seen(project, probe, claims))
 
 
-def seen(project: KorcObject | None, probe: KorcObject | None, claims: dict[str, str] | None = None) -> Seen:
-    there = {f"Project/openstack/{each.metadata.name}": each for each in (project, probe) if each is not None}
+def seen(project: Child | None, probe: Child | None, claims: dict[str, str] | None = None) -> Seen:
+    there = {Key.of(reference_to(each)): each for each in (project, probe) if each is not None}
     return Seen(children=there, claims=claims or {}, now=NOW)
 
 
-PROJECT, PROBE = manifests.project_name(ORDER), manifests.probe_name(ORDER)
+PROJECT, PROBE = project_name(ORDER), probe_name(ORDER)
 APPLY_PROBE, DROP_PROBE = (Act.CREATE, PROBE), (Act.DELETE, PROBE)
 CLAIM, APPLY = (Act.CLAIM, manifests.claim(plane(), "billing")), (Act.APPLY, PROJECT)
 UNLATCH, DETACH, DELETE = (Act.UNLATCH, PROJECT), (Act.DETACH, PROJECT), (Act.DELETE, PROJECT)
@@ -181,7 +185,10 @@ def test_a_name_that_another_order_claims_is_a_collision(holder: str) -> None:
 def test_a_strangers_object_under_the_probes_name_is_left_alone() -> None:
     for labels in (
         {},
-        {**manifests.probe(ORDER, plane(), "x")["metadata"]["labels"], "c5c3.io/keystoneproject-cluster": "edge-1"},
+        {
+            **manifests.probe(project_manifests(ORDER, plane()), "x")["metadata"]["labels"],
+            "c5c3.io/keystoneproject-cluster": "edge-1",
+        },
     ):
         message = says(ask(probe=probe(*ABSENT, labels=labels)), "ProjectError")
         assert "was not created by this order" in message
@@ -217,7 +224,7 @@ def test_the_domain_in_status_is_the_planes_admin_domain() -> None:
         managed(condition("Progressing", "True", "TransientError", "503")),
     ],
 )
-def test_a_project_that_is_not_yet_there_is_waited_for(project: KorcObject) -> None:
+def test_a_project_that_is_not_yet_there_is_waited_for(project: Child) -> None:
     assert project.metadata.name in says(ask(project), "WaitingForProject")
 
 
@@ -254,9 +261,9 @@ def test_a_project_being_deleted_is_waited_for() -> None:
     says(ask(managed(AVAILABLE, id_="p-1", deleting=True)), "WaitingForProject")
 
 
-def by_id(*conditions: dict[str, Any], of: str = "p-1", **more: Any) -> KorcObject:
+def by_id(*conditions: dict[str, Any], of: str = "p-1", **more: Any) -> Child:
     """An import that asks whether a resource still exists."""
-    body = manifests.probe(ORDER, plane(), "billing")
+    body = manifests.probe(project_manifests(ORDER, plane()), "billing")
     return korc(*conditions, body={**body, "spec": {**body["spec"], "import": {"id": of}}}, **more)
 
 
@@ -265,7 +272,7 @@ GONE = stopped("referenced resource does not exist in OpenStack", "Unrecoverable
 
 def test_a_project_that_says_something_else_is_brought_up_to_date_once_it_is_known_to_exist() -> None:
     """Some versions of K-ORC look for the name again if the resource is gone, and any change wakes them."""
-    old = manifests.project(ORDER, plane(cloudCredentialsRef={"cloudName": "x"}), "billing")
+    old = manifests.project(project_manifests(ORDER, plane(cloudCredentialsRef={"cloudName": "x"})), "billing")
     for stale in (managed(AVAILABLE, id_="p-1", name="older"), korc(AVAILABLE, id_="p-1", body=old)):
         decision = ask(stale)
         says(decision, "WaitingForProject", APPLY_PROBE)
@@ -275,7 +282,7 @@ def test_a_project_that_says_something_else_is_brought_up_to_date_once_it_is_kno
         says(ask(stale, by_id(AVAILABLE, id_="p-1", age=timedelta(minutes=3))), "WaitingForProject", DROP_PROBE)
         says(ask(stale, by_id(AVAILABLE, id_="p-0", of="p-0")), "WaitingForProject", DROP_PROBE)
         message = says(ask(stale, by_id(*GONE)), "ProjectFailed")
-        for part in ("'billing'", "gone from Keystone", "p-1", "create it anew"):
+        for part in ("'billing'", "gone from Keystone", "p-1", "create it again"):
             assert part in message
         says(ask(stale, by_id(*GONE, age=timedelta(minutes=3))), "ProjectFailed", DROP_PROBE)
     fetched = condition("Available", "True", "Success", since=NOW - timedelta(seconds=5))
@@ -286,14 +293,14 @@ def test_an_id_that_no_import_takes_is_asked_for_by_name() -> None:
     long = "f" * 64
     stale = managed(AVAILABLE, id_=long, name="older")
     (asked,) = ask(stale).do
-    assert asked.body["spec"] == manifests.probe(ORDER, plane(), "billing")["spec"]
+    assert asked.body["spec"] == manifests.probe(project_manifests(ORDER, plane()), "billing")["spec"]
     says(ask(stale, probe(AVAILABLE, id_=long)), "WaitingForProject", APPLY)
     says(ask(stale, probe(AVAILABLE, id_="p-2")), "ProjectFailed")
     says(ask(stale, probe(*ABSENT)), "ProjectFailed")
 
 
 def test_what_korc_or_people_add_is_no_difference() -> None:
-    body = manifests.project(ORDER, plane(), "billing")
+    body = manifests.project(project_manifests(ORDER, plane()), "billing")
     body["metadata"]["labels"]["team"] = "x"
     body["spec"]["managedOptions"] = {"onDelete": "delete"}
     body["spec"]["resource"]["description"] = "mine"
@@ -376,15 +383,15 @@ def test_a_strangers_probe_answers_nothing_and_is_not_dropped() -> None:
 MARKS = manifests.marks(ORDER)
 
 
-def removal(project: KorcObject | None = None, probe: KorcObject | None = None, *, gone: bool = False) -> Removing:
-    return decide_removal(("Project",), MARKS, None if gone else plane(), seen(project, probe))
+def removal(project: Child | None = None, probe: Child | None = None, *, gone: bool = False) -> Removing:
+    return decide_removal((PROJECTS,), MARKS, None if gone else plane(), seen(project, probe))
 
 
 def does(removing: Removing) -> tuple[tuple[Act, str], ...]:
     return tuple((write.act, write.name) for write in removing.do)
 
 
-DETACHED = {**manifests.project(ORDER, plane(), "billing")}
+DETACHED = {**manifests.project(project_manifests(ORDER, plane()), "billing")}
 DETACHED["spec"] = {**DETACHED["spec"], "managedOptions": {"onDelete": "detach"}}
 
 
@@ -399,7 +406,7 @@ DETACHED["spec"] = {**DETACHED["spec"], "managedOptions": {"onDelete": "detach"}
     ],
 )
 @pytest.mark.parametrize("gone", [False, True])
-def test_what_is_known_or_harmless_goes_managed_before_probe(project: KorcObject, gone: bool) -> None:
+def test_what_is_known_or_harmless_goes_managed_before_probe(project: Child, gone: bool) -> None:
     assert does(removal(project, gone=gone)) == (DELETE,)
     assert does(removal(project, probe(*ABSENT), gone=gone)) == (DELETE, DROP_PROBE)
 
@@ -413,8 +420,10 @@ def test_what_is_going_is_waited_for_and_what_is_gone_is_not() -> None:
 def test_what_is_going_gets_the_credentials_as_they_are_called_now() -> None:
     """K-ORC logs in to release any object, so an outdated cloud name would block the deletion."""
     old, ref = plane(cloudCredentialsRef={"cloudName": "old"}), {"cloudName": "admin"}
-    project = korc(AVAILABLE, body=manifests.project(ORDER, old, "billing"), id_="p-1", deleting=True)
-    asked = korc(*ABSENT, body=manifests.probe(ORDER, old, "billing"), deleting=True)
+    project = korc(
+        AVAILABLE, body=manifests.project(project_manifests(ORDER, old), "billing"), id_="p-1", deleting=True
+    )
+    asked = korc(*ABSENT, body=manifests.probe(project_manifests(ORDER, old), "billing"), deleting=True)
     for found in (
         ask(project),
         ask(probe=asked),
@@ -462,7 +471,7 @@ def test_without_an_id_a_probe_decides_whose_resource_the_name_is(conditions: tu
     project = managed(*conditions, age=timedelta(seconds=5))
     assert does(removal(project)) == (APPLY_PROBE,)
     (asked,) = removal(project).do
-    assert asked.body["spec"] == manifests.probe(ORDER, plane(), "billing")["spec"]
+    assert asked.body["spec"] == manifests.probe(project_manifests(ORDER, plane()), "billing")["spec"]
     for unknown in (probe(*WORKING), probe(*ABSENT, deleting=True)):
         assert does(removal(project, unknown)) == ()
         assert removal(project, unknown).left

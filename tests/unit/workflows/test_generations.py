@@ -14,17 +14,18 @@ from tests.support.tenants import CREDENTIAL
 from tests.support.things import ABSENT, NOW, condition, conflict, stopped
 from tests.unit.workflows.services.registrations import Live
 from tests.unit.workflows.test_tenants import HOUR, children, inputs, membership
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
 from workflows.api.rotation import CredentialStatus, Schedule
 from workflows.keystone import korc
-from workflows.keystone.child import Body, Seen, fingerprint, key
 from workflows.keystoneapplicationcredential import decide
 from workflows.logins.credentials import decide_credentials
 from workflows.logins.login import Login
-from workflows.reconcile.verdict import Act, Decision, Write
+from workflows.reconcile.decision import Act, Decision, Write
+from workflows.reconcile.observed import Body, Key, Seen, fingerprint
 
 pytestmark = pytest.mark.row("AC09")
-KIND, LOGIN = "ApplicationCredential", {"clouds.yaml": "login"}
+KIND, LOGIN = KORC_APPLICATION_CREDENTIAL, {"clouds.yaml": "login"}
 
 
 class Story:
@@ -43,14 +44,14 @@ class Story:
         self.settle()
 
     @property
-    def credentials(self) -> dict[int, KorcObject]:
+    def credentials(self) -> dict[int, Child]:
         return self.series.children.generations(KIND, "credential-v", self._seen)
 
     @property
     def _seen(self) -> Seen:
         return Seen(children=self.live.children, now=self.now)
 
-    def works(self, child: KorcObject) -> bool:
+    def works(self, child: Child) -> bool:
         expiry = korc.credential_expiry(child)
         return bool(child.status.id) and not child.deleting and (expiry is None or expiry > self.now)
 
@@ -121,9 +122,9 @@ class Story:
         return secret.data["value"] if secret else ""
 
     def _write(self, write: Write) -> None:
-        name = key(write.kind, write.namespace, write.name)
+        name = Key(write.kind, write.namespace, write.name)
         child = self.live.children.get(name)
-        if child is None and write.kind == "Secret":
+        if child is None and write.kind == SECRET:
             self.live.put(write.body, data={**LOGIN, "value": f"secret-{next(self._ids)}"})
         elif child is None:
             self.live.put(write.body)
@@ -135,18 +136,18 @@ class Story:
             assert write.act is Act.DELETE, "a generation is written once"
             self._delete(write, child)
 
-    def _delete(self, write: Write, child: KorcObject) -> None:
+    def _delete(self, write: Write, child: Child) -> None:
         self._pending.pop(write.name, None)
         self.live.drop(write.body)
         if write.kind != KIND:
             return
         if self.works(child):
             assert child.status.id != self.delivered, "the delivered credential is deleted while it works"
-            probe = self.live.children.get(f"Project/openstack/{write.name}-probe")
+            probe = self.live.children.get(Key(KORC_PROJECT, "openstack", f"{write.name}-probe"))
             assert probe, "a credential is deleted without a probe"
             assert probe.status.id, "a credential is deleted before Keystone has responded"
         meta = child.metadata.model_copy(update={"deletion_timestamp": self.now})
-        self.live.children[f"{KIND}/openstack/{write.name}"] = child.model_copy(update={"metadata": meta})
+        self.live.children[write.key] = child.model_copy(update={"metadata": meta})
 
 
 @pytest.mark.parametrize(

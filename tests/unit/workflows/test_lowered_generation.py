@@ -11,6 +11,8 @@ from tests.unit.workflows.services.registrations import DONE, Live
 from tests.unit.workflows.test_generations import Story
 from tests.unit.workflows.test_tenants import MINIMAL, children
 from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from workflows.api.kinds import KORC_USER
+from workflows.keystone.manifests import managed
 from workflows.keystoneuser import schedule
 from workflows.logins import passwords
 
@@ -36,7 +38,7 @@ def test_a_password_keeps_its_generation(lost: str) -> None:
     secret = made.name(f"{passwords.STEM}5")
     live.put(passwords.secret(made, 5), data={"password": "p"})
     if lost != "user":
-        user = made.managed("User", "user", {"passwordRef": secret})
+        user = managed(made, KORC_USER, "user", {"passwordRef": secret})
         live.put(user, *DONE, id_="u", resource={"appliedPasswordRef": secret})
     status = KeystoneUserStatus(password_generation=None if lost == "status" else 5)
     assert schedule.lowest(made, KeystoneUserSpec.model_validate(MINIMAL), status, live.seen) == 5

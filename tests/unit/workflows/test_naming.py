@@ -7,7 +7,8 @@ import unicodedata
 
 import pytest
 
-from tests.support.things import order, plane
+from tests.support.things import order, plane, probe_name, project_manifests, project_name
+from workflows.api.kinds import KORC_PROJECT
 from workflows.keystoneproject import manifests
 from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.naming import child_prefix, claim_name, keystone_name_key, ownership_labels
@@ -28,14 +29,14 @@ def test_the_prefix_is_name_hash_and_segment() -> None:
 
 
 def test_the_children_of_a_project() -> None:
-    assert manifests.project_name(order()) == "reporting-fa5e0ba7-project-project"
-    assert manifests.probe_name(order()) == "reporting-fa5e0ba7-project-project-probe"
+    assert project_name(order()) == "reporting-fa5e0ba7-project-project"
+    assert probe_name(order()) == "reporting-fa5e0ba7-project-project-probe"
     assert KIND.finalizer == "c5c3.io/keystoneproject-teardown"
 
 
 def test_no_child_name_is_too_long_for_an_object() -> None:
     longest = order("n" * 63, namespace="m" * 63, cluster="c" * 63)
-    assert len(manifests.probe_name(longest)) <= 253
+    assert len(probe_name(longest)) <= 253
 
 
 def test_the_bodies_are_those_of_the_contract() -> None:
@@ -44,8 +45,8 @@ def test_the_bodies_are_those_of_the_contract() -> None:
         "c5c3.io/keystoneproject-namespace": "team-a",
         "c5c3.io/keystoneproject-cluster": "",
     }
-    assert manifests.project(order(), plane(), "billing") == {
-        "kind": "Project",
+    assert manifests.project(project_manifests(order(), plane()), "billing") == {
+        "kind": KORC_PROJECT,
         "metadata": {"name": "reporting-fa5e0ba7-project-project", "namespace": "openstack", "labels": labels},
         "spec": {
             "managementPolicy": "managed",
@@ -54,8 +55,8 @@ def test_the_bodies_are_those_of_the_contract() -> None:
         },
     }
     own = plane(cloudCredentialsRef={"secretName": "mine", "cloudName": "west"})
-    assert manifests.probe(order(), own, "billing") == {
-        "kind": "Project",
+    assert manifests.probe(project_manifests(order(), own), "billing") == {
+        "kind": KORC_PROJECT,
         "metadata": {"name": "reporting-fa5e0ba7-project-project-probe", "namespace": "openstack", "labels": labels},
         "spec": {
             "managementPolicy": "unmanaged",

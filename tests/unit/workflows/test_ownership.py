@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from tests.support.things import order
 from workflows.api.keystoneproject import KeystoneProjectSpec
+from workflows.api.kinds import EXTERNAL_SECRET, KORC_PROJECT, SECRET
 from workflows.api.meta import Meta
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.ownership import Marks, includes, owners, refusal
 
 OURS = ownership_labels(order())
 PREFIX = "reporting-fa5e0ba7-project-"
-MARKS = Marks(labels=OURS, prefix=PREFIX, also=("ExternalSecret/reporting-credentials",), owner="uid-1")
+MARKS = Marks(labels=OURS, prefix=PREFIX, also=((EXTERNAL_SECRET, "reporting-credentials"),), owner="uid-1")
 
 
 def meta(labels: dict[str, str], name: str = f"{PREFIX}project", owner: str = "", controller: bool = True) -> Meta:
@@ -35,20 +37,20 @@ def test_an_object_is_ours_by_its_controller_reference() -> None:
     assert MARKS.own(meta({}, owner="uid-1"))
     assert not MARKS.own(meta({}, owner="uid-2"))
     assert not MARKS.own(meta({}, owner="uid-1", controller=False))
-    nobodys = MARKS.model_copy(update={"owner": ""})
+    nobodys = replace(MARKS, owner="")
     assert not nobodys.own(meta({}, owner="uid-1"))
 
 
 def test_a_same_named_order_elsewhere_owns_other_things() -> None:
     for other in (order(cluster="edge-1"), order(namespace="team-b"), order("reporting2")):
         assert not MARKS.own(meta(ownership_labels(other)))
-        assert not MARKS.model_copy(update={"labels": ownership_labels(other)}).own(meta(OURS))
+        assert not replace(MARKS, labels=ownership_labels(other)).own(meta(OURS))
 
 
 def test_a_delivered_secret_out_of_a_backup_is_ours_by_its_labels() -> None:
     """A restored object has no owner references. An object with another controller is foreign."""
     beside = {key: value for key, value in OURS.items() if not key.endswith("-cluster")}
-    marks = MARKS.model_copy(update={"beside": beside, "also": ("Secret/reporting-credentials",)})
+    marks = replace(MARKS, beside=beside, also=((SECRET, "reporting-credentials"),))
     assert marks.own(meta(beside, "reporting-credentials"))
     assert not marks.own(meta(beside, "reporting-credentials", owner="uid-2"))
     assert not marks.own(meta(beside, f"{PREFIX}project")), "what lies beside the plane has all labels"
@@ -73,16 +75,16 @@ def test_the_namespace_is_an_owner_too_if_it_is_known() -> None:
 
 
 def test_a_sweep_wants_the_name_too() -> None:
-    assert MARKS.sweeps("Project", meta(OURS))
-    assert MARKS.sweeps("ExternalSecret", meta(OURS, "reporting-credentials"))
-    assert not MARKS.sweeps("Secret", meta(OURS, "reporting-credentials"))
-    assert not MARKS.sweeps("Project", meta(OURS, "reporting"))
-    assert not MARKS.sweeps("Project", meta(OURS, f"x{PREFIX}project"))
-    assert not MARKS.sweeps("Project", meta({}))
+    assert MARKS.sweeps(KORC_PROJECT, meta(OURS))
+    assert MARKS.sweeps(EXTERNAL_SECRET, meta(OURS, "reporting-credentials"))
+    assert not MARKS.sweeps(SECRET, meta(OURS, "reporting-credentials"))
+    assert not MARKS.sweeps(KORC_PROJECT, meta(OURS, "reporting"))
+    assert not MARKS.sweeps(KORC_PROJECT, meta(OURS, f"x{PREFIX}project"))
+    assert not MARKS.sweeps(KORC_PROJECT, meta({}))
 
 
 def test_a_refusal_names_the_object_and_the_remedy() -> None:
-    text = refusal("Project", "openstack", "a")
+    text = refusal(KORC_PROJECT, "openstack", "a")
     for part in ("Project openstack/a", "was not created by this order", "put back its labels"):
         assert part in text
 

@@ -8,52 +8,66 @@ from typing import Any
 import pytest
 
 from tests.support.registration import P, account, catalog
-from tests.support.things import ABSENT, AVAILABLE, NOW, SUCCESS, korc, order, plane, stopped
+from tests.support.things import (
+    ABSENT,
+    AVAILABLE,
+    NOW,
+    SUCCESS,
+    korc,
+    order,
+    plane,
+    probe_name,
+    project_manifests,
+    project_name,
+    stopped,
+)
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, Live, does
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.keystoneservice import AccountStatus
+from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, SECRET
+from workflows.children.removal import decide_removal
 from workflows.keystone.adoption import KEYSTONE_ID
-from workflows.keystone.child import Body, Seen, key
-from workflows.keystone.removal import decide_removal
+from workflows.keystone.declared import PROJECTS, SERVICES
 from workflows.keystoneproject import manifests as project_children
 from workflows.keystoneproject.decide import decide
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.account import decide_account
 from workflows.keystoneservice.catalog import decide_catalog
 from workflows.logins.passwords import GENERATION, MAYBE_RECORDED
-from workflows.reconcile.verdict import Act, Decision
+from workflows.reconcile.decision import Act, Decision
+from workflows.reconcile.observed import Body, Key, Seen, reference_to
 
 ORDER, PLANE = order(), plane()
 TAG = "c5c3-order-uid-1"
 CONFLICT = (
     "Expected HTTP response code [200] when accessing [PATCH https://keystone.example/v3/x], but got 409 instead: {}"
 )
-PROJECT, PROBE = project_children.project_name(ORDER), project_children.probe_name(ORDER)
+PROJECT, PROBE = project_name(ORDER), probe_name(ORDER)
 CATALOG = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
 ACCOUNT = account(create=True)
 SERVICE, SERVICE_PROBE = ("Service", f"{P}service"), ("Service", f"{P}service-probe")
 USER, USER_PROBE = ("User", f"{P}user"), ("User", f"{P}user-probe")
 
 
-def tagged(*conditions: dict[str, Any], tag: str | None = TAG, name: str = "billing", **more: Any) -> KorcObject:
+def tagged(*conditions: dict[str, Any], tag: str | None = TAG, name: str = "billing", **more: Any) -> Child:
     """The managed Project as this release creates it; without a tag as an earlier one did."""
-    body = project_children.project(ORDER, PLANE, name)
+    body = project_children.project(project_manifests(ORDER, PLANE), name)
     if tag is not None:
         body["spec"]["resource"]["tags"] = [tag]
     return korc(*conditions, body=body, **more)
 
 
-def asked(*conditions: dict[str, Any], **more: Any) -> KorcObject:
-    return korc(*conditions, body=project_children.probe(ORDER, PLANE, "billing"), **more)
+def asked(*conditions: dict[str, Any], **more: Any) -> Child:
+    return korc(*conditions, body=project_children.probe(project_manifests(ORDER, PLANE), "billing"), **more)
 
 
-def seen(*there: KorcObject, known: str = "") -> Seen:
+def seen(*there: Child, known: str = "") -> Seen:
     claims = {project_children.claim(PLANE, "billing"): ORDER.workflow_id}
-    found = {f"Project/openstack/{each.metadata.name}": each for each in there}
-    return Seen(children=found, claims=claims, uid="uid-1", ids={"Project": known}, now=NOW)
+    found = {Key.of(reference_to(each)): each for each in there}
+    return Seen(children=found, claims=claims, uid="uid-1", ids={KORC_PROJECT: known}, now=NOW)
 
 
-def decided(*there: KorcObject, known: str = "") -> Decision:
+def decided(*there: Child, known: str = "") -> Decision:
     return decide(ORDER, "billing", PLANE, seen(*there, known=known))
 
 
@@ -90,11 +104,11 @@ def test_a_project_that_was_taken_over_for_one_that_vanished_is_left_alone() -> 
     theirs = tagged(AVAILABLE, SUCCESS, tag=None, id_="p-2")
     decision = decided(theirs, known="p-1")
     assert decision.verdict.reason == "ProjectCollision"
-    for part in ("'billing'", "p-1, is gone", "p-2", "never taken over"):
+    for part in ("'billing'", "(p-1) is gone", "p-2", "never taken over"):
         assert part in decision.verdict.message
     assert acts(decision) == [(Act.DETACH, PROJECT)]
     assert decision.do[0].body["spec"]["cloudCredentialsRef"] != PLANE.managed_cred_ref, "K-ORC is to write nothing"
-    body = {**project_children.project(ORDER, PLANE, "billing")}
+    body = {**project_children.project(project_manifests(ORDER, PLANE), "billing")}
     body["spec"] = {**body["spec"], "managedOptions": {"onDelete": "detach"}}
     assert acts(decided(korc(AVAILABLE, body=body, id_="p-2"), known="p-1")) == [(Act.DELETE, PROJECT)]
 
@@ -111,8 +125,8 @@ def test_a_name_that_keystone_refuses_is_a_collision_once_the_probe_has_found_it
 
 def test_a_collision_says_that_what_the_order_had_made_is_gone() -> None:
     found = asked(AVAILABLE, id_="theirs")
-    assert "What it had made, p-1, is gone" in decided(found, known="p-1").verdict.message
-    assert "failed midway" in decided(found).verdict.message
+    assert "The order's own, p-1, is gone" in decided(found, known="p-1").verdict.message
+    assert "An earlier order of this name" in decided(found).verdict.message
 
 
 def test_a_project_that_lost_its_id_is_found_again() -> None:
@@ -126,9 +140,9 @@ def test_a_project_that_lost_its_id_is_found_again() -> None:
 # -- its removal ------------------------------------------------------------------------------------------------
 
 
-def removed(*there: KorcObject, known: str = "") -> list[tuple[Act, str]]:
+def removed(*there: Child, known: str = "") -> list[tuple[Act, str]]:
     marks = project_children.marks(ORDER)
-    return acts(decide_removal(("Project",), marks, PLANE, seen(*there, known=known)))
+    return acts(decide_removal((PROJECTS,), marks, PLANE, seen(*there, known=known)))
 
 
 def test_a_deletion_takes_only_the_resource_that_the_order_made() -> None:
@@ -180,14 +194,14 @@ def test_a_service_gets_its_name_once_it_exists_and_the_name_is_known_to_be_free
 @pytest.mark.parametrize("annotated", [True, False])
 def test_a_service_of_another_id_is_left_alone_unless_the_order_adopts(annotated: bool) -> None:
     live, service = Live(), manifests.service(Live().reg, CATALOG)
-    live.ids = {} if annotated else {"Service": "s-1"}
+    live.ids = {} if annotated else {KORC_SERVICE: "s-1"}
     marked: dict[str, str | None] = {KEYSTONE_ID: "s-1"} if annotated else {}
     live.put(service, *DONE, id_="s-2", annotations=marked)
     decision = catalog_of(live)
     assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(Act.DETACH, *SERVICE)])
     assert decision.fields["catalog"]["serviceID"] == ("" if annotated else "s-1")
-    marks = manifests.marks(live.reg.order, live.reg.uid)
-    assert does(decide_removal(("Service",), marks, PLANE, live.seen)) == [(Act.DETACH, *SERVICE)]
+    marks = manifests.marks(live.reg.ref, live.reg.uid)
+    assert does(decide_removal((SERVICES,), marks, PLANE, live.seen)) == [(Act.DETACH, *SERVICE)]
     assert catalog_of(live, adopt=True).verdict.reason != "ServiceCollision"
 
 
@@ -202,14 +216,14 @@ def account_of(live: Live, *, adopt: bool = False) -> Decision:
 def with_project_and_password(**marks: str | None) -> Live:
     live = Live()
     live.put(manifests.project(live.reg, ACCOUNT), *DONE, id_="project-0")
-    meta = manifests.metadata(live.reg, delivery.password_name(live.reg.order, 1), "openstack")
-    live.put({"kind": "Secret", "metadata": meta}, finalizers=(), data={"password": "1"}, annotations=dict(marks))
+    meta = manifests.metadata(live.reg, delivery.password_name(live.reg.ref, 1), "openstack")
+    live.put({"kind": SECRET, "metadata": meta}, finalizers=(), data={"password": "1"}, annotations=dict(marks))
     return live
 
 
 def put_user(live: Live, *conditions: dict[str, Any], named: bool = True, called: str = "images", **more: Any) -> None:
     body = manifests.user(live.reg, ACCOUNT, 1, "1")
-    applied = {"appliedPasswordRef": delivery.password_name(live.reg.order, 1), "name": called}
+    applied = {"appliedPasswordRef": delivery.password_name(live.reg.ref, 1), "name": called}
     live.put(body if named else unnamed(body), *(conditions or DONE), resource=applied, **more)
 
 
@@ -255,8 +269,8 @@ def test_an_order_that_adopts_has_the_name_from_the_beginning_and_tries_a_confli
     """K-ORC could not list while Keystone was down, so it tried to create the resource instead of adopting it."""
     live = with_project_and_password(**{MAYBE_RECORDED: "true"})
     live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
-    create = next(write for write in account_of(live, adopt=True).do if write.kind == "User")
+    create = next(write for write in account_of(live, adopt=True).do if write.kind == KORC_USER)
     assert create.body["spec"]["resource"]["name"] == "images"
     live.put(manifests.user(live.reg, ACCOUNT, 1, "1"), *stopped(CONFLICT))
     assert (Act.UNLATCH, *USER) in does(account_of(live, adopt=True))
-    assert key("User", "openstack", f"{P}user") in live.children
+    assert Key(KORC_USER, "openstack", f"{P}user") in live.children

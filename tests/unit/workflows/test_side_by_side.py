@@ -8,7 +8,7 @@ import pytest
 
 from tests.support import clock
 from workflows.reconcile.concurrency import side_by_side
-from workflows.run.loop import Moved, Trouble
+from workflows.run.failures import Moved, StepFailed
 
 
 async def answering(value: str, log: list[str], *, after: float = 0) -> str:
@@ -45,5 +45,5 @@ async def test_none_works_on_when_the_reconciliation_is_over(slow: int) -> None:
 @clock.virtual
 async def test_of_two_failures_the_first_blocks_is_told() -> None:
     log: list[str] = []
-    with pytest.raises(Trouble, match="one"):
-        await side_by_side(failing(Trouble("one"), log, after=0.02), failing(Moved("two"), log))
+    with pytest.raises(StepFailed, match="one"):
+        await side_by_side(failing(StepFailed("one"), log, after=0.02), failing(Moved("two"), log))

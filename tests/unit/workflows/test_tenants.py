@@ -15,27 +15,30 @@ from tests.support import reference_orders as given
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, labels, prefix
 from tests.support.things import NOW, plane
 from tests.unit.workflows.services.registrations import DONE, Live
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.keystoneproject import KeystoneProjectStatus
 from workflows.api.keystoneservice import Account, AccountStatus, Catalog
 from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from workflows.api.kinds import KORC_ENDPOINT, SECRET
 from workflows.api.rotation import Schedule
 from workflows.children.manifests import Manifests
 from workflows.delivery import backup
-from workflows.keystone.child import Body, Seen, key
+from workflows.keystone.manifests import managed
 from workflows.keystone.membership import Membership
 from workflows.keystoneapplicationcredential import decide as credential
 from workflows.keystoneroleassignment import manifests as assignment
 from workflows.keystoneroleassignment.decide import not_allowed
 from workflows.keystoneservice import rotation, sweep
 from workflows.keystoneuser import manifests as user
-from workflows.keystoneuser.decide import OrderedUser, decide
+from workflows.keystoneuser.decide import UserOrder, decide
 from workflows.logins import clouds, passwords
+from workflows.logins.delivery import not_published
+from workflows.reconcile.decision import Act
+from workflows.reconcile.observed import Body, Key, Seen
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import OrderSeen, StepInput
-from workflows.reconcile.verdict import Act
 from workflows.registry import REGISTRY
 
 HOUR = timedelta(hours=1)
@@ -91,8 +94,8 @@ def test_names_labels_and_bodies(cluster: str) -> None:
         uid="uid-1",
         now=NOW,
         children={
-            key("Secret", "openstack", name(CREDENTIAL, "secret-v7")): KorcObject(
-                metadata={"name": "", "uid": "secret-0123456789ab"}
+            Key(SECRET, "openstack", name(CREDENTIAL, "secret-v7")): Child(
+                kind=SECRET, metadata={"name": "", "uid": "secret-0123456789ab"}
             )
         },
     )
@@ -173,7 +176,7 @@ def test_the_auth_url_depends_on_the_cluster(keystone: Body, at_home: str, on_ed
 
 @pytest.mark.row("U20")
 def test_an_unpublished_keystone_names_both_fields() -> None:
-    message = backup.not_published("openstack/cp", inputs(USER, "edge-1").ref.location)
+    message = not_published("openstack/cp", inputs(USER, "edge-1").ref.location)
     for part in (
         "spec.services.keystone.publicEndpoint",
         "gateway.hostname",
@@ -227,8 +230,8 @@ def test_the_password_after_generation_4(
     live, own = Live(), children(USER)
     live.put(user.user(own, "shop", 4), *DONE, id_="id", resource={"appliedPasswordRef": own.name("password-v4")})
     live.put(passwords.secret(own, 4), data={"password": "x"})
-    decision = decide(OrderedUser(order), lambda _user, _seen: None, live.seen)
-    secrets = [(each.act, each.name) for each in decision.do if each.kind == "Secret"]
+    decision = decide(UserOrder(order), lambda _user, _seen: None, live.seen)
+    secrets = [(each.act, each.name) for each in decision.do if each.kind == SECRET]
     assert secrets == ([] if wanted == 4 else [(Act.CREATE, own.name(f"password-v{wanted}"))])
     upcoming = KeystoneUserStatus.model_validate(decision.fields).next_password_rotation
     assert upcoming == (None if hours_left is None else NOW + hours_left * HOUR)
@@ -259,10 +262,12 @@ def test_an_endpoint_with_a_region_stays_until_ours_has_another_id(
     live = Live()
     own = live.reg.children
     live.put(
-        own.managed("Endpoint", "region-ep-public", {"interface": "public", "regionRef": region}), *DONE, id_="same"
+        managed(own, KORC_ENDPOINT, "region-ep-public", {"interface": "public", "regionRef": region}), *DONE, id_="same"
     )
     if ours is not None:
-        live.put(own.managed("Endpoint", "endpoint-public", {"interface": "public"}), *(DONE if ours else ()), id_=ours)
+        live.put(
+            managed(own, KORC_ENDPOINT, "endpoint-public", {"interface": "public"}), *(DONE if ours else ()), id_=ours
+        )
     catalog = Catalog.model_validate(
         {"serviceType": "image", "endpoints": [{"interface": declared, "url": "http://x"}]}
     )

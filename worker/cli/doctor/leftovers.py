@@ -19,9 +19,9 @@ from worker.cli.doctor.planes import planes_of
 from worker.cli.explain.children import resources
 from worker.cli.orders import Order, age
 from worker.cli.reach import forbidden
-from workflows.api.child import GROUP
-from workflows.api.kinds import LEASE, Kind
-from workflows.declaration.kind import Beside, OrderKind, Registry
+from workflows.api.kinds import KORC_GROUP, LEASE, Kind
+from workflows.children.declared import Beside
+from workflows.declaration.kind import OrderKind, Registry
 from workflows.reconcile.naming import order_named, ownership_labels
 from workflows.reconcile.order import OrderRef
 
@@ -136,7 +136,7 @@ def _left(cluster: Cluster, kind: Kind, item: Object, ref: OrderRef, gone: str) 
     text = f"the {what} {kind.kind} {meta['namespace']}/{meta['name']}{at} of {ref.workflow_id} is left: {gone}"
     resource = f"{kind.plural}.{kind.group}" if kind.group else kind.plural
     remedy = f"inspect it, then{at}: kubectl -n {meta['namespace']} delete {resource} {meta['name']}"
-    if kind.group == GROUP:
+    if kind.group == KORC_GROUP:
         remedy += " (if it is managed, this also deletes its resource in OpenStack)"
     if meta.get("deletionTimestamp"):
         held = ", ".join(meta.get("finalizers") or []) or "nobody"

@@ -14,8 +14,9 @@ from worker.cli import FILES
 from worker.cli.doctor.check import ASK, Check, asked, fail, in_batches, ok, warn
 from worker.cli.reach import PeopleSettings
 from workflows.api.kinds import (
+    CERTIFICATE,
     CONTROL_PLANE,
-    KINDS,
+    MARIADB,
     SECRET_STORE,
     Kind,
 )
@@ -32,15 +33,15 @@ _INSTALL = {
     "k8s.mariadb.com": "install mariadb-operator, which MariaDBDatabases need",
     "cert-manager.io": "install cert-manager, which MariaDBDatabases need",
 }
-_OTHERS = (*(kind for kind in KINDS.values() if kind.group in _INSTALL), SECRET_STORE)
 _UNUSED_NAME = "c5c3-orders-doctor"
 """A name that no object has, used to probe whether a kind is served."""
 
 
 async def checks(cluster: Cluster, settings: PeopleSettings, registry: Registry) -> list[Check]:
     namespace = settings.operator_namespace
+    others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE, SECRET_STORE) if kind.group in _INSTALL]
     found = await asyncio.gather(
-        asked(AREA, served(AREA, cluster, (*registry.definitions(), CONTROL_PLANE, *_OTHERS), namespace)),
+        asked(AREA, served(AREA, cluster, (*registry.definitions(), CONTROL_PLANE, *others), namespace)),
         asked(AREA, _watcher(cluster, namespace)),
         asked(AREA, _reference(cluster, settings)),
     )

@@ -15,12 +15,11 @@ import aiohttp
 from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
-from activities.kinds.mariadbdatabase.context import bao_of
+from activities.clients.openbao.stores import bao_of
 from worker.cli.doctor import versions
 from worker.cli.doctor.check import ASK, Check, asked, fail, ok, warn
 from worker.cli.orders import conditions_of
 from worker.cli.reach import cause, forbidden
-from workflows.api.child import KorcObject
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
     CERTIFICATE,
@@ -33,8 +32,9 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.api.meta import find
+from workflows.api.openbao import CLIENT
 from workflows.keystone import korc
-from workflows.mariadbdatabase.manifests import CLIENT
+from workflows.reconcile.observed import child_of
 
 AREA = "planes"
 _SECONDS = 5.0
@@ -74,7 +74,7 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
             text = f"{plane.key}: the Secret {plane.namespace}/{name}, by which K-ORC logs in, is missing"
             found.append(fail(AREA, text, "see the ControlPlane's operator, which makes it"))
     raw = await clusters.management.get(KORC_DOMAIN, plane.namespace, plane.domain_handle)
-    domain = KorcObject.model_validate(raw) if raw else None
+    domain = child_of(KORC_DOMAIN, raw) if raw else None
     if domain is None or not korc.up_to_date(domain):
         words = korc.words(domain) if domain else "it does not exist"
         text = f"{plane.key}: the import of its admin domain, Domain {plane.domain_handle}, is not Available: {words}"

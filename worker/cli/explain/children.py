@@ -15,24 +15,26 @@ from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.explain.gaps import Gaps
-from workflows.api.child import GROUP, KorcObject
+from workflows.api.child import Child
 from workflows.api.kinds import (
-    DATABASE,
     EXTERNAL_SECRET,
+    KORC_GROUP,
     LEASE,
-    PUSH_SECRET,
     SECRET,
+    VAULT_DYNAMIC_SECRET,
     Kind,
 )
 from workflows.api.meta import Meta, Model, find
-from workflows.declaration.kind import Beside, OrderKind
+from workflows.children.declared import Beside
+from workflows.declaration.kind import OrderKind
 from workflows.keystone import korc
 from workflows.reconcile.naming import LABEL_LIMIT
+from workflows.reconcile.observed import child_of
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
 
 
-class Child(Model):
+class ExplainedChild(Model):
     """One child. `state` is there, ready, waiting, failed or deleting; `words` is its controller's message."""
 
     kind: str
@@ -60,17 +62,17 @@ def resources(kinds: Iterable[OrderKind], *places: Beside) -> tuple[Kind, ...]:
     return tuple(dict.fromkeys(each.resource for kind in kinds for each in kind.children if each.beside in places))
 
 
-async def found(order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: str, gaps: Gaps) -> list[Child]:
+async def found(order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: str, gaps: Gaps) -> list[ExplainedChild]:
     """The children in these places. Failed reads are added to `gaps`."""
     marks = order.marks(ref, uid)
     queries = [(place, kind) for place in places for kind in place.kinds]
     answers = await asyncio.gather(*(_list(place, kind, marks, gaps) for place, kind in queries))
-    children: dict[tuple[str, str, str, str], Child] = {}
+    children: dict[tuple[str, str, str, str], ExplainedChild] = {}
     for (place, kind), items in zip(queries, answers, strict=True):
         for item in items:
             meta = Meta.model_validate(item["metadata"])
             if marks.own(meta) or _consumed(order, kind, meta, ref):
-                child = child_of(kind, place.cluster.name or MANAGEMENT, item)
+                child = explained_child(kind, place.cluster.name or MANAGEMENT, item)
                 children[child.kind, child.cluster, child.namespace, child.name] = child
     return sorted(children.values(), key=lambda each: (each.cluster, each.kind, each.name))
 
@@ -110,15 +112,15 @@ def places(
     return [*beside, Place(cluster=home, namespace=ref.namespace, kinds=kinds, labelled=False)]
 
 
-def child_of(kind: Kind, cluster: str, raw: Object) -> Child:
+def explained_child(kind: Kind, cluster: str, raw: Object) -> ExplainedChild:
     """Derives a child's state from its object."""
-    child = KorcObject.model_validate({key: value for key, value in raw.items() if key != "data"})
+    child = child_of(kind, raw)
     meta = child.metadata
     state, words = _state(kind, child, raw)
     if child.deleting:
         held = ", ".join(meta.finalizers) or "nobody"
         state, words = "deleting", f"held by {held}" + (f"; {words}" if words else "")
-    return Child(
+    return ExplainedChild(
         kind=kind.kind,
         cluster=cluster,
         namespace=meta.namespace,
@@ -130,18 +132,15 @@ def child_of(kind: Kind, cluster: str, raw: Object) -> Child:
     )
 
 
-def _state(kind: Kind, child: KorcObject, raw: Object) -> tuple[str, str]:
+def _state(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
     if kind is LEASE:
         return "there", f"held by {(raw.get('spec') or {}).get('holderIdentity') or 'nobody'}"
-    if kind.group == GROUP:
+    if kind.group == KORC_GROUP:
         if (stopped := korc.terminal(child)) is not None:
             return "failed", stopped
         return ("ready", "") if korc.up_to_date(child) else ("waiting", korc.words(child))
     ready = find(child.status.conditions, "Ready")
     if ready is None:
-        return (
-            ("waiting", "its controller has not reported on it yet")
-            if kind in (PUSH_SECRET, EXTERNAL_SECRET, DATABASE)
-            else ("there", "")
-        )
+        reports = kind.group and kind != VAULT_DYNAMIC_SECRET
+        return ("waiting", "its controller has not reported on it yet") if reports else ("there", "")
     return ("ready", "") if ready.status == "True" else ("waiting", ready.message or ready.reason)

@@ -18,7 +18,7 @@ from worker.cli import lookup, orders, show
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.errors import complain
 from worker.cli.explain import children, runs
-from worker.cli.explain.children import Child
+from worker.cli.explain.children import ExplainedChild
 from worker.cli.explain.gaps import Gaps
 from worker.cli.explain.remedies import for_order, remedy
 from worker.cli.explain.runs import Run, Step
@@ -28,7 +28,8 @@ from worker.runtime.temporal import TemporalUnusable
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Model
-from workflows.declaration.kind import Beside, OrderKind
+from workflows.children.declared import Beside
+from workflows.declaration.kind import OrderKind
 from workflows.reconcile.conditions import NOT_ALL_READY
 from workflows.reconcile.order import OrderRef, plane_of
 
@@ -76,7 +77,7 @@ class Explained(Model):
     order: Order | None = None
     conditions: tuple[ExplainedCondition, ...] = ()
     credential: Credential | None = None
-    children: tuple[Child, ...] = ()
+    children: tuple[ExplainedChild, ...] = ()
     run: Run | None = None
     unread: tuple[str, ...] = ()
     suggestions: tuple[str, ...] = ()
@@ -139,7 +140,7 @@ def _conditions(ref: OrderRef, raw: Object) -> tuple[ExplainedCondition, ...]:
 
 async def _children(
     kind: OrderKind, clusters: Clusters, home: Cluster, ref: OrderRef, raw: Object | None, gaps: Gaps
-) -> list[Child]:
+) -> list[ExplainedChild]:
     management = clusters.management
     keystone, planes = management, []
     if raw is not None:
@@ -243,7 +244,7 @@ def _shown_run(out: Console, run: Run) -> None:
     for step in run.pending:
         again = f", again in {max(0, round((step.next_try - _now(step)).total_seconds()))} s" if step.next_try else ""
         doing = "waits" if step.name == "settle" else f"is at {step.name}"
-        reason = (step.outcome or step.summary).partition(" (next look in ")[0]  # `again` has the remaining time
+        reason = step.outcome or step.summary
         text = f"{doing} for {age(step.at)} (try {step.attempts}{again}): {reason}"
         out.print(show.said(text), soft_wrap=False)
     if run.untaken is not None:

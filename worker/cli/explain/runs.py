@@ -17,6 +17,7 @@ from temporalio.api.taskqueue.v1 import PollerInfo, TaskQueue
 from temporalio.api.workflow.v1 import PendingActivityInfo
 from temporalio.api.workflowservice.v1 import DescribeTaskQueueRequest, DescribeWorkflowExecutionResponse
 from temporalio.client import Client
+from temporalio.exceptions import ApplicationError
 from temporalio.service import RPCError, RPCStatusCode
 
 from workflows.api.meta import Model
@@ -217,6 +218,8 @@ async def _pending(client: Client, each: PendingActivityInfo, steps: Sequence[St
 
 async def _failure(client: Client, failure: Failure) -> str:
     error = await client.data_converter.decode_failure(failure)
+    if isinstance(error, ApplicationError) and error.type == "Settling" and error.details:
+        return str(error.details[0])  # the cause of the wait, without the time until the next poll
     return str(getattr(error, "message", None) or error)
 
 

@@ -6,13 +6,15 @@ from typing import Any
 
 from tests.support.registration import registration
 from tests.support.things import NOW, SUCCESS, condition, korc
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.keystone.child import Body, ChildState, Phase, Seen, key
-from workflows.keystone.removal import Removing
+from workflows.api.kinds import EXTERNAL_SECRET, KORC_ROLE, KORC_ROLE_ASSIGNMENT, Kind
+from workflows.children.removal import Removing
+from workflows.children.state import ChildState, Phase
 from workflows.keystoneservice.delivery import consumer_name
-from workflows.keystoneservice.manifests import Registration
-from workflows.reconcile.verdict import Act, Decision, Write
+from workflows.keystoneservice.manifests import ServiceOrder
+from workflows.reconcile.decision import Act, Decision, Write
+from workflows.reconcile.observed import Body, Key, Seen
 
 DONE = (condition("Available", "True", "Success", "OpenStack resource is available", since=NOW), SUCCESS)
 """K-ORC has just read the resource in Keystone."""
@@ -22,15 +24,15 @@ class Live:
     """The existing children. `put` adds an applied child with its controller's status."""
 
     def __init__(self, over: ControlPlane | None = None) -> None:
-        self.reg: Registration = registration(over=over)
-        self.children: dict[str, KorcObject] = {}
+        self.reg: ServiceOrder = registration(over=over)
+        self.children: dict[Key, Child] = {}
         self.claims: dict[str, str] = {}
         self.unserved: frozenset[str] = frozenset()
-        self.ids: dict[str, str] = {}
+        self.ids: dict[Kind, str] = {}
 
     @property
     def me(self) -> str:
-        return self.reg.order.workflow_id
+        return self.reg.ref.workflow_id
 
     def put(
         self,
@@ -41,7 +43,7 @@ class Live:
         synced: str = "",
         annotations: dict[str, str | None] | None = None,
         **more: Any,
-    ) -> KorcObject:
+    ) -> Child:
         """`annotations` are merged into the body's. A value of None removes one."""
         said = {**(body["metadata"].get("annotations") or {}), **(annotations or {})}
         whole = {"spec": {}, **body}
@@ -49,21 +51,21 @@ class Live:
         status = made.status.model_copy(update={"resource": resource or {}, "synced_resource_version": synced})
         made = made.model_copy(update={"status": status, "data": data or {}})
         meta = body["metadata"]
-        self.children[key(body["kind"], meta["namespace"], meta["name"])] = made
+        self.children[Key(body["kind"], meta["namespace"], meta["name"])] = made
         return made
 
     def done(self, *bodies: Body) -> None:
         """Children that are there and Available."""
         for number, body in enumerate(bodies):
-            managed = body["kind"] != "RoleAssignment"
-            self.put(body, *DONE, id_=f"{body['kind'].lower()}-{number}" if managed else "")
+            managed = body["kind"] != KORC_ROLE_ASSIGNMENT
+            self.put(body, *DONE, id_=f"{body['kind'].kind.lower()}-{number}" if managed else "")
 
     def drop(self, body: Body) -> None:
-        self.children.pop(key(body["kind"], body["metadata"]["namespace"], body["metadata"]["name"]))
+        self.children.pop(Key(body["kind"], body["metadata"]["namespace"], body["metadata"]["name"]))
 
     @property
     def seen(self) -> Seen:
-        fetch = key("ExternalSecret", self.reg.order.namespace, consumer_name(self.reg.order))
+        fetch = Key(EXTERNAL_SECRET, self.reg.ref.namespace, consumer_name(self.reg.ref))
         return Seen(
             children=dict(self.children),
             absent=frozenset({fetch} - self.children.keys()),
@@ -76,12 +78,12 @@ class Live:
 
 NOTHING_SWEPT = Removing()
 SWEEPING = Removing(
-    do=(Write(act=Act.DELETE, kind="Role", name="old"),), left=("Role openstack/old to be gone",), stays=True
+    do=(Write(act=Act.DELETE, kind=KORC_ROLE, name="old"),), left=("Role openstack/old to be gone",), stays=True
 )
 
 
 def does(decision: Decision | ChildState | Removing) -> list[tuple[Act, str, str]]:
-    return [(write.act, write.kind, write.name) for write in decision.do]
+    return [(write.act, write.kind.kind, write.name) for write in decision.do]
 
 
 def stands(found: ChildState, phase: Phase) -> str:

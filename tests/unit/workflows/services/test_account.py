@@ -10,15 +10,16 @@ import pytest
 from tests.support.registration import P, account, eight_hex
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, SWEEPING, Live, does
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.keystoneservice import Account, AccountStatus
-from workflows.keystone.child import key
+from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
+from workflows.children.removal import Removing
 from workflows.keystone.korc import UNLATCHED_AT, just_fetched
-from workflows.keystone.removal import Removing
 from workflows.keystoneservice import delivery, manifests
-from workflows.keystoneservice.account import decide_account, refusal
+from workflows.keystoneservice.account import admin_refusal, decide_account, names_admin
 from workflows.logins.passwords import GENERATION, MAYBE_RECORDED, generation_of
-from workflows.reconcile.verdict import Act, Decision
+from workflows.reconcile.decision import Act, Decision
+from workflows.reconcile.observed import Key
 
 URL = "https://keystone.example.com/v3"
 CREATED = account(create=True)
@@ -46,7 +47,7 @@ def decided(
     """If K-ORC has just reported on the user, the import by id that precedes a write is answered at once."""
     decision = decide_account(live.reg, user, status, live.seen, swept)
     probe = next((each.body for each in decision.do if "id" in each.body.get("spec", {}).get("import", {})), None)
-    if probe is None or not just_fetched(live.reg.children.own("User", "user", live.seen), live.seen.now):
+    if probe is None or not just_fetched(live.reg.children.own(KORC_USER, "user", live.seen), live.seen.now):
         return decision
     live.put(probe, AVAILABLE, id_=probe["spec"]["import"]["id"], resource={"enabled": True})
     decision = decide_account(live.reg, user, status, live.seen, swept)
@@ -63,10 +64,10 @@ def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]]) -> s
     return verdict.message
 
 
-def put_secret(live: Live, generation: int, **more: Any) -> KorcObject:
-    meta = manifests.metadata(live.reg, delivery.password_name(live.reg.order, generation), "openstack")
+def put_secret(live: Live, generation: int, **more: Any) -> Child:
+    meta = manifests.metadata(live.reg, delivery.password_name(live.reg.ref, generation), "openstack")
     data = {"password": f"password-{generation}", **more.pop("data", {})}
-    return live.put({"kind": "Secret", "metadata": meta}, finalizers=(), data=data, **more)
+    return live.put({"kind": SECRET, "metadata": meta}, finalizers=(), data=data, **more)
 
 
 def put_user(
@@ -77,11 +78,11 @@ def put_user(
     mark: str | None = "same",
     over: Account = CREATED,
     **more: Any,
-) -> KorcObject:
+) -> Child:
     """The managed User with its referenced and applied password generations. `mark` is its annotation's value."""
     said = str(generation) if mark == "same" else mark
     body = manifests.user(live.reg, over, generation, said)
-    sent = {} if applied is None else {"appliedPasswordRef": delivery.password_name(live.reg.order, applied)}
+    sent = {} if applied is None else {"appliedPasswordRef": delivery.password_name(live.reg.ref, applied)}
     more = {"id_": "user-0", **more}
     return live.put(body, *(conditions or DONE), resource=sent, **more)
 
@@ -108,8 +109,8 @@ def whole(live: Live, over: Account = CREATED, **user: Any) -> None:
 @pytest.mark.parametrize("domain", ["", "default", "Défault"])
 def test_the_planes_admin_is_refused_in_any_spelling_whatever_adopt_says(name: str, domain: str, adopt: bool) -> None:
     reg, user = Live().reg, account(userName=name, domainName=domain, adopt=adopt)
-    found = refusal(reg, user, None, unknown=False)
-    assert found is not None
+    assert names_admin(reg, user)
+    found = admin_refusal(reg, user, may_own=False)
     assert (found.verdict.reason, found.verdict.status, found.verdict.requeue_after) == (
         "ServiceAccountCollision",
         False,
@@ -124,29 +125,24 @@ def test_the_planes_admin_is_refused_in_any_spelling_whatever_adopt_says(name: s
 @pytest.mark.row("A05")
 @pytest.mark.parametrize(("name", "domain"), [("admin", "Other"), ("admin2", ""), ("administrator", "Default")])
 def test_the_admins_name_elsewhere_and_its_neighbours_are_admitted(name: str, domain: str) -> None:
-    assert refusal(Live().reg, account(userName=name, domainName=domain), None, unknown=False) is None
+    assert not names_admin(Live().reg, account(userName=name, domainName=domain))
 
 
 @pytest.mark.row("A03")
 def test_the_refusal_follows_the_planes_own_names() -> None:
     over = Live(plane(userName="Root", domainName="Ops")).reg
-    assert refusal(over, account(userName="root"), None, unknown=False) is not None
-    assert refusal(over, account(userName="root", domainName="ops"), None, unknown=False) is not None
-    assert refusal(over, account(userName="admin"), None, unknown=False) is None
-    assert refusal(over, account(userName="root", domainName="Default"), None, unknown=False) is None
+    assert names_admin(over, account(userName="root"))
+    assert names_admin(over, account(userName="root", domainName="ops"))
+    assert not names_admin(over, account(userName="admin"))
+    assert not names_admin(over, account(userName="root", domainName="Default"))
 
 
 @pytest.mark.row("A04")
 def test_the_remedy_never_is_a_deletion_that_could_take_the_admin_along() -> None:
     live, user = Live(), account(userName="admin")
-    owned = put_user(live, over=user)
-    for about in ({"user": owned, "unknown": False}, {"user": None, "unknown": True}):
-        found = refusal(live.reg, user, **about)
-        assert found is not None
-        assert "identity of its own" in found.verdict.message
-        assert "Delete this order" not in found.verdict.message
-    free = refusal(live.reg, user, None, unknown=False)
-    assert free is not None
+    owned, free = (admin_refusal(live.reg, user, may_own=may_own) for may_own in (True, False))
+    assert "identity of its own" in owned.verdict.message
+    assert "Delete this order" not in owned.verdict.message
     assert "Delete this order and create it under another name" in free.verdict.message
 
 
@@ -214,7 +210,7 @@ def test_an_account_keeps_the_domain_it_is_bound_to_when_the_plane_renames_its_o
     live.drop(manifests.user(live.reg, user, 1, None))
     says(decided(live, user), "ProbingForCollision", (Act.CREATE, USER_PROBE))
     probe = next(write for write in decided(live, user).do).body
-    project = live.children[f"Project/openstack/{P}project"].spec["resource"]
+    project = live.children[Key(KORC_PROJECT, "openstack", f"{P}project")].spec["resource"]
     assert probe["spec"]["import"]["filter"]["domainRef"] == project["domainRef"]
 
 
@@ -474,7 +470,7 @@ def test_an_applied_password_that_was_emptied_is_replaced_by_the_next(data: dict
     put_secret(live, 1, data=data)
     says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
     partial = put_secret(live, 1, data=data).model_copy(update={"partial": True, "data": {}})
-    live.children[key("Secret", "openstack", secret(1)[1])] = partial
+    live.children[Key(SECRET, "openstack", secret(1)[1])] = partial
     says(decided(live), "AccountProvisioned")
 
 
@@ -493,7 +489,7 @@ def test_a_korc_that_knows_no_assignments_serves_an_account_without_roles(roles:
     whole(live, user)
     for role in roles:
         live.drop(manifests.assignment(live.reg, role))
-    live.unserved = frozenset({"RoleAssignment"})
+    live.unserved = frozenset({KORC_ROLE_ASSIGNMENT})
     if not roles:
         says(decided(live, user), "AccountProvisioned")
         return
@@ -537,7 +533,7 @@ def first_password(live: Live, over: Account) -> None:
     live.drop(delivery.password_secret(live.reg, 1))
     live.drop(manifests.user(live.reg, over, 1, None))
     live.claims[manifests.user_claim(live.reg, over)] = live.me
-    (made,) = (write for write in decided(live, over).do if write.kind == "Secret")
+    (made,) = (write for write in decided(live, over).do if write.kind == SECRET)
     live.put(made.body, data={"password": "the first"})
 
 
@@ -581,7 +577,7 @@ def test_superseded_passwords_go_and_nothing_else_of_the_kind() -> None:
     put_secret(live, 4, labels={})
     put_secret(live, 5, deleting=True)
     meta = manifests.metadata(live.reg, f"{P}password-vx", "openstack")
-    live.put({"kind": "Secret", "metadata": meta})
+    live.put({"kind": SECRET, "metadata": meta})
     # Generation 12 belongs to a former user. A future rotation must not reuse its password.
     says(
         decided(live),
@@ -685,7 +681,7 @@ def test_roles_are_imported_and_assigned_and_one_that_is_long_missing_may_not_ex
     live.put(manifests.role_import(live.reg, "reader"), condition("Available", "False", "Progressing", ABSENT[1]["message"], since=since))  # fmt: skip  # noqa: E501
     message = says(decided(live, user), "WaitingForServiceAccounts")
     assert message.endswith(
-        f"{ABSENT[1]['message']} (it has been looked for for minutes and may not exist in Keystone)"
+        f"{ABSENT[1]['message']} (K-ORC has not found it for minutes, so it may not exist in Keystone)"
     )
     live.put(manifests.role_import(live.reg, "reader"), *DONE, id_="r")
     says(decided(live, user), "WaitingForServiceAccounts", (Act.APPLY, assign))
@@ -737,7 +733,12 @@ def test_an_assignment_of_what_is_no_more_goes_and_is_made_anew(
     live.put(body, *DONE, resource={**ids, field: "before"})
     decision = decided(live, user)
     message = says(decision, "WaitingForServiceAccounts", (Act.DELETE, ("RoleAssignment", assign)))
-    for part in ("Role 'reader'", f"{field} before", f"{changed[0]} openstack/{changed[1]} is", "made anew"):
+    for part in (
+        "Role 'reader'",
+        f"{field} before",
+        f"{changed[0]} openstack/{changed[1]} now has the id",
+        "created again",
+    ):
         assert part in message
     assert decision.stays
     for told in ({k: v for k, v in ids.items() if k != field}, {**ids, field: ""}, {}):
@@ -757,7 +758,7 @@ def test_a_role_that_was_deleted_in_keystone_is_looked_for_anew_behind_its_assig
     gone = stopped("resource has been deleted from OpenStack", "UnrecoverableError")
     live.put(imported, *gone, id_="role-0")
     message = says(decided(live, user), "ServiceAccountsFailed", (Act.DELETE, assign))
-    for part in ("Role 'reader'", "resource has been deleted from OpenStack", "anew"):
+    for part in ("Role 'reader'", "resource has been deleted from OpenStack", "about to be repeated"):
         assert part in message
     live.put(assigned, *DONE, deleting=True)
     says(decided(live, user), "ServiceAccountsFailed")
@@ -810,12 +811,12 @@ def test_adopt_does_not_take_the_user_that_another_managed_child_keeps(domain: s
     """An order migrated from the reference operator has no claim. Adoption would replace its password."""
     live, user = Live(), account(create=True, adopt=True, userName="Reports", domainName=domain)
     handle = "their-domain" if domain else live.reg.plane.domain_handle
-    imported = {"kind": "Domain", "metadata": {"name": handle, "namespace": "openstack", "labels": {}},
+    imported = {"kind": KORC_DOMAIN, "metadata": {"name": handle, "namespace": "openstack", "labels": {}},
                 "spec": {"import": {"filter": {"name": "corp"}}}}  # fmt: skip
     live.put(imported, *DONE, id_="d", labels={})
     meta: dict[str, Any] = {"name": "theirs", "namespace": "openstack", "labels": {}}
     spec: dict[str, Any] = {"managementPolicy": "managed", "resource": {"name": "reports", "domainRef": handle}}
-    theirs = {"kind": "User", "metadata": meta, "spec": spec}
+    theirs = {"kind": KORC_USER, "metadata": meta, "spec": spec}
     live.put(theirs, *DONE, id_="u", labels={})
     whole_but_user = manifests.project(live.reg, user)
     live.put(whole_but_user, *DONE, id_="project-0")
@@ -947,7 +948,7 @@ def test_a_password_that_keystone_has_let_expire_is_no_login() -> None:
         ("2026-11-30T12:00:01Z", "AccountProvisioned"),
         ("", "AccountProvisioned"),
     ):
-        sent = {"appliedPasswordRef": delivery.password_name(live.reg.order, 1), "passwordExpiresAt": expiry}
+        sent = {"appliedPasswordRef": delivery.password_name(live.reg.ref, 1), "passwordExpiresAt": expiry}
         live.put(manifests.user(live.reg, CREATED, 1, "1"), *DONE, resource=sent, id_="user-0")
         message = says(decided(live), reason)
         assert decided(live).fields["account"].get("passwordExpiresAt", "") == expiry

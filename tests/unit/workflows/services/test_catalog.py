@@ -11,10 +11,10 @@ from tests.support.registration import P, catalog
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from workflows.api.keystoneservice import Catalog
-from workflows.keystone.removal import Removing
+from workflows.children.removal import Removing
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.catalog import decide_catalog
-from workflows.reconcile.verdict import Act, Decision
+from workflows.reconcile.decision import Act, Decision
 
 URL = "https://keystone.example.com/v3"
 TWO = catalog(endpoints=[{"interface": "public", "url": "https://a"}, {"interface": "internal", "url": "http://b"}])
@@ -77,7 +77,8 @@ def test_an_absent_row_is_claimed_and_then_created_and_the_probe_dropped() -> No
     decision = decided(live)
     says(decision, "WaitingForCatalog", (Act.CLAIM, ("Lease", claim)))
     labels = {"c5c3.io/claims": "service", "c5c3.io/claims-exactly": "true"}
-    assert decision.do[0].body["metadata"] == {"namespace": "openstack", "labels": labels}
+    assert decision.do[0].body["metadata"] == {"labels": labels}
+    assert decision.do[0].namespace == "openstack"
     live.claims[claim] = live.me
     says(decided(live), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
     for holder in ("KeystoneService:team-b/images", ""):
@@ -223,7 +224,7 @@ def test_a_service_that_somebody_deletes_goes_with_its_endpoints_and_all_come_ba
     whole(live)
     live.put(manifests.service(live.reg, TWO), *DONE, id_="s", deleting=True)
     said = says(decided(live), "WaitingForCatalog", (Act.DELETE, PUBLIC), (Act.DELETE, INTERNAL))
-    assert "made anew once it is gone" in said
+    assert "created again once it is gone" in said
     for each in TWO.endpoints:
         live.put(manifests.endpoint(live.reg, each), *DONE, id_="e", deleting=True)
     says(decided(live), "WaitingForCatalog")
@@ -329,7 +330,7 @@ def test_an_endpoint_of_a_service_that_is_no_more_goes_and_is_made_anew() -> Non
     live.put(manifests.endpoint(live.reg, internal), *DONE, id_="e", resource={"serviceID": "service-1"})
     decision = decided(live)
     message = says(decision, "WaitingForCatalog", (Act.DELETE, PUBLIC))
-    for part in ("serviceID service-0", f"Service openstack/{P}service is service-1", "made anew"):
+    for part in ("serviceID service-0", f"Service openstack/{P}service now has the id service-1", "created again"):
         assert part in message
     assert decision.stays
     live.put(manifests.endpoint(live.reg, public), *DONE, id_="e", resource={"serviceID": "service-0"}, deleting=True)

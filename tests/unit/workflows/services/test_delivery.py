@@ -10,8 +10,9 @@ import yaml
 
 from tests.support.registration import LABELS, P, account, order, registration
 from tests.support.things import plane
-from workflows.api.child import KorcObject
+from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import KORC_USER, SECRET
 from workflows.keystoneservice import delivery
 from workflows.logins.passwords import generation_of
 
@@ -74,13 +75,15 @@ def test_names_and_the_path_in_openbao() -> None:
     ],
 )
 def test_the_generation_is_read_off_the_name(name: str, generation: int | None) -> None:
-    user = KorcObject.model_validate({"metadata": {"name": "u"}, "spec": {"resource": {"passwordRef": name}}})
+    user = Child.model_validate(
+        {"kind": KORC_USER, "metadata": {"name": "u"}, "spec": {"resource": {"passwordRef": name}}}
+    )
     assert generation_of(user) == (generation or 1)
 
 
 def test_a_password_is_kept_beside_the_user() -> None:
     assert delivery.password_secret(registration(), 2) == {
-        "kind": "Secret",
+        "kind": SECRET,
         "metadata": {"name": f"{P}password-v2", "namespace": "openstack", "labels": LABELS},
     }
 
@@ -176,7 +179,7 @@ def test_which_endpoints_a_service_uses(keystone: dict[str, object], word: str) 
 
 def test_the_source_says_all_there_is_to_know() -> None:
     body = delivery.source(registration(), account(), PASSWORD)
-    assert (body["kind"], body["metadata"]["name"], body["metadata"]["namespace"]) == ("Secret", f"{P}source", "team-a")
+    assert (body["kind"], body["metadata"]["name"], body["metadata"]["namespace"]) == (SECRET, f"{P}source", "team-a")
     assert set(body) == {"kind", "metadata", "data"}, "no stringData: what is applied is what is read"
     assert decoded(body["data"]) == {
         "password": PASSWORD,

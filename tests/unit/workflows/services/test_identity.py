@@ -11,12 +11,12 @@ from tests.support.things import plane
 from tests.unit.workflows.services.registrations import DONE, Live, does
 from workflows.api.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
 from workflows.api.meta import Model
-from workflows.keystone.removal import Removing, decide_removal
+from workflows.children.removal import Removing, decide_removal
 from workflows.keystoneservice import delivery, identity, manifests, sweep
 from workflows.keystoneservice.account import decide_account
 from workflows.keystoneservice.catalog import decide_catalog
 from workflows.keystoneservice.identity import Claims, Replaced
-from workflows.reconcile.verdict import Act, Decision
+from workflows.reconcile.decision import Act, Decision
 
 ENTRY = catalog(endpoints=[{"interface": "public", "url": "https://a"}])
 USER = account("reader", create=True)
@@ -41,7 +41,7 @@ def there(user: Account = USER, entry: Catalog = ENTRY, **admin: Any) -> Live:
         manifests.service(reg, entry), *(manifests.endpoint(reg, each) for each in entry.endpoints),
         *([imported] if imported else []), manifests.project(reg, user), *roles,
     )  # fmt: skip
-    applied = {"appliedPasswordRef": delivery.password_name(reg.order, 1)}
+    applied = {"appliedPasswordRef": delivery.password_name(reg.ref, 1)}
     live.put(manifests.user(reg, user, 1, "1"), *DONE, id_="user-0", resource=applied)
     live.put(delivery.password_secret(reg, 1), data={"password": "x"}, finalizers=())
     live.put(delivery.source_secret(reg), data={"password": "x"}, finalizers=())
@@ -60,10 +60,10 @@ def replaced(live: Live, user: Account, claims: Claims = frozenset()) -> Replace
 
 def decided(live: Live, user: Account, claims: Claims = frozenset()) -> Decision:
     gone, declared = replaced(live, user, claims), spec(ENTRY, user)
-    marks, kinds = manifests.marks(live.reg.order, live.reg.uid), ("Secret", *sweep.KINDS["account"][:-1])
+    marks, kinds = manifests.marks(live.reg.ref, live.reg.uid), sweep.OF_DECLARED_ACCOUNT
     swept: Removing = decide_removal(
         kinds, marks, live.reg.plane, live.seen,
-        lambda name: name not in gone.names and sweep.keeps(live.reg.order, declared)(name),
+        lambda name: name not in gone.names and sweep.keeps(live.reg.ref, declared)(name),
     )  # fmt: skip
     return decide_account(live.reg, user, AccountStatus(password_generation=1), live.seen, swept, gone.was)
 
@@ -124,7 +124,7 @@ def test_another_service_goes_with_its_endpoints() -> None:
         made = frozenset({manifests.service_claim(live.reg, ENTRY)})
         gone = identity.replaced("catalog", live.reg, spec(new, None), live.seen, made)
         assert gone.names == {f"{P}service", f"{P}endpoint-public"}
-        kinds, marks = sweep.KINDS["catalog"], manifests.marks(live.reg.order, live.reg.uid)
+        kinds, marks = sweep.CATALOG, manifests.marks(live.reg.ref, live.reg.uid)
         swept = decide_removal(kinds, marks, live.reg.plane, live.seen, lambda name: name == f"{P}service-probe")
         decision = decide_catalog(live.reg, new, live.seen, swept, gone.was)
         assert decision.verdict.reason == "WaitingForCatalog"

@@ -7,15 +7,17 @@ from typing import Any
 
 import pytest
 
+from tests.support.kinds import KINDS
 from tests.support.registration import P, account
 from tests.support.things import NOW, condition
 from tests.unit.workflows.services.registrations import Live, does
-from workflows.api.child import KorcObject
-from workflows.keystone.child import fingerprint
+from workflows.api.child import Child
+from workflows.api.kinds import EXTERNAL_SECRET, SECRET
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.publish import Content, decide_publish
+from workflows.reconcile.decision import Act, Decision
 from workflows.reconcile.inherited import Inherited
-from workflows.reconcile.verdict import Act, Decision
+from workflows.reconcile.observed import Key, fingerprint
 
 READY = condition("Ready", "True", "Synced", "", generation=None)
 ONE, TWO = "1" * 64, "2" * 64
@@ -49,10 +51,10 @@ def waits(decision: Decision, *do: tuple[Act, tuple[str, str]]) -> str:
     return message
 
 
-def put_source(live: Live, what: Content | None = None, **more: Any) -> KorcObject:
+def put_source(live: Live, what: Content | None = None, **more: Any) -> Child:
     meta = manifests.metadata(live.reg, f"{P}source", "team-a")
     data = dict((what or content()).source)
-    return live.put({"kind": "Secret", "metadata": meta}, data={**data, **more.pop("data", {})}, **more)
+    return live.put({"kind": SECRET, "metadata": meta}, data={**data, **more.pop("data", {})}, **more)
 
 
 def put_push(live: Live, *conditions: dict[str, Any], digest: str = ONE, synced: str = "1-a", **more: Any) -> None:
@@ -67,7 +69,7 @@ def put_fetch(live: Live, mark: str = f"{ONE}/1-a", *conditions: dict[str, Any],
 def put_consumer(live: Live, password: str = "one", **more: Any) -> None:
     meta = {"name": "images-credentials", "namespace": "team-a", "labels": {}}
     data = content(password, ONE if password == "one" else TWO).source
-    live.put({"kind": "Secret", "metadata": meta}, data=data, **more)
+    live.put({"kind": SECRET, "metadata": meta}, data=data, **more)
 
 
 def whole(live: Live) -> None:
@@ -187,7 +189,7 @@ def test_the_authority_of_keystone_is_delivered_and_renewed() -> None:
     live.put(delivery.external_secret(live.reg, TWO, "1-b", ("password", "clouds.yaml", "cacert")), READY)
     waits(decided(live, private))
     data = {key: private.source[key] for key in ("password", "clouds.yaml", "cacert")}
-    live.put({"kind": "Secret", "metadata": {"name": "images-credentials", "namespace": "team-a"}}, data=data)
+    live.put({"kind": SECRET, "metadata": {"name": "images-credentials", "namespace": "team-a"}}, data=data)
     says(decided(live, private), "AccountProvisioned")
     assert delivery.digest(b"clouds") != delivery.digest(b"clouds", b"CA-1")
 
@@ -198,7 +200,7 @@ def test_a_consumer_secret_that_was_edited_or_deleted_is_noticed() -> None:
     whole(live)
     put_consumer(live, "mine")
     waits(decided(live))
-    live.drop(delivery.consumer(live.reg.order))
+    live.drop(delivery.consumer(live.reg.ref))
     waits(decided(live))
 
 
@@ -213,7 +215,7 @@ def test_objects_of_the_reference_operator_are_taken_as_they_are() -> None:
     # An object gets the labels when it is written for another reason.
     put_push(live, digest=TWO, labels={})
     (written,) = decided(live).do
-    assert written.body["metadata"]["labels"] == manifests.labels(live.reg.order)
+    assert written.body["metadata"]["labels"] == manifests.labels(live.reg.ref)
 
 
 @pytest.mark.row("S30")
@@ -228,9 +230,9 @@ def test_owner_references_of_before_are_put_right_by_one_write_each(labelled: bo
     before = [{**OWNER, "apiVersion": "c5c3.io/v1alpha1", "blockOwnerDeletion": True}]
     for put, what in ((put_source, SOURCE), (put_push, PUSH), (put_fetch, FETCH)):
         put(live, **({} if what == SOURCE else marks))
-        child = live.children[f"{what[0]}/team-a/{what[1]}"]
+        child = live.children[Key(KINDS[what[0]], "team-a", what[1])]
         old = child.metadata.model_copy(update={"owner_references": tuple(before)})
-        live.children[f"{what[0]}/team-a/{what[1]}"] = child.model_copy(update={"metadata": old})
+        live.children[Key(KINDS[what[0]], "team-a", what[1])] = child.model_copy(update={"metadata": old})
         decision = decided(live)
         waits(decision, (Act.APPLY, what))
         written = decision.do[0].body["metadata"]
@@ -245,8 +247,8 @@ def test_a_consumer_secret_out_of_a_backup_is_the_orders() -> None:
     live = Live()
     whole(live)
     live.drop(delivery.external_secret(live.reg, ONE, "1-a"))
-    meta = {"name": "images-credentials", "namespace": "team-a", "labels": manifests.labels(live.reg.order)}
-    live.put({"kind": "Secret", "metadata": meta})
+    meta = {"name": "images-credentials", "namespace": "team-a", "labels": manifests.labels(live.reg.ref)}
+    live.put({"kind": SECRET, "metadata": meta})
     waits(decided(live), (Act.APPLY, FETCH))
 
 
@@ -260,7 +262,7 @@ def test_a_strangers_object_is_refused(what: str) -> None:
         delivery.push_secret(live.reg, ONE),
         delivery.external_secret(live.reg, ONE, "1-a"),
     ):
-        kind = {"Secret": "source", "PushSecret": "push", "ExternalSecret": "fetch"}[body["kind"]]
+        kind = {"Secret": "source", "PushSecret": "push", "ExternalSecret": "fetch"}[body["kind"].kind]
         if kind == what:
             stranger = {**body, "metadata": {**body["metadata"], "ownerReferences": [{**OWNER, "uid": "u-2"}]}}
             live.put({k: v for k, v in stranger.items() if k != "data"}, READY, labels={})
@@ -307,10 +309,10 @@ def test_a_strangers_secret_of_the_name_is_not_handed_to_external_secrets() -> N
     assert "Secret team-a/images-credentials: it was not created by this order" in message
     meta = {"name": "images-credentials", "namespace": "team-a", "labels": {}}
     for kind, name in (("ExternalSecret", "images"), ("Deployment", "images-credentials")):
-        live.put({"kind": "Secret", "metadata": {**meta, "ownerReferences": [{"kind": kind, "name": name}]}})
+        live.put({"kind": SECRET, "metadata": {**meta, "ownerReferences": [{"kind": kind, "name": name}]}})
         says(decided(live), "ServiceAccountError")
     owner = {"kind": "ExternalSecret", "name": "images-credentials"}
-    live.put({"kind": "Secret", "metadata": {**meta, "ownerReferences": [owner]}})
+    live.put({"kind": SECRET, "metadata": {**meta, "ownerReferences": [owner]}})
     waits(decided(live), (Act.APPLY, FETCH))
 
 
@@ -319,7 +321,7 @@ def test_a_stale_fetch_is_repeated_once_after_a_pause(age: int, fetched: str, re
     live, at = Live(), (NOW - timedelta(seconds=age)).isoformat()
     whole(live)
     put_consumer(live, "stale", annotations={delivery.FORCE_SYNC: f"{ONE}/{fetched}"})
-    external = live.children[name := "ExternalSecret/team-a/images-credentials"]
+    external = live.children[name := Key(EXTERNAL_SECRET, "team-a", "images-credentials")]
     live.children[name] = external.model_copy(
         update={"status": external.status.model_copy(update={"refresh_time": at})}
     )
@@ -333,14 +335,14 @@ def test_a_stale_fetch_is_repeated_once_after_a_pause(age: int, fetched: str, re
 def test_an_upgrade_causes_no_fetch_for_inherited_labels_and_a_later_change_does() -> None:
     live = Live()
     whole(live)
-    source = live.children[name := f"Secret/team-a/{P}source"]
+    source = live.children[name := Key(SECRET, "team-a", f"{P}source")]
     old = source.metadata.model_copy(update={"owner_references": ({**OWNER, "blockOwnerDeletion": True},)})
     live.children[name] = source.model_copy(update={"metadata": old})
 
     def labelled(value: str) -> Decision:
         live.reg = live.reg.model_copy(update={"inherited": Inherited(labels={"cost-center": value})})
         (write,) = decided(live).do
-        assert (write.kind, write.body["metadata"]["labels"]["cost-center"]) == ("Secret", value)
+        assert (write.kind, write.body["metadata"]["labels"]["cost-center"]) == (SECRET, value)
         live.put(write.body, data=content().source)
         return decided(live)
 

@@ -20,6 +20,7 @@ from tests.support.registration import (
 )
 from tests.support.things import plane
 from workflows.api.keystoneservice import Endpoint
+from workflows.api.kinds import EXTERNAL_SECRET, KORC_ENDPOINT, KORC_SERVICE, KORC_USER, Kind
 from workflows.api.meta import Meta
 from workflows.keystoneproject import manifests as projects
 from workflows.keystoneservice import delivery, manifests, sweep
@@ -42,7 +43,9 @@ def test_the_prefix_hashes_namespace_and_name() -> None:
 
 @pytest.mark.row("S09")
 def test_every_child_has_its_name_and_namespace() -> None:
-    found = [(c["kind"], c["metadata"]["namespace"], c["metadata"]["name"]) for c in everything(registration(), FULL)]
+    found = [
+        (c["kind"].kind, c["metadata"]["namespace"], c["metadata"]["name"]) for c in everything(registration(), FULL)
+    ]
     reader, member = f"reader-{eight_hex('reader')}", f"member-{eight_hex('Member')}"
     assert found == [
         ("Service", "openstack", f"{P}service-probe"),
@@ -112,11 +115,7 @@ def test_marks_are_both_labels_and_beside_the_order_the_owner_too() -> None:
 
 @pytest.mark.row("S23")
 def test_imports_have_the_admin_credential_and_managed_children_the_password_cloud() -> None:
-    korc = [
-        c
-        for c in everything(registration(), FULL)
-        if c["kind"] in [each.resource.kind for each in KIND.children if "k-orc" in each.resource.group]
-    ]
+    korc = [c for c in everything(registration(), FULL) if "k-orc" in c["kind"].group]
     policies = {(c["kind"], c["spec"]["managementPolicy"]) for c in korc}
     assert len(policies) == 10
     for child in korc:
@@ -254,14 +253,14 @@ def test_a_claim_stands_for_what_keystone_takes_for_one() -> None:
 # -- what a sweep leaves ------------------------------------------------------------------------------------------
 
 
-def block(kind: str) -> str:
-    return "catalog" if kind in sweep.KINDS["catalog"] else "account"
+def block(kind: Kind) -> str:
+    return "catalog" if kind in (KORC_ENDPOINT, KORC_SERVICE) else "account"
 
 
 def is_child(name: str) -> bool:
     """The name check that a sweep applies to labelled objects."""
     marks = manifests.marks(order(), "uid")
-    return any(marks.sweeps(kind, Meta(name=name, labels=marks.labels)) for kind in ("User", "ExternalSecret"))
+    return any(marks.sweeps(kind, Meta(name=name, labels=marks.labels)) for kind in (KORC_USER, EXTERNAL_SECRET))
 
 
 def names(*blocks: Any) -> set[str]:
@@ -305,6 +304,4 @@ def test_dependents_go_first() -> None:
     kinds = tuple(dict.fromkeys(each.resource.kind for each in KIND.children))
     assert kinds == ("ApplicationCredential", "RoleAssignment", "Role", "Endpoint", "Service", "User", "Project",
                      "Domain", "PushSecret", "ExternalSecret", "Secret")  # fmt: skip
-    for block_kinds in sweep.KINDS.values():
-        assert list(block_kinds) == sorted(block_kinds, key=kinds.index)
-    assert {*sweep.KINDS["catalog"], *sweep.KINDS["account"]} == set(kinds[1:]) - set(sweep.BESIDE_THE_ORDER)
+    assert {*sweep.CATALOG, *sweep.OF_UNDECLARED_ACCOUNT} == set(KIND.children)

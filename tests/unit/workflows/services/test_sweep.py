@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -10,16 +11,24 @@ import pytest
 from tests.support.registration import FULL, P, everything, spec
 from tests.support.things import ABSENT, AVAILABLE, NOW, REFUSED, condition, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, Live, does
-from workflows.api.child import GROUP
 from workflows.api.keystoneservice import Account, Catalog
-from workflows.keystone.child import key
-from workflows.keystone.removal import Removing, decide_pushed, decide_removal, dependents_first, held_pushes
+from workflows.api.kinds import (
+    KORC_APPLICATION_CREDENTIAL,
+    KORC_ENDPOINT,
+    KORC_GROUP,
+    KORC_PROJECT,
+    KORC_SERVICE,
+    PUSH_SECRET,
+)
+from workflows.children.removal import Removing, decide_removal
+from workflows.delivery.removal import overdue_pushes
 from workflows.keystoneservice import delivery, manifests, sweep
 from workflows.keystoneservice.kind import KIND
-from workflows.reconcile.verdict import Act
+from workflows.reconcile.decision import Act
+from workflows.reconcile.observed import Key, Seen
 
 KINDS = tuple(
-    dict.fromkeys(each.resource.kind for each in KIND.children if each.resource.kind != "ApplicationCredential")
+    dict.fromkeys(each.resource.kind for each in KIND.children if each.resource != KORC_APPLICATION_CREDENTIAL)
 )
 """The kinds of an account that delivers its password."""
 ENTRY, USER = FULL
@@ -31,21 +40,21 @@ def whole() -> Live:
     live = Live()
     for body in everything(live.reg, FULL):
         bare = {key: value for key, value in body.items() if key != "data"}
-        if body["kind"] == "Service":
+        if body["kind"] == KORC_SERVICE:
             bare["metadata"] = {**body["metadata"], "annotations": {"c5c3.io/adopts": "true"}}
-        live.put(bare, *DONE, id_="x", finalizers=(f"openstack.k-orc.cloud/{body['kind'].lower()}",))
+        live.put(bare, *DONE, id_="x", finalizers=(f"openstack.k-orc.cloud/{body['kind'].kind.lower()}",))
     return live
 
 
 def removal(live: Live, *, gone: bool = False, since: datetime | None = None) -> Removing:
-    marks = manifests.marks(live.reg.order, live.reg.uid)
-    return decide_removal(KINDS, marks, None if gone else plane(), live.seen, since=since)
+    marks = manifests.marks(live.reg.ref, live.reg.uid)
+    return decide_removal(sweep.ALL, marks, None if gone else plane(), live.seen, since=since)
 
 
 def swept(live: Live, entry: Catalog | None, user: Account | None) -> Removing:
-    marks, declared = manifests.marks(live.reg.order, live.reg.uid), spec(entry, user)
+    marks, declared = manifests.marks(live.reg.ref, live.reg.uid), spec(entry, user)
     return decide_removal(
-        KINDS, marks, plane(), live.seen, sweep.keeps(live.reg.order, declared)
+        sweep.ALL, marks, plane(), live.seen, sweep.keeps(live.reg.ref, declared)
     )  # fmt: skip
 
 
@@ -67,25 +76,11 @@ def test_dependents_go_first_and_managed_before_probes(gone: bool) -> None:
         assert not removal(without, gone=True).stays
 
 
-@pytest.mark.row("S15")
-def test_a_delete_is_postponed_until_the_dependents_are_gone_and_keeps_its_place() -> None:
-    live = whole()
-    at_once, waves = removal(live).do, []
-    while (wave := dependents_first(removal(live), live.seen)).stays:
-        waves.append(wave.do)
-        assert wave.do
-        for each in wave.do:
-            live.drop(each.body)
-    waves.append(removal(live).do)
-    assert [wave[0].kind for wave in waves] == ["RoleAssignment", "Service", "Project"]
-    assert sum(waves, ()) == at_once
-
-
 @pytest.mark.row("S14")
 def test_a_sweep_wants_both_marks_and_name_and_keeps_what_is_declared() -> None:
     live = whole()
-    for name, labels in ((f"{P}endpoint-internal", {}), ("not-ours", manifests.labels(live.reg.order))):
-        body = {"kind": "Endpoint", "metadata": {"name": name, "namespace": "openstack", "labels": labels}}
+    for name, labels in ((f"{P}endpoint-internal", {}), ("not-ours", manifests.labels(live.reg.ref))):
+        body = {"kind": KORC_ENDPOINT, "metadata": {"name": name, "namespace": "openstack", "labels": labels}}
         live.put(body, *DONE, labels=labels)
     assert does(swept(live, *FULL)) == []
     less = swept(live, ENTRY.model_copy(update={"endpoints": ENTRY.endpoints[:1]}), USER)
@@ -98,21 +93,21 @@ def test_a_removed_block_goes_whole_and_the_other_stays() -> None:
     assert {kind for _, kind, _ in does(swept(live, None, USER))} == {"Endpoint", "Service"}
     account = does(swept(live, ENTRY, None))
     assert {kind for _, kind, _ in account} == set(KINDS) - {"Endpoint", "Service"}
-    assert (Act.DELETE, "Secret", delivery.password_name(live.reg.order, 1)) in account
+    assert (Act.DELETE, "Secret", delivery.password_name(live.reg.ref, 1)) in account
 
 
 @pytest.mark.parametrize("kind", ["Service", "User", "Project"])
 def test_what_never_got_an_id_is_asked_about_by_a_probe_that_stays_meanwhile(kind: str) -> None:
     live = whole()
     name = f"{P}{kind.lower()}"
-    body = next(b for b in everything(live.reg, FULL) if (b["kind"], b["metadata"]["name"]) == (kind, name))
+    body = next(b for b in everything(live.reg, FULL) if (b["kind"].kind, b["metadata"]["name"]) == (kind, name))
     live.put(body, *LATCHED, finalizers=(f"openstack.k-orc.cloud/{kind.lower()}",))
     probe = next(b for b in everything(live.reg, FULL) if b["metadata"]["name"] == f"{name}-probe")
     live.drop(probe)
     (asked,) = [write for write in removal(live).do if write.name in (name, f"{name}-probe")]
     assert (asked.act, asked.name) == (Act.CREATE, f"{name}-probe")
     assert asked.body["spec"] == probe["spec"], "the probe asks for what the child would have become"
-    assert asked.body["metadata"]["labels"] == manifests.labels(live.reg.order)
+    assert asked.body["metadata"]["labels"] == manifests.labels(live.reg.ref)
     # The probe runs even if the block is no longer declared, and is not swept until it has a result.
     live.put(probe, condition("Progressing", "True", "Progressing", "Waiting for Domain/x"), age=timedelta(minutes=1))
     for found in (
@@ -144,7 +139,7 @@ def test_what_a_probe_found_out_before_the_deletion_is_not_believed() -> None:
 def test_what_can_be_nobody_elses_goes_without_an_id(kind: str) -> None:
     live = whole()
     for body in everything(live.reg, FULL):
-        if body["kind"] == kind:
+        if body["kind"].kind == kind:
             live.put(body, *LATCHED, finalizers=(f"openstack.k-orc.cloud/{kind.lower()}",))
     assert {act for act, each, _ in does(removal(live)) if each == kind} == {Act.DELETE}
 
@@ -153,7 +148,7 @@ def test_what_can_be_nobody_elses_goes_without_an_id(kind: str) -> None:
 def test_what_korc_would_not_hear_of_is_shown_to_it_before_it_goes(kind: str) -> None:
     """A restore kept the status but not the finalizers. Deleting the object now would orphan its resource."""
     live = whole()
-    body = next(b for b in everything(live.reg, FULL) if b["kind"] == kind and "resource" in b["spec"])
+    body = next(b for b in everything(live.reg, FULL) if b["kind"].kind == kind and "resource" in b["spec"])
     name, id_ = body["metadata"]["name"], "" if kind == "RoleAssignment" else "x"
 
     def acts(*, gone: bool = False) -> list[Act]:
@@ -175,18 +170,18 @@ def test_anothers_resource_is_let_go_of_before_anything_else(deleting: bool) -> 
     """Even if the child is already being deleted or lacks K-ORC's finalizer."""
     live, name = whole(), f"{P}project"
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=())
-    seen = live.seen.model_copy(update={"ids": {"Project": "y"}})
-    found = decide_removal(KINDS, manifests.marks(live.reg.order, live.reg.uid), plane(), seen)
+    seen = replace(live.seen, ids={KORC_PROJECT: "y"})
+    found = decide_removal(sweep.ALL, manifests.marks(live.reg.ref, live.reg.uid), plane(), seen)
     assert next(write.act for write in found.do if write.name == name) is Act.DETACH
 
 
 def set_by(live: Live, kind: str, name: str, manager: str) -> None:
     """The child's finalizers as this field manager has set them."""
-    child = live.children[key(kind, "openstack", name)]
+    child = live.children[Key(kind, "openstack", name)]
     fields: dict[str, Any] = {f'v:"{each}"': {} for each in child.metadata.finalizers}
     managed = ({"manager": manager, "fieldsV1": {"f:metadata": {"f:finalizers": fields}}},)
     meta = child.metadata.model_copy(update={"managed_fields": managed})
-    live.children[key(kind, "openstack", name)] = child.model_copy(update={"metadata": meta})
+    live.children[Key(kind, "openstack", name)] = child.model_copy(update={"metadata": meta})
 
 
 def test_finalizers_that_a_restore_has_set_are_taken_off_before_the_deletion() -> None:
@@ -198,9 +193,9 @@ def test_finalizers_that_a_restore_has_set_are_taken_off_before_the_deletion() -
         return [(write.act, write.body.get("metadata", {})) for write in removal(live, **more).do if write.name == name]
 
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=guards)
-    set_by(live, "Project", name, "openstack.k-orc.cloud/projectcontroller/finalizer")
+    set_by(live, KORC_PROJECT, name, "openstack.k-orc.cloud/projectcontroller/finalizer")
     assert [act for act, _ in first()] == [Act.DELETE]
-    set_by(live, "Project", name, "kubectl-create")
+    set_by(live, KORC_PROJECT, name, "kubectl-create")
     assert first() == [(Act.PATCH, {"finalizers": ["example.org/theirs"]})]
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=guards[2:])
     assert [act for act, _ in first()] == [Act.UNLATCH], "K-ORC puts its own on again"
@@ -209,8 +204,8 @@ def test_finalizers_that_a_restore_has_set_are_taken_off_before_the_deletion() -
 def test_one_that_is_already_going_names_who_has_set_its_finalizer() -> None:
     """The resource may still exist in Keystone, so only a person may remove the finalizer."""
     live, name = whole(), f"{P}project"
-    live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=(f"{GROUP}/project",), deleting=True)
-    set_by(live, "Project", name, "velero-server")
+    live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=(f"{KORC_GROUP}/project",), deleting=True)
+    set_by(live, KORC_PROJECT, name, "velero-server")
     found = removal(live)
     assert not [write for write in found.do if write.name == name]
     (left,) = [each for each in found.left if f"{name} to be gone" in each]
@@ -230,6 +225,10 @@ def test_what_is_left_says_whose_turn_it_is() -> None:
     assert "K-ORC" not in said
 
 
+def stranded(live: Live, names: tuple[str, ...]) -> Seen:
+    return replace(live.seen, stranded=frozenset(Key(PUSH_SECRET, live.reg.ref.namespace, name) for name in names))
+
+
 def pushed(*, seconds: float | None, policy: str = "Delete", message: str = "") -> Live:
     """A registration whose PushSecret is live, or has been terminating for the given time."""
     live = whole()
@@ -239,7 +238,7 @@ def pushed(*, seconds: float | None, policy: str = "Delete", message: str = "") 
     made = live.put(push, ready, deleting=seconds is not None, finalizers=("eso",))
     if seconds is not None:
         meta = made.metadata.model_copy(update={"deletion_timestamp": NOW - timedelta(seconds=seconds)})
-        live.children[key("PushSecret", meta.namespace, meta.name)] = made.model_copy(update={"metadata": meta})
+        live.children[Key(PUSH_SECRET, meta.namespace, meta.name)] = made.model_copy(update={"metadata": meta})
     return live
 
 
@@ -249,8 +248,8 @@ def test_what_was_pushed_is_let_go_of_only_when_nobody_can_take_it_back() -> Non
     backup = f"{P}backup"
 
     def acts(live: Live, *lost: str) -> list[Act]:
-        marks = manifests.marks(live.reg.order, live.reg.uid)
-        found = decide_removal(KINDS, marks, plane(), live.seen, lost=lost)
+        marks = manifests.marks(live.reg.ref, live.reg.uid)
+        found = decide_removal(sweep.ALL, marks, plane(), stranded(live, lost))
         assert any(message in left for left in found.left), "someone can see why"
         return [act for act, kind, _ in does(found) if kind == "PushSecret"]
 
@@ -261,7 +260,7 @@ def test_what_was_pushed_is_let_go_of_only_when_nobody_can_take_it_back() -> Non
 
 def test_the_store_is_asked_for_once_external_secrets_has_had_its_time() -> None:
     def held(live: Live, **grace: timedelta) -> list[str]:
-        found = held_pushes(manifests.marks(live.reg.order, live.reg.uid), live.seen, **grace)
+        found = overdue_pushes(manifests.marks(live.reg.ref, live.reg.uid), live.seen, **grace)
         return [each.metadata.name for each in found]
 
     assert held(pushed(seconds=31)) == [f"{P}backup"]
@@ -276,7 +275,11 @@ def test_without_a_plane_only_what_nobody_can_take_back_is_let_go_of() -> None:
     """External Secrets removes the rest itself, even after the order is released."""
 
     def acts(live: Live, *lost: str) -> list[tuple[Act, str, str]]:
-        return does(decide_pushed(manifests.marks(live.reg.order, live.reg.uid), live.seen, lost))
+        return [
+            each
+            for each in does(decide_removal(sweep.ALL, live.reg.marks, None, stranded(live, lost)))
+            if each[0] is Act.DETACH
+        ]
 
     assert acts(pushed(seconds=1)) == []
     assert acts(pushed(seconds=1), f"{P}backup") == [(Act.DETACH, "PushSecret", f"{P}backup")]

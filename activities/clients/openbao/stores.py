@@ -1,0 +1,38 @@
+"""Finds OpenBao's address in a store of External Secrets."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from activities.clients.errors import OpenBaoError
+from activities.clients.kube.cluster import Cluster
+from workflows.api.kinds import SECRET_STORE, STORE_KINDS
+from workflows.api.openbao import Bao, Vault
+
+
+class OtherProvider(OpenBaoError):
+    """The plane's store has no `vault` provider, so OpenBao's address is unknown."""
+
+
+async def bao_of(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao:
+    """OpenBao's address from the plane's store, or the reference operator's default if the store is missing."""
+    return await stored_bao(management, ref, namespace) or Bao()
+
+
+async def stored_bao(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao | None:
+    """None if the store is missing."""
+    kind = STORE_KINDS.get(ref["kind"])
+    if kind is None:
+        return None
+    raw = await management.get(kind, namespace if kind is SECRET_STORE else None, ref["name"])
+    if raw is None:
+        return None
+    provider = (raw.get("spec") or {}).get("provider") or {}
+    if provider and "vault" not in provider:
+        name = f"{namespace}/{ref['name']}" if kind is SECRET_STORE else ref["name"]
+        raise OtherProvider(
+            f"{ref['kind']} {name} has spec.provider.{min(provider)}, but databases take OpenBao's address from"
+            " spec.provider.vault: set spec.secretStoreRef of the ControlPlane to a store with that provider",
+            passing=False,
+        )
+    return Bao.of(Vault.model_validate(provider.get("vault") or {}))

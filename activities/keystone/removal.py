@@ -1,0 +1,61 @@
+"""The reads of a removal of K-ORC's children, beyond the children themselves."""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+
+from activities.projection.projection import Projection
+from activities.step.context import StepContext
+from activities.step.functions import implements
+from workflows.api.kinds import KORC_USER, LEASE
+from workflows.children.removal import Removing
+from workflows.delivery.secret import delivered_reference
+from workflows.keystone import adoption
+from workflows.keystone.consumers import AWAIT_CONSUMERS, decide_consumers
+from workflows.keystone.removal import KORC
+from workflows.reconcile.naming import CLAIMS, claim_name, keystone_name_key
+
+_CHILD_NAME = re.compile("[a-z0-9.-]+-[0-9a-f]{8}-(registration|user)-user")
+
+
+@implements(AWAIT_CONSUMERS)
+async def await_consumers(ctx: StepContext) -> Removing:
+    """There is no wait if the plane's consent was withdrawn."""
+    ref, order, plane = ctx.inputs.ref, ctx.inputs.order, ctx.inputs.plane
+    if plane is None or order.deleted is None or ctx.kind.consent(ref, order.plane_key, plane) is not None:
+        return Removing()
+    secret = delivered_reference(ref)
+    async with await ctx.projection() as projection:
+        await projection.get(secret)
+        return await projection.drive(
+            partial(decide_consumers, ctx.kind.condition_types[-1], secret, ctx.marks, order.deleted)
+        )
+
+
+@implements(KORC)
+async def read_shared_user(ctx: StepContext, projection: Projection) -> None:
+    """Reads the other order's User that may report the same Keystone id as this order's, which was read before.
+
+    Earlier releases created a user under its child's name. Another order could ask for that name, and K-ORC then
+    adopted its user for the child. So the two Users are found by name, without a list of all Users.
+    """
+    user = None if ctx.inputs.plane is None else ctx.children.own(KORC_USER, "user", projection.seen)
+    if user is None or not user.status.id:
+        return
+    namespace = ctx.plane.namespace
+    name = keystone_name_key(adoption.name_of(user)).strip()
+    if name != user.metadata.name and _CHILD_NAME.fullmatch(name):
+        await projection.get({"kind": KORC_USER, "metadata": {"name": name, "namespace": namespace}})
+    may_have_adopted = adoption.is_nameless(user) or adoption.KEYSTONE_ID in user.metadata.annotations
+    if may_have_adopted and (labels := await _claimant(ctx, user.metadata.name)):
+        for other in (await ctx.management.list(KORC_USER, namespace, labels=labels))["items"]:
+            projection.take(KORC_USER, other)
+
+
+async def _claimant(ctx: StepContext, name: str) -> dict[str, str]:
+    """The labels of the order that has claimed this user name, if there is one."""
+    domain = (ctx.inputs.order.spec.get("account") or {}).get("domainName") or ctx.plane.admin_domain
+    lease = await ctx.management.get(LEASE, ctx.plane.namespace, claim_name(ctx.plane.key, "User", domain, name))
+    labels = (lease["metadata"].get("labels") or {}) if lease else {}
+    return {key: value for key, value in labels.items() if key != CLAIMS}

@@ -1,0 +1,67 @@
+"""The objects that one step has read. A read, a write or an event replaces an object only with a newer version."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from datetime import UTC, datetime
+
+from activities.clients.kube.cluster import Object
+from workflows.api.child import Child
+from workflows.api.kinds import Kind
+from workflows.reconcile.observed import Key, Seen, child_of
+
+
+class Cache:
+    """`Seen` describes the sets. `changed` is set whenever an object is recorded or forgotten."""
+
+    def __init__(self, uid: str, ids: Mapping[Kind, str]) -> None:
+        self.children: dict[Key, Child] = {}
+        self.claims: dict[str, str] = {}
+        self.absent: set[Key] = set()
+        self.unserved: set[Kind] = set()
+        self.stranded: set[Key] = set()
+        self.changed = asyncio.Event()
+        self._deleted: set[str] = set()
+        self._uid = uid
+        self._ids = ids
+
+    @property
+    def seen(self) -> Seen:
+        return Seen(
+            children=dict(self.children),
+            claims=dict(self.claims),
+            absent=frozenset(self.absent),
+            unserved=frozenset(self.unserved),
+            stranded=frozenset(self.stranded),
+            uid=self._uid,
+            ids=self._ids,
+            now=datetime.now(UTC),
+        )
+
+    def is_newer(self, key: Key, raw: Object) -> bool:
+        """Compares resource versions numerically, which Kubernetes permits within one kind."""
+        known = self.children.get(key)
+        return known is None or int(raw["metadata"]["resourceVersion"]) > int(known.metadata.resource_version)
+
+    def record(self, kind: Kind, raw: Object, *, partial: bool = False) -> None:
+        """`partial` is True if only the metadata was read."""
+        meta = raw["metadata"]
+        key = Key(kind, meta.get("namespace", ""), meta["name"])
+        known = self.children.get(key)
+        completes = known is not None and known.partial and not partial
+        if meta.get("uid") not in self._deleted and (completes or self.is_newer(key, raw)):
+            self.children[key] = child_of(kind, raw, partial=partial)
+            self.changed.set()
+
+    def record_absent(self, key: Key) -> None:
+        self.absent.add(key)
+        if self.children.pop(key, None) is not None:
+            self.changed.set()
+
+    def record_deleted(self, key: Key, uid: str) -> None:
+        """Forgets the object with this uid for good, so that a late event does not bring it back."""
+        self._deleted.add(uid)
+        known = self.children.get(key)
+        if known is not None and known.metadata.uid == uid:
+            self.record_absent(key)

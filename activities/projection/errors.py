@@ -1,0 +1,17 @@
+"""The errors that end a step's writes."""
+
+from __future__ import annotations
+
+from activities.clients.errors import Failure
+
+
+class Moved(Exception):
+    """The step's writes are obsolete: the order is gone, re-created, being deleted, paused or no longer allowed."""
+
+
+class StepExpired(Failure):
+    """The step's own deadline has passed; the next attempt may already be running, so nothing more is written."""
+
+
+class ChangedBack(Failure):
+    """A policy or another controller reverts the step's write at once, so repeating it would never end."""

@@ -1,0 +1,103 @@
+"""Reads objects into a step's cache, each from its own cluster, and notes the versions at which watches can start."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from activities.clients.errors import NotServed
+from activities.clients.kube.cluster import Cluster, Object
+from activities.projection.cache import Cache
+from workflows.api.kinds import SECRET, Kind
+from workflows.reconcile.observed import Key
+
+_log = logging.getLogger(__name__)
+
+Elsewhere = Mapping[Kind | tuple[Kind, str], Cluster]
+"""The clusters of objects that are not on the management cluster: by kind, or by kind and name."""
+
+
+class Scope(NamedTuple):
+    """The objects of one watch."""
+
+    cluster: Cluster
+    kind: Kind
+    namespace: str
+
+
+class Reader:
+    """One step's reads.
+
+    labels         select the order's children
+    may_lack       kinds that count as empty if they are not served
+    since          for each scope, a version after which no change has been missed
+    secrets_since  the same for each Secret that was read by name; empty if no version is known
+    """
+
+    def __init__(
+        self,
+        management: Cluster,
+        elsewhere: Elsewhere,
+        cache: Cache,
+        labels: Mapping[str, str],
+        may_lack: Collection[Kind],
+    ) -> None:
+        self.management = management
+        self.cache = cache
+        self.since: dict[Scope, str] = {}
+        self.secrets_since: dict[Key, str] = {}
+        self._elsewhere = elsewhere
+        self._labels = labels
+        self._may_lack = may_lack
+
+    def cluster_of(self, key: Key) -> Cluster:
+        return self._elsewhere.get((key.kind, key.name)) or self._elsewhere.get(key.kind, self.management)
+
+    def scope_of(self, key: Key) -> Scope:
+        return Scope(self.cluster_of(key), key.kind, key.namespace)
+
+    async def get(self, key: Key) -> None:
+        cluster = self.cluster_of(key)
+        if key.kind == SECRET:
+            self.secrets_since[key] = cluster.watches.position(SECRET, key.namespace)
+        with self._unless_unserved(key.kind):
+            raw = await cluster.get(*key)
+            if raw is None:
+                self.cache.record_absent(key)
+            else:
+                self.cache.record(key.kind, raw)
+
+    async def list(self, key: Key, *, any_owner: bool = False, contents: bool = False) -> None:
+        """Lists the labelled objects if the key has no name. Unlike a get, a list returns a version for a watch."""
+        labels = None if any_owner or key.name else self._labels
+        partial = key.kind == SECRET and not contents
+        with self._unless_unserved(key.kind):
+            found = await self.cluster_of(key).list(
+                key.kind, key.namespace, labels=labels, name=key.name or None, metadata_only=partial
+            )
+            self._note_version(key, found)
+            if key.name and not found["items"]:
+                self.cache.record_absent(key)
+            for item in found["items"]:
+                self.cache.record(key.kind, item, partial=partial)
+
+    def written(self, key: Key, response: Object) -> None:
+        """Records a write's response."""
+        self._note_version(key, response)
+        self.cache.record(key.kind, response)
+
+    def _note_version(self, key: Key, response: Object) -> None:
+        scope, version = self.scope_of(key), response["metadata"]["resourceVersion"]
+        self.since[scope] = min(self.since.get(scope, version), version, key=int)
+
+    @contextmanager
+    def _unless_unserved(self, kind: Kind) -> Iterator[None]:
+        try:
+            yield
+        except NotServed as error:
+            if kind not in self._may_lack:
+                raise
+            self.cache.unserved.add(kind)
+            _log.debug("unserved kind treated as empty: %s", error)

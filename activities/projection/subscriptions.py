@@ -1,0 +1,119 @@
+"""Keeps a step's cache current while the step waits for a controller.
+
+Events come from the watches that all steps share. Each subscription starts at the version of a list or of a write. The
+events of Secrets have no data, so a followed Secret is read again after each of them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+from activities.clients import slots
+from activities.clients.errors import ClusterError
+from activities.clients.kube.watches import Event
+from activities.projection.reader import Reader, Scope
+from workflows.api.kinds import SECRET
+from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.observed import Key
+from workflows.reconcile.ownership import Marks
+
+_log = logging.getLogger(__name__)
+
+
+class Subscriptions:
+    """One step's subscriptions."""
+
+    def __init__(self, reader: Reader, marks: Marks, plane_namespace: str) -> None:
+        self._reader = reader
+        self._cache = reader.cache
+        self._marks = marks
+        self._plane_namespace = plane_namespace
+        self._by_name: set[Key] = set()
+        self._secrets: set[Key] = set()
+        self._changed_secrets: set[Key] = set()
+        self._open: dict[Scope | Key, Callable[[], None]] = {}
+
+    def close(self) -> None:
+        for unsubscribe in self._open.values():
+            unsubscribe()
+
+    @property
+    def backend(self) -> str:
+        """The controllers that the step waits for. They count once per plane, because each has its own servers."""
+        watched = sorted({scope.kind.group for scope in self._open if scope.kind.group})
+        return f"{', '.join(watched) or 'Secrets'} for {self._plane_namespace}"
+
+    def follow(self, key: Key) -> None:
+        """Subscribes to objects that were just listed. A named object need not carry the order's labels."""
+        self._by_name.add(key)
+        self._subscribe(self._reader.scope_of(key))
+
+    def follow_secret(self, key: Key) -> None:
+        self._secrets.add(key)
+
+    async def change(self, until: float) -> bool:
+        """Waits for an event of the order's children. False on a timeout, or if `slots` does not allow the wait."""
+        if until <= time.monotonic():
+            return False
+        own = (key for key, child in self._cache.children.items() if self._marks.own(child.metadata))
+        scopes = {self._reader.scope_of(key) for key in own if key.kind != SECRET}
+        subscribing = [self._subscribe_to_children(scope) for scope in scopes if scope not in self._open]
+        subscribing += [self._subscribe_to_secret(key) for key in self._secrets if key not in self._open]
+        await _optional(side_by_side(*subscribing), until - time.monotonic())
+        if not await slots.wait_for(self.backend, self._cache.changed, until - time.monotonic()):
+            return False
+        while self._changed_secrets:
+            await _optional(self._reader.get(self._changed_secrets.pop()), max(until - time.monotonic(), 1))
+        return True
+
+    async def _subscribe_to_children(self, scope: Scope) -> None:
+        if scope not in self._reader.since:  # they were read by name, which returns no recent version
+            keys = [key for key in self._cache.children if self._reader.scope_of(key) == scope]
+            await side_by_side(*map(self._reader.list, keys))
+        self._subscribe(scope)
+
+    def _subscribe(self, scope: Scope) -> None:
+        since = self._reader.since.get(scope)
+        if since and scope not in self._open:
+            listener = partial(self._on_event, scope)
+            self._open[scope] = scope.cluster.watches.subscribe(scope.kind, scope.namespace, since, listener)
+
+    def _on_event(self, scope: Scope, event: Event) -> None:
+        meta = event["object"]["metadata"]
+        key = Key(scope.kind, scope.namespace, meta["name"])
+        known = self._cache.children.get(key)
+        labelled = self._marks.labels.items() <= (meta.get("labels") or {}).items()
+        was_ours = known is not None and self._marks.own(known.metadata)
+        if not (labelled or was_ours or key in self._by_name) or self._reader.scope_of(key) != scope:
+            return
+        if event["type"] == "DELETED":
+            self._cache.record_deleted(key, meta["uid"])
+        else:
+            self._cache.record(key.kind, event["object"], partial=key.kind == SECRET)
+
+    async def _subscribe_to_secret(self, key: Key) -> None:
+        def on_event(event: Event) -> None:
+            if event["object"]["metadata"]["name"] == key.name and self._cache.is_newer(key, event["object"]):
+                self._changed_secrets.add(key)
+                self._cache.changed.set()
+
+        cluster, since = self._reader.cluster_of(key), self._reader.secrets_since.get(key)
+        if not since:
+            found = await cluster.list(SECRET, key.namespace, name=key.name, metadata_only=True)
+            since = found["metadata"]["resourceVersion"]
+            for item in found["items"]:
+                on_event({"object": item})
+        self._open[key] = cluster.watches.subscribe(SECRET, key.namespace, since, on_event)
+
+
+async def _optional(read: Awaitable[object], seconds: float) -> None:
+    """Awaits a read that only serves a wait. If it fails, a later reconciliation continues."""
+    try:
+        async with asyncio.timeout(seconds):
+            await read
+    except (ClusterError, TimeoutError) as error:
+        _log.debug("a read during a wait failed: %s", error)

@@ -1,0 +1,168 @@
+"""Performs the writes of a decision. Each passes the write guard, and is bound to the object that the step has read."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable
+from itertools import groupby
+
+from temporalio.exceptions import ApplicationError
+
+from activities.clients.errors import ClusterError, Conflict, doing
+from activities.clients.kube.cluster import Cluster, Object
+from activities.projection import claims
+from activities.projection.guard import WriteGuard
+from activities.projection.reader import Reader
+from workflows.api.child import Child
+from workflows.api.kinds import Kind
+from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.decision import Act, Write
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.payloads import TRANSPORT_RETRY_FAILED
+
+_log = logging.getLogger(__name__)
+
+Fill = Callable[[Object], Object]
+"""Adds the values to a Secret's manifest just before the write, so that no decision receives them."""
+
+
+class Writer:
+    """One step's writes. Their responses go into the reader's cache."""
+
+    def __init__(self, reader: Reader, ref: OrderRef, marks: Marks, guard: WriteGuard, fill: Fill) -> None:
+        self._reader = reader
+        self._cache = reader.cache
+        self._ref = ref
+        self._marks = marks
+        self._guard = guard
+        self._fill = fill
+
+    async def perform(self, writes: Iterable[Write]) -> None:
+        """Performs the writes in order. Consecutive creates or applies of one kind run concurrently.
+
+        All of those finish before the first failure is raised. Claims are sequential, because two orders that want the
+        same two identities could otherwise get one each.
+        """
+        for (act, _), alike in groupby(writes, key=lambda write: (write.act, write.kind)):
+            if act in (Act.CREATE, Act.APPLY):
+                await self._guard.check()  # up front, or each concurrent write would read the order
+                await side_by_side(*map(self._perform, alike))
+            else:
+                for write in alike:
+                    await self._perform(write)
+
+    async def _perform(self, write: Write) -> None:
+        with doing(write.doing):
+            await self._guard.check()
+            live = self._cache.children.get(write.key)
+            match write.act:
+                case Act.CLAIM:
+                    await self._claim(write)
+                case Act.CREATE:
+                    await self._create(write)
+                case Act.APPLY:
+                    await self._apply(write, live)
+                case Act.DELETE if live is not None:
+                    await self._delete(write, live)
+                case Act.UNLATCH if live is not None:
+                    await self._unlatch(write, live)
+                case Act.PATCH if live is not None:
+                    await self._patch(write, live, exact=write.exact)
+                    self._log("child changed", write)
+                case Act.DETACH if live is not None:
+                    await self._patch(write, live, exact=True)
+        if write.log:
+            self._log(write.log, write, logging.WARNING if write.act is Act.DETACH else logging.INFO)
+
+    async def _claim(self, write: Write) -> None:
+        cluster, me = self._reader.management, self._ref.workflow_id
+        labels = {**self._marks.labels, **write.body["metadata"].get("labels", {})}
+        holder = await claims.rival_of_all_spellings(cluster, write, me)
+        holder = holder or await claims.claim(cluster, write.namespace, write.name, me, labels)
+        if holder is not None:
+            self._cache.claims[write.name] = holder
+        if holder == me:
+            self._log("identity claimed", write)
+
+    async def _create(self, write: Write) -> None:
+        """An existing object of that name is only read, regardless of its owner."""
+        try:
+            made = await self._reader.cluster_of(write.key).create(write.kind, self._fill(write.body))
+        except Conflict:
+            await self._reader.get(write.key)
+            return
+        self._reader.written(write.key, made)
+        self._log("child created", write)
+
+    async def _apply(self, write: Write, live: Child | None) -> None:
+        body = self._fill(write.body)
+        if live is not None and write.exact:
+            body = {**body, "metadata": {**body["metadata"], "resourceVersion": live.metadata.resource_version}}
+        uid = live.metadata.uid if live else None
+        made = await apply_onto(self._reader.cluster_of(write.key), write.kind, body, uid)
+        self._reader.written(write.key, made)
+        if live is None:
+            self._log("child created", write)
+        elif made["metadata"]["resourceVersion"] != live.metadata.resource_version:
+            self._log("child changed", write)
+
+    async def _delete(self, write: Write, live: Child) -> None:
+        """A child that has changed is not deleted, because its controller may have begun with it meanwhile."""
+        meta = live.metadata
+        if live.deleting or not self._marks.own(meta):
+            return
+        left = await self._reader.cluster_of(write.key).delete(*write.key, meta.uid, meta.resource_version)
+        if left is None:
+            self._cache.record_deleted(write.key, meta.uid)
+        else:
+            self._reader.written(write.key, left)
+        if left is None or left["metadata"].get("deletionTimestamp"):
+            self._log("child deleted", write)
+
+    async def _unlatch(self, write: Write, live: Child) -> None:
+        """A conflict is left to a later decision."""
+        cluster, meta, more = self._reader.cluster_of(write.key), write.body["metadata"], self._extra(write)
+        status = {"metadata": {"resourceVersion": meta["resourceVersion"]}, "status": write.body["status"]}
+        try:
+            patched = await cluster.patch(*write.key, status, sub="status")
+        except ClusterError as error:
+            if not error.passing and error.status != 404:
+                raise ApplicationError(str(error), type=TRANSPORT_RETRY_FAILED, non_retryable=True) from None
+            _log.info("a latched transport error is cleared later: %s", error, extra=more)
+            await self._reader.get(write.key)
+            return
+        self._log("latched transport error cleared", write)
+        stamp = {"metadata": {"uid": live.metadata.uid, "annotations": meta["annotations"]}}
+        try:
+            patched = await cluster.patch(*write.key, stamp)
+        except ClusterError as error:
+            _log.info("the clearing could not be stamped: %s", error, extra=more)
+        self._reader.written(write.key, patched)
+
+    async def _patch(self, write: Write, live: Child, *, exact: bool) -> None:
+        """Patches the object with this uid, if it still exists. Without `exact`, concurrent changes are kept."""
+        meta = {**write.body.get("metadata", {}), "uid": live.metadata.uid}
+        if exact:
+            meta["resourceVersion"] = live.metadata.resource_version
+        try:
+            patched = await self._reader.cluster_of(write.key).patch(*write.key, {**write.body, "metadata": meta})
+        except ClusterError as error:
+            if not error.absent:
+                raise
+            self._cache.record_deleted(write.key, live.metadata.uid)
+        else:
+            self._reader.written(write.key, patched)
+
+    def _log(self, done: str, write: Write, level: int = logging.INFO) -> None:
+        _log.log(level, done, extra=self._extra(write))
+
+    def _extra(self, write: Write) -> dict[str, str]:
+        return {"order": self._ref.workflow_id, "child": f"{write.kind} {write.namespace}/{write.name}"}
+
+
+async def apply_onto(cluster: Cluster, kind: Kind, body: Object, uid: str | None) -> Object:
+    """Applies to the object with this uid, or without force if none was read. Raises `Conflict` if it was replaced."""
+    if uid is not None:
+        body = {**body, "metadata": {**body["metadata"], "uid": uid}}
+    return await cluster.apply(kind, body, force=uid is not None)

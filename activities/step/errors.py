@@ -1,0 +1,79 @@
+"""How Temporal treats the errors of an activity: retried, final or expected."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from datetime import timedelta
+from typing import Any
+
+from temporalio import activity
+from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
+
+from activities.clients.errors import ClusterError, Failure, OpenBaoError, Outage, Overloaded
+from activities.projection.errors import ChangedBack, Moved, StepExpired
+from workflows.reconcile.payloads import MOVED, OPENBAO, RETRY
+
+_log = logging.getLogger(__name__)
+
+
+@contextmanager
+def with_status(**fields: Any) -> Iterator[None]:
+    """Attaches these status fields to any `Failure` raised in the block."""
+    try:
+        yield
+    except Failure as error:
+        error.known = {**error.known, **fields}
+        raise
+
+
+def another_attempt(error: ClusterError) -> bool:
+    """True if the error is transient and this is not the activity's last attempt."""
+    info = activity.info()
+    return error.passing and info.attempt < (info.retry_policy or RETRY).maximum_attempts
+
+
+@contextmanager
+def holding_nothing(log: Mapping[str, str]) -> Iterator[None]:
+    """Wraps one cleanup action for an order whose ControlPlane is gone.
+
+    There is no later cleanup, so a transient error is raised while attempts remain. Any other `ClusterError` is logged
+    and does not hold the finalizer.
+    """
+    try:
+        yield
+    except ClusterError as error:
+        if another_attempt(error):
+            raise
+        _log.error("the ControlPlane is gone, and some of the order's objects may be left: %s", error, extra=log)
+
+
+@contextmanager
+def at_boundary() -> Iterator[None]:
+    """Converts an activity's errors to `ApplicationError`s that determine whether Temporal retries.
+
+    `from None` keeps the exception chain out of the history, because it may contain secrets.
+    """
+    try:
+        yield
+    except Moved as error:
+        raise ApplicationError(
+            str(error), type=MOVED, non_retryable=True, category=ApplicationErrorCategory.BENIGN
+        ) from None
+    except StepExpired as error:
+        raise ApplicationError(str(error), *_details(error), type="StepExpired") from None
+    except ChangedBack as error:
+        raise ApplicationError(str(error), *_details(error), type="ChangedBack", non_retryable=True) from None
+    except Overloaded as error:
+        delay = timedelta(seconds=error.seconds)
+        raise ApplicationError(str(error), *_details(error), type=error.reason, next_retry_delay=delay) from None
+    except ClusterError as error:
+        final = isinstance(error, Outage) or not error.passing
+        raise ApplicationError(str(error), *_details(error), type=error.reason, non_retryable=final) from None
+    except OpenBaoError as error:
+        raise ApplicationError(str(error), *_details(error), type=OPENBAO, non_retryable=not error.passing) from None
+
+
+def _details(error: Failure) -> tuple[dict[str, Any], ...]:
+    return (dict(error.known),) if error.known else ()

@@ -1,0 +1,77 @@
+"""Binds functions to the declarations that they implement.
+
+    @implements(kind.PROVISION)
+    async def provision_project(ctx: StepContext) -> Decision: ...
+
+The declaration's type fixes the function's signature, which the type checker verifies.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Awaitable, Callable, Iterator
+from types import ModuleType
+from typing import Any, overload
+
+from activities.projection.projection import Projection
+from activities.step.context import StepContext
+from workflows.children.controller import Controller
+from workflows.children.removal import Removing
+from workflows.declaration.steps import Rotation, Stage, Step
+from workflows.reconcile.decision import Decision
+
+StepFunction = Callable[[StepContext], Awaitable[Decision]]
+StageFunction = Callable[[StepContext], Awaitable[Removing]]
+RotationFunction = Callable[[StepContext, int], Awaitable[None]]
+"""Requests the credential that follows this generation."""
+ControllerFunction = Callable[[StepContext, Projection], Awaitable[None]]
+"""Reads what a controller's policy needs for a removal, beyond the order's own children."""
+
+_Declaration = Step | Stage | Rotation | Controller
+_MARK = "_implements"
+
+
+@overload
+def implements(declaration: Step) -> Callable[[StepFunction], StepFunction]: ...
+@overload
+def implements(declaration: Stage) -> Callable[[StageFunction], StageFunction]: ...
+@overload
+def implements(declaration: Rotation) -> Callable[[RotationFunction], RotationFunction]: ...
+@overload
+def implements(declaration: Controller) -> Callable[[ControllerFunction], ControllerFunction]: ...
+def implements(declaration: _Declaration) -> Callable[[Any], Any]:
+    def mark(function: Any) -> Any:
+        setattr(function, _MARK, declaration)
+        return function
+
+    return mark
+
+
+class Functions:
+    """The functions of these modules, by the declaration that each implements."""
+
+    def __init__(self, *modules: ModuleType) -> None:
+        self.modules = modules
+        self._bound: dict[_Declaration, Any] = {}
+        for module in modules:
+            for function in filter(inspect.iscoroutinefunction, vars(module).values()):
+                declaration = getattr(function, _MARK, None)
+                if declaration is not None and self._bound.setdefault(declaration, function) is not function:
+                    raise ValueError(f"{module.__name__}.{function.__name__} is the second function of its declaration")
+
+    def __iter__(self) -> Iterator[_Declaration]:
+        return iter(self._bound)
+
+    def __contains__(self, declaration: _Declaration) -> bool:
+        return declaration in self._bound
+
+    @overload
+    def __getitem__(self, declaration: Step) -> StepFunction: ...
+    @overload
+    def __getitem__(self, declaration: Stage) -> StageFunction: ...
+    @overload
+    def __getitem__(self, declaration: Rotation) -> RotationFunction: ...
+    @overload
+    def __getitem__(self, declaration: Controller) -> ControllerFunction: ...
+    def __getitem__(self, declaration: _Declaration) -> Any:
+        return self._bound[declaration]

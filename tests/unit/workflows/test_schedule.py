@@ -1,0 +1,69 @@
+"""When an order is reconciled next, without a Temporal server."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+
+from tests.support.things import NOW
+from workflows.reconcile.verdict import Verdict, not_ready
+from workflows.run.schedule import Backoff, NextWait, Result, Woken, next_wait
+
+READY = Result(verdicts=(Verdict(type="A", status=True, reason="Done", message=""),))
+HALF_A_DAY = 12 * 3600
+
+
+def waiting(seconds=10, reason="Waiting", **more):
+    return Result(verdicts=(not_ready("A", reason, "", seconds),), **more)
+
+
+def after(seconds):
+    return NOW + timedelta(seconds=seconds)
+
+
+@pytest.mark.parametrize(
+    ("result", "circumstances", "wait"),
+    [
+        pytest.param(READY, {}, NextWait(), id="Ready waits for a signal"),
+        pytest.param(READY, {"on_target": True}, NextWait(600), id="Ready on a target cluster"),
+        pytest.param(READY, {"paused": True}, NextWait(180), id="paused"),
+        pytest.param(waiting(), {}, NextWait(10, refresh=HALF_A_DAY), id="waiting for a controller"),
+        pytest.param(waiting(gated=True), {}, NextWait(180, refresh=HALF_A_DAY), id="waiting at a gate"),
+        pytest.param(waiting(), {"woken": Woken.REFRESH}, NextWait(180, refresh=HALF_A_DAY), id="waiting for hours"),
+        pytest.param(waiting(None), {"on_target": True}, NextWait(), id="refused for good"),
+        pytest.param(Result(tearing_down=True, left=("a child",)), {}, NextWait(10), id="a deletion waits"),
+        pytest.param(READY, {"pause": 5}, NextWait(5, blind=True), id="a failure"),
+    ],
+)
+def test_the_wait_after_a_reconciliation(result, circumstances, wait):
+    assert next_wait(result, Backoff(), NOW, **circumstances)[0] == wait
+
+
+def test_pauses_double_up_to_a_minute_and_then_grow_with_the_age_of_the_failure():
+    backoff, pauses = Backoff(), []
+    for second in (0, 10, 30, 70, 900, 7200):
+        backoff = backoff.after_failure(after(second), counted=False)
+        pauses.append(backoff.pause(after(second)))
+    assert pauses == [10, 20, 40, 60, 300, 1800]
+    assert (backoff.is_lasting(after(300)), backoff.is_lasting(after(301))) == (False, True)
+    assert backoff.after_success() == Backoff()
+
+
+def test_two_steps_that_fail_in_one_reconciliation_count_once():
+    assert Backoff().after_failure(NOW, counted=False).after_failure(NOW, counted=True).pause(NOW) == 10
+
+
+def test_polls_without_progress_become_rarer_until_the_reason_changes():
+    _, backoff = next_wait(waiting(), Backoff(), NOW)
+    _, backoff = next_wait(waiting(), backoff, NOW, woken=Woken.POLL)
+    assert next_wait(waiting(), backoff, after(1300), woken=Woken.POLL)[0].every == 500
+    assert next_wait(waiting(reason="Other"), backoff, after(1300), woken=Woken.POLL)[0].every == 10
+
+
+def test_the_grace_period_has_room_only_for_attempts_that_end_within_it():
+    backoff = Backoff().with_grace(NOW, ()).with_grace(after(20), ())
+    assert backoff.allows_retry(after(20), timedelta(seconds=3))
+    assert not backoff.allows_retry(after(20), timedelta(seconds=4))
+    expiring = READY.verdicts[0].model_copy(update={"until": after(4)})
+    assert not Backoff().with_grace(NOW, (expiring,)).allows_retry(NOW, timedelta())

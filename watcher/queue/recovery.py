@@ -1,0 +1,110 @@
+"""Finds the runs and the orders that no event would signal: runs without an order, and orders without a run."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import logging
+import random
+
+from watcher.index.orders import Index
+from watcher.queue.signals import NotTaken, Signaller
+from watcher.queue.workqueue import WorkQueue
+from workflows.reconcile.order import OrderRef
+
+MISSED_SECONDS = 300.0
+"""Interval of the search for orders without a run. An order is signalled when two searches in a row find it."""
+
+_LISTED_EVERY = 12
+"""Every twelfth search lists all runs, because a run without an order hides a missing run in a count."""
+
+STOPPED_SECONDS = 10.0
+"""Interval of the query for cancelled and terminated runs."""
+
+_log = logging.getLogger(__name__)
+
+
+class Recovery:
+    """Three searches in Temporal's lists of runs."""
+
+    def __init__(self, signaller: Signaller, index: Index, queue: WorkQueue) -> None:
+        self._signaller = signaller
+        self._index = index
+        self._queue = queue
+        self._first_lists: asyncio.Queue[tuple[str, str, str | None]] = asyncio.Queue()
+
+    async def run(self) -> None:
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._enqueue_orphans())
+            group.create_task(self._enqueue_without_run())
+            group.create_task(self._enqueue_stopped())
+
+    def listed(self, kind: str, cluster: str, namespace: str | None) -> None:
+        """Reports the first list of a kind's orders."""
+        self._first_lists.put_nowait((kind, cluster, namespace))
+
+    async def _enqueue_orphans(self) -> None:
+        """After each first list of orders, signals the open runs whose order was deleted while unwatched."""
+        pause = 0.5
+        while True:
+            # One query for each kind serves all lists so far, because a cluster can have hundreds of namespaces.
+            lists = {await self._first_lists.get()}
+            lists.update(self._first_lists.get_nowait() for _ in range(self._first_lists.qsize()))
+            try:
+                for kind in {kind for kind, _, _ in lists}:
+                    async for ref in self._signaller.open_runs(kind):
+                        listed = any((kind, ref.cluster, where) in lists for where in (None, ref.namespace))
+                        if listed and ref not in self._index:
+                            self._queue.enqueue([ref])
+                pause = 0.5
+            except NotTaken as error:
+                _log.warning("the open runs cannot be listed yet: %s", error)
+                for each in lists:
+                    self._first_lists.put_nowait(each)
+                await asyncio.sleep(pause * random.uniform(0.5, 1))
+                pause = min(30.0, pause * 2)
+
+    async def _enqueue_stopped(self) -> None:
+        """Starts a new run for each order whose run a person has cancelled or terminated."""
+        level = logging.WARNING
+        while True:
+            await asyncio.sleep(STOPPED_SECONDS)
+            try:
+                stopped = [ref for ref in await self._signaller.stopped_runs() if ref in self._index]
+            except NotTaken as error:
+                _log.log(level, "cancelled and terminated runs cannot be listed: %s", error)
+                level = logging.DEBUG
+                continue
+            level = logging.WARNING
+            if stopped:
+                text = "signalling %d orders whose run was cancelled or terminated, %s first. To stop one, pause it"
+                _log.info(text, len(stopped), stopped[0].workflow_id)
+                self._queue.enqueue(stopped)
+
+    async def _enqueue_without_run(self) -> None:
+        """Signals orders whose run was deleted or lost, because no event may ever restart it.
+
+        Every order in the index should have an open run. A run ends by itself only if its order is gone, is terminating
+        without our finalizer, or is on an unregistered cluster, and the index has no such orders. Temporal may not yet
+        list a run that has just started or continued as new, so the run must be missing twice.
+
+        Counting runs is 200 times cheaper than listing them, so a kind with as many runs as orders is rarely listed.
+        """
+        before = frozenset[OrderRef]()
+        for search in itertools.count(1):
+            await asyncio.sleep(MISSED_SECONDS)
+            missing = frozenset[OrderRef]()
+            for kind in self._index.registry.resources:
+                orders = {ref for ref in self._index.of_kind(kind) if not self._queue.in_backlog(ref)}
+                may_count = search % _LISTED_EVERY and orders.isdisjoint(before)
+                if not orders or (may_count and await self._signaller.count_open_runs(kind) == len(orders)):
+                    continue
+                try:
+                    missing |= orders - {ref async for ref in self._signaller.open_runs(kind)}
+                except NotTaken as error:
+                    _log.warning("the open runs of %s cannot be listed: %s", kind, error)
+            runless = sorted((ref for ref in missing & before if ref in self._index), key=lambda ref: ref.workflow_id)
+            if runless:
+                _log.warning("%d orders have no run and are signalled, %s first", len(runless), runless[0].workflow_id)
+                self._queue.cold((), runless)
+            before = missing.difference(runless)

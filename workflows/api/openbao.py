@@ -1,0 +1,64 @@
+"""OpenBao as the stores of External Secrets locate it, and the names that its bootstrap and its clients share."""
+
+from __future__ import annotations
+
+from workflows.api.meta import Model
+
+
+class Kubernetes(Model):
+    """The mount of a store's Kubernetes login to OpenBao."""
+
+    mount_path: str = ""
+
+
+class VaultAuth(Model):
+    """The login of a vault store."""
+
+    kubernetes: Kubernetes = Kubernetes()
+    namespace: str | None = None
+
+
+class Vault(Model):
+    """The fields of External Secrets' vault provider that locate OpenBao."""
+
+    server: str = ""
+    namespace: str = ""
+    auth: VaultAuth = VaultAuth()
+
+
+class Bao(Model):
+    """OpenBao's address and Kubernetes login mount. A store overrides the reference operator's defaults.
+
+    auth_namespace  OpenBao's namespace for the login. None means `namespace`, and empty means the root namespace
+    """
+
+    server: str = "https://openbao.shared-services.svc:8200"
+    mount: str = "kubernetes/management"
+    namespace: str = ""
+    auth_namespace: str | None = None
+
+    @classmethod
+    def of(cls, vault: Vault) -> Bao:
+        configured = {"server": vault.server, "mount": vault.auth.kubernetes.mount_path, "namespace": vault.namespace}
+        return cls(**{key: value for key, value in configured.items() if value}, auth_namespace=vault.auth.namespace)
+
+
+ENGINE = "database/mariadb"
+"""The mount of OpenBao's database engine."""
+
+CLIENT = "order-db-openbao-client"
+"""The client Certificate, and its Secret, that a plane's orders present to OpenBao."""
+
+CLIENT_KEYS = ("tls.crt", "tls.key", "ca.crt")
+
+
+def creds_path(role: str) -> str:
+    """The path that issues a credential, a new SQL user on every read. Leases are revoked by this prefix."""
+    return f"{ENGINE}/creds/{role}"
+
+
+TAKEN = 1242
+"""MariaDB's error "Subquery returns more than 1 row". A role's statements raise it to answer no."""
+
+
+ONBOARDING = "setup-database-tenant.sh (here: python -m deploy.openbao setup-database-tenant)"

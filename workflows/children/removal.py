@@ -1,0 +1,97 @@
+"""Decides on the removal of an order's children: the next deletes, and what the removal still waits for.
+
+The policy of each child's controller decides whether the child may be deleted, and describes a deletion that lasts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import SECRET, Kind
+from workflows.children.controller import Controller, Keeps, Sweep
+from workflows.children.declared import Children
+from workflows.reconcile.decision import Act, Write, write
+from workflows.reconcile.observed import Seen, mention, reference_to
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.verdict import Verdict
+
+
+@dataclass(frozen=True, kw_only=True)
+class Removing:
+    """The next writes, and descriptions of the remaining children. The removal is complete when `left` is empty.
+
+    stays  a controller may finish within seconds, so a step that has just written waits for it
+    held   verdicts that keep the later stages from starting
+    """
+
+    do: tuple[Write, ...] = ()
+    left: tuple[str, ...] = ()
+    stays: bool = False
+    held: tuple[Verdict, ...] = ()
+
+
+def decide_removal(
+    declared: Sequence[Children],
+    marks: Marks,
+    plane: ControlPlane | None,
+    seen: Seen,
+    keeps: Keeps = lambda _name: False,
+    since: datetime | None = None,
+) -> Removing:
+    """Decides which children can be deleted now. `declared` lists dependents first; `Sweep` describes the others."""
+    controllers: dict[Kind, Controller] = {}
+    for children in declared:
+        controllers.setdefault(children.resource, children.controller)
+    leaving = _leaving(controllers, marks, seen, keeps)
+    sweep = Sweep(leaving=leaving, marks=marks, plane=plane, seen=seen, keeps=keeps, since=since)
+    do: list[Write] = []
+    left: list[str] = []
+    needed: set[str] = set()
+    for controller in dict.fromkeys(controllers.values()):
+        pending = controller.pending(sweep)
+        do += pending.do
+        left += pending.left
+        needed |= pending.needs
+    for child in leaving:
+        controller, body = controllers[child.kind], reference_to(child)
+        if child.deleting:
+            do += controller.while_deleting(child, sweep)
+        elif child.metadata.name in needed:
+            continue
+        elif (state := controller.may_delete(child, sweep)).ready:
+            do.append(_delete(child, marks))
+        else:
+            needed |= controller.needs(child)
+            do += state.do
+            left.append(f"{mention(body)} to be deleted: {state.message}")
+            continue
+        left.append(f"{mention(body)} to be gone ({controller.describe(child)})")
+    can_finish = plane is not None or any(controllers[child.kind].outlasts_plane for child in leaving)
+    return Removing(do=tuple(do), left=tuple(left), stays=bool(left) and can_finish)
+
+
+def _leaving(kinds: Iterable[Kind], marks: Marks, seen: Seen, keeps: Keeps) -> tuple[Child, ...]:
+    """The children to remove, by kind and then by name. A child precedes its probes, which extend its name."""
+    leaving = []
+    for kind in kinds:
+        for child in sorted(seen.of_kind(kind), key=lambda child: child.metadata.name):
+            # A tenant's finalizer on the delivered Secret must not hold the order. The credential no longer works.
+            released = child.deleting and _is_delivered(child, marks)
+            if marks.sweeps(kind, child.metadata) and not keeps(child.metadata.name) and not released:
+                leaving.append(child)
+    return tuple(leaving)
+
+
+def _is_delivered(child: Child, marks: Marks) -> bool:
+    return child.kind == SECRET and (SECRET, child.metadata.name) in marks.also
+
+
+def _delete(child: Child, marks: Marks) -> Write:
+    log = ""
+    if _is_delivered(child, marks) and child.metadata.finalizers:
+        log = f"the delivered Secret stays, held by {', '.join(child.metadata.finalizers)}"
+    return write(Act.DELETE, reference_to(child), log=log)

@@ -1,0 +1,99 @@
+"""The state of one child: whether it is the order's own and as declared, and the writes that it needs."""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import Enum
+
+from workflows.api.child import Child
+from workflows.api.kinds import SECRET
+from workflows.reconcile.decision import Act, Write, write
+from workflows.reconcile.observed import Body, Seen, fingerprint, mention, reference_to
+from workflows.reconcile.ownership import Marks, difference, includes, refusal
+
+
+class Phase(Enum):
+    """The phases of a child, worst first."""
+
+    REFUSED = "a foreign object has its name"
+    COLLISION = "its external resource exists already"
+    PROBING = "it is not known yet whether its external resource exists"
+    FAILED = "its controller has stopped"
+    WAITING = "its controller has not finished"
+    READY = "it exists as declared"
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChildState:
+    """A child's phase and message, its next writes, and the object that it waits for."""
+
+    phase: Phase
+    message: str = ""
+    do: tuple[Write, ...] = ()
+    child: Child | None = None
+
+    @property
+    def ready(self) -> bool:
+        return self.phase is Phase.READY
+
+
+def decide_declared(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
+    """Checks that a child exists as declared. Its status is ignored."""
+    child, apply = seen.of(wanted), (write(Act.APPLY, wanted),)
+    if child is None:
+        return ChildState(phase=Phase.WAITING, message=f"{mention(wanted)} has yet to be created.", do=apply)
+    if unwritable := foreign_or_deleting(child, marks):
+        return unwritable
+    if not as_declared(child, wanted):
+        message = f"{mention(wanted)} has yet to be brought up to date."
+        return ChildState(phase=Phase.WAITING, message=message, do=apply, child=child)
+    return ChildState(phase=Phase.READY, child=child)
+
+
+def foreign_or_deleting(child: Child, marks: Marks) -> ChildState | None:
+    """The state of an object that must not be written, whatever its spec."""
+    meta = child.metadata
+    if not marks.own(meta):
+        return ChildState(phase=Phase.REFUSED, message=refusal(child.kind, meta.namespace, meta.name))
+    if child.deleting:
+        held = f" (held by {', '.join(meta.finalizers)})" if meta.finalizers else ""
+        message = f"{mention(reference_to(child))} is being deleted{held}; it is created again once it is gone."
+        return ChildState(phase=Phase.WAITING, message=message, child=child)
+    return None
+
+
+def as_declared(child: Child, wanted: Body) -> bool:
+    """True if the live object has every declared value, so that an apply would change nothing."""
+    return not undeclared(child, wanted)
+
+
+def undeclared(child: Child, wanted: Body) -> str:
+    """The path of the first field that is not as declared, such as `spec.resource.description`, or empty."""
+    meta, declared = child.metadata, dict(wanted["metadata"])
+    # Others may own the object as well, and an apply would leave their references there.
+    for owner in declared.pop("ownerReferences", None) or ():
+        if not any(includes(live, owner) for live in meta.owner_references):
+            return "metadata.ownerReferences"
+    data = wanted.get("data") or {}
+    if child.kind == SECRET:
+        data = {name: fingerprint(b64decode(value)) for name, value in data.items()}
+    live_meta = {"name": meta.name, "namespace": meta.namespace, "labels": meta.labels, "annotations": meta.annotations}
+    live = {"metadata": live_meta, "spec": child.spec, "data": child.data}
+    return difference(live, {"metadata": declared, "spec": wanted.get("spec") or {}, "data": data})
+
+
+def blocking(states: Sequence[ChildState]) -> ChildState | None:
+    """The first child in the worst phase, so that a terminal error is reported before a wait."""
+    worst_first = list(Phase)
+    unready = [state for state in states if not state.ready]
+    return min(unready, key=lambda state: worst_first.index(state.phase), default=None)
+
+
+def writes(states: Sequence[ChildState]) -> tuple[Write, ...]:
+    return tuple(write for state in states for write in state.do)
+
+
+def applies(state: ChildState) -> bool:
+    return any(write.act is Act.APPLY for write in state.do)

@@ -1,0 +1,54 @@
+"""What a kind needs of its ControlPlane. Admission runs the gates, and the watcher derives its events from the rest."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from enum import Enum
+
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import Kind
+from workflows.reconcile.gates import Gate, assignment
+from workflows.reconcile.order import OrderRef
+
+Location = tuple[str, str, str]
+"""Cluster, namespace and name of an object. The management cluster's name is empty."""
+
+
+class Awaited(Enum):
+    """What an order can wait for, apart from its plane, its children and the orders that it refers to."""
+
+    NAME = "another order of the plane is deleted, and releases its claims"
+    STORE = "the plane's store becomes Ready"
+    CLIENT_CERTIFICATE = "the client certificate for OpenBao is issued"
+    OPENBAO = "OpenBao responds again"
+
+
+@dataclass(frozen=True)
+class Server:
+    """An object that the plane names, and that an order waits for until its condition `Ready` is True."""
+
+    resource: Kind
+    location: Callable[[ControlPlane], Location]
+
+
+@dataclass(frozen=True, kw_only=True)
+class PlaneUse:
+    """A kind's use of the plane that its orders name in `spec.controlPlaneRef`.
+
+    consent      the first gate. An order without consent is frozen
+    gates        the gates after it, in order
+    ignores      dotted paths in `ControlPlaneSpec` that the kind never reads. An edit of any other field reconciles it
+    remote_only  paths that only the orders outside Keystone's cluster read
+    reads_roles  the kind reads `allowedRoles` of its namespace's entry
+    secrets      the Secrets that the plane names and the kind reads
+    awaits       the reasons with which an order waits for each dependency. The watcher ends these waits
+    """
+
+    consent: Callable[[OrderRef, str, ControlPlane | None], Gate | None] = assignment
+    gates: tuple[Callable[[ControlPlane], Gate | None], ...] = ()
+    ignores: tuple[str, ...] = ()
+    remote_only: tuple[str, ...] = ()
+    reads_roles: bool = False
+    secrets: Callable[[ControlPlane], Iterable[Location]] = lambda _plane: ()
+    awaits: Mapping[Awaited | Server, tuple[str, ...]] = field(default_factory=dict)

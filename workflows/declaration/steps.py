@@ -1,0 +1,110 @@
+"""The work that a kind declares: the steps of a reconciliation, the stages of its removal, and its rotation.
+
+A function in `activities/kinds/` implements each of them, and names it in `@implements`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from workflows.children.declared import Children
+from workflows.declaration.references import Spec
+from workflows.reconcile.payloads import StepInput
+from workflows.reconcile.verdict import Outcome, Verdict
+
+
+@dataclass(frozen=True)
+class ConditionType:
+    """A condition of the order's status. `Ready` is True when all of them are.
+
+    metric      the label `sub_reconciler` of the steps that report on it
+    error       its reason when a step fails
+    invalid     its reason when the order's name cannot be served; `error` by default
+    undeclared  its outcome if the spec leaves out the block that it is about, else None
+    """
+
+    type: str
+    metric: str
+    error: str
+    invalid: str = ""
+    undeclared: Callable[[Spec], Outcome | None] = lambda _spec: None
+
+
+@dataclass(frozen=True, eq=False)
+class Step:
+    """One activity of a reconciliation.
+
+    name     the activity type. Histories store it, so it never changes
+    summary  its line in the Temporal UI, with `{order}` for namespace and name
+    after    the step whose condition has to be True first. Steps without one run side by side
+    skipped  its verdict while that step is not True; not needed if both report on one condition
+    despite  True if it runs although that step is not True
+    when     False if the order does not need it; the steps after it then follow the step before it
+    errors   the error types that `condition` reports, by default all. `Ready` reports the others
+    """
+
+    name: str
+    summary: str
+    condition: ConditionType
+    after: Step | None = None
+    skipped: Callable[[Verdict], Verdict] | None = None
+    despite: Callable[[StepInput], bool] = lambda _inputs: False
+    when: Callable[[StepInput], bool] = lambda _inputs: True
+    errors: tuple[str, ...] | None = None
+
+
+@dataclass(frozen=True)
+class Delete:
+    """A stage of a removal that deletes these children, dependents first, and waits until they are gone."""
+
+    children: tuple[Children, ...]
+
+
+@dataclass(frozen=True, eq=False)
+class Stage:
+    """A stage of a removal that a function implements. `purpose` is for the reader."""
+
+    purpose: str
+
+
+RELEASE_CLAIMS = Stage("delete the order's claims")
+"""The last stage of a kind that has claims."""
+
+
+@dataclass(frozen=True)
+class Removal:
+    """The teardown of a deleted order. Its finalizer stays until every stage has ended.
+
+    activity     the activity type that runs the stages in order
+    when_frozen  an order gets the finalizer even before its plane has consented
+    """
+
+    activity: str
+    stages: tuple[Delete | Stage, ...]
+    when_frozen: bool = False
+
+
+@dataclass(frozen=True)
+class NextRotation:
+    """An order's next rotation, as far as spec and status show it.
+
+    dates      the scheduled times, as the status has them
+    requested  the spec declares a later generation than the live one
+    """
+
+    dates: tuple[str | None, ...] = ()
+    requested: bool = False
+
+
+@dataclass(frozen=True, eq=False)
+class Rotation:
+    """The update `rotate` of a kind.
+
+    activity  the activity type that requests the next credential
+    upcoming  for the metric of overdue rotations, given spec and status
+    """
+
+    activity: str
+    upcoming: Callable[[Spec, Mapping[str, Any]], NextRotation] = lambda _spec, _status: NextRotation()

@@ -1,0 +1,44 @@
+"""The parts of a declaration that the Keystone kinds share: their children, and their use of the plane."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from workflows.api import kinds
+from workflows.api.controlplane import ControlPlane
+from workflows.children.declared import Children
+from workflows.declaration.plane import Location, PlaneUse
+from workflows.keystone.removal import KORC, KORC_SECRETS
+from workflows.reconcile.gates import admin_credential
+
+CREDENTIALS = Children(kinds.KORC_APPLICATION_CREDENTIAL, controller=KORC)
+ASSIGNMENTS = Children(kinds.KORC_ROLE_ASSIGNMENT, controller=KORC, optional=True)
+"""Older versions of K-ORC lack this kind."""
+ROLES = Children(kinds.KORC_ROLE, controller=KORC)
+ENDPOINTS = Children(kinds.KORC_ENDPOINT, controller=KORC)
+SERVICES = Children(kinds.KORC_SERVICE, controller=KORC)
+USERS = Children(kinds.KORC_USER, controller=KORC)
+PROJECTS = Children(kinds.KORC_PROJECT, controller=KORC)
+DOMAINS = Children(kinds.KORC_DOMAIN, controller=KORC)
+SECRETS = Children(kinds.SECRET, controller=KORC_SECRETS)
+
+_DATABASE = (
+    "infrastructure",
+    "services.keystone.database_credentials_mode",
+    "services.keystone.dedicated_backing_services",
+)
+_PUBLIC_ADDRESS = ("services.keystone.public_endpoint", "services.keystone.gateway")
+
+
+def _secrets(plane: ControlPlane) -> Iterator[Location]:
+    """The Secrets with Keystone's CA."""
+    yield "", plane.namespace, plane.cred_ref["secretName"]
+    _, bundle = plane.keystone_bundle
+    if bundle.name:
+        yield "", plane.namespace, bundle.name
+
+
+FOR_RESOURCES = PlaneUse(gates=(admin_credential,), ignores=(*_DATABASE, *_PUBLIC_ADDRESS, "secret_store_ref"))
+"""For a kind that creates resources in Keystone and delivers nothing."""
+FOR_LOGINS = PlaneUse(gates=(admin_credential,), ignores=_DATABASE, remote_only=_PUBLIC_ADDRESS, secrets=_secrets)
+"""For a kind that delivers a login."""

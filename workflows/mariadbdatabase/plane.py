@@ -1,0 +1,33 @@
+"""What a MariaDBDatabase needs of its plane."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import MARIADB
+from workflows.declaration.plane import Awaited, Location, PlaneUse, Server
+from workflows.mariadbdatabase import delivery, gates, reasons
+
+
+def _server(plane: ControlPlane) -> Location:
+    return plane.keystone_cluster, plane.keystone_namespace, plane.database.cluster_ref.name if plane.database else ""
+
+
+def _secrets(plane: ControlPlane) -> Iterator[Location]:
+    if authority := delivery.ca_secret(plane):
+        yield plane.keystone_cluster, plane.keystone_namespace, authority
+
+
+PLANE_USE = PlaneUse(
+    gates=(gates.dynamic,),
+    ignores=("region", "korc", "services.keystone.public_endpoint", "services.keystone.gateway"),
+    remote_only=("infrastructure.published_database_endpoint",),
+    secrets=_secrets,
+    awaits={
+        Awaited.NAME: (reasons.COLLISION,),
+        Awaited.CLIENT_CERTIFICATE: (reasons.WAITING_FOR_CERTIFICATE, reasons.OPENBAO_ERROR),
+        Awaited.OPENBAO: (reasons.OPENBAO_ERROR,),
+        Server(MARIADB, _server): (reasons.CLUSTER_NOT_READY,),
+    },
+)

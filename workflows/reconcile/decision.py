@@ -1,0 +1,82 @@
+"""A decision: the verdict on a condition, and the writes that come next. Decisions stay inside one activity."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from enum import Enum
+from typing import Any
+
+from workflows.api.kinds import Kind
+from workflows.reconcile.observed import Body, Key
+from workflows.reconcile.verdict import Outcome, Verdict
+
+
+class Act(Enum):
+    """The operation of a write. Each is bound to the uid of the object that was read."""
+
+    CREATE = "create, unless an object has the name"
+    APPLY = "apply"
+    PATCH = "merge the body into the object"
+    DELETE = "delete, unless the object has changed since it was read"
+    CLAIM = "claim a name against other orders"
+    UNLATCH = "patch the status so that the controller tries again, and then the metadata"
+    DETACH = "an exact patch after which the external resource outlives the child"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Write:
+    """A write that a decision requests. `namespace` and `name` identify the child; a claim has the Lease's name.
+
+    exact  the write is refused if the object has changed since it was read
+    log    a line to log after the write
+    doing  introduces the error if the write fails
+    """
+
+    act: Act
+    kind: Kind
+    name: str
+    namespace: str = ""
+    body: dict[str, Any] = field(default_factory=dict)
+    exact: bool = False
+    log: str = ""
+    doing: str = ""
+
+    @property
+    def key(self) -> Key:
+        return Key(self.kind, self.namespace, self.name)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Decision:
+    """A verdict and the next writes. The step decides again after these writes.
+
+    do      the writes in order; those with the same act and kind may run side by side
+    fields  the status fields to set
+    stays   a controller may respond within seconds, so a step that has just written waits for it
+    """
+
+    verdict: Verdict
+    do: tuple[Write, ...] = ()
+    fields: dict[str, Any] = field(default_factory=dict)
+    stays: bool = False
+
+    @property
+    def outcome(self) -> Outcome:
+        return Outcome(verdicts=(self.verdict,), fields=self.fields)
+
+
+def write(act: Act, wanted: Body, *, exact: bool = False, log: str = "", doing: str = "") -> Write:
+    kind, namespace, name = Key.of(wanted)
+    return Write(
+        act=act, kind=kind, namespace=namespace, name=name, body=dict(wanted), exact=exact, log=log, doing=doing
+    )
+
+
+def patch(target: Body, change: Body, *, act: Act = Act.PATCH, exact: bool = False, log: str = "") -> Write:
+    """A JSON merge patch of the object that `target` identifies."""
+    return replace(write(act, target, exact=exact, log=log), body=dict(change))
+
+
+def annotate(target: Body, annotation: str, value: str) -> Write:
+    """Sets one annotation by a patch, so that later applies leave it in place."""
+    return patch(target, {"metadata": {"annotations": {annotation: value}}})

@@ -1,0 +1,88 @@
+"""The objects that a step has read, as its decisions receive them. A Secret's values are replaced by fingerprints."""
+
+from __future__ import annotations
+
+import hashlib
+from base64 import b64decode
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from workflows.api.child import Child
+from workflows.api.kinds import SECRET, Kind
+
+Body = Mapping[str, Any]
+"""A manifest: `kind`, `metadata` and `spec`. `kind` is a `Kind`, which the client sends as `apiVersion` and `kind`."""
+
+
+class Key(NamedTuple):
+    """Identifies an object. The namespace counts, because a tenant can use any name and labels beside the order."""
+
+    kind: Kind
+    namespace: str
+    name: str
+
+    @classmethod
+    def of(cls, body: Body) -> Key:
+        return cls(body["kind"], body["metadata"]["namespace"], body["metadata"]["name"])
+
+
+@dataclass(frozen=True, kw_only=True)
+class Seen:
+    """The state that a step has observed.
+
+    claims    the holder of each claim that was read, by the Lease's name
+    absent    the objects that were read by name and did not exist
+    unserved  optional kinds that the API server does not serve
+    stranded  the children whose controller can no longer reach their external resource
+    uid       the order's uid
+    ids       the external ids in the order's status, by the kind of their child
+    """
+
+    children: Mapping[Key, Child] = field(default_factory=dict)
+    claims: Mapping[str, str] = field(default_factory=dict)
+    absent: frozenset[Key] = frozenset()
+    unserved: frozenset[Kind] = frozenset()
+    stranded: frozenset[Key] = frozenset()
+    uid: str = ""
+    ids: Mapping[Kind, str] = field(default_factory=dict)
+    now: datetime
+
+    def of(self, body: Body) -> Child | None:
+        """The live object that has the manifest's name, whoever owns it."""
+        return self.children.get(Key.of(body))
+
+    def of_kind(self, kind: Kind) -> list[Child]:
+        return [child for child in self.children.values() if child.kind == kind]
+
+    def has_read(self, body: Body) -> bool:
+        """True if the object was read, whether or not it exists."""
+        return Key.of(body) in self.children or Key.of(body) in self.absent
+
+
+def reference(kind: Kind, namespace: str, name: str) -> dict[str, Any]:
+    """A manifest that only identifies an object."""
+    return {"kind": kind, "metadata": {"name": name, "namespace": namespace}}
+
+
+def reference_to(child: Child) -> dict[str, Any]:
+    return reference(child.kind, child.metadata.namespace, child.metadata.name)
+
+
+def mention(body: Body) -> str:
+    """The object in a message: `Secret team-a/nova-credentials`."""
+    return f"{body['kind']} {body['metadata']['namespace']}/{body['metadata']['name']}"
+
+
+def fingerprint(value: bytes) -> str:
+    """The digest that replaces a Secret's value outside the Secret; empty for an empty value."""
+    return hashlib.sha256(value).hexdigest() if value else ""
+
+
+def child_of(kind: Kind, raw: Mapping[str, Any], *, partial: bool = False) -> Child:
+    """Parses an object of the API server. `partial` is True if only its metadata was requested."""
+    fields = {**raw, "kind": kind, "partial": partial, "data": raw.get("data") or {}}
+    if kind == SECRET:
+        fields["data"] = {key: fingerprint(b64decode(value)) for key, value in fields["data"].items()}
+    return Child.model_validate(fields)

@@ -1,0 +1,44 @@
+"""The ways in which a reconciliation ends early."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from temporalio.exceptions import ActivityError, ApplicationError
+from temporalio.exceptions import TimeoutError as TemporalTimeout
+
+from workflows.reconcile.payloads import MOVED
+
+
+class StepFailed(Exception):
+    """A step has failed and will not be retried in this reconciliation.
+
+    known  the status fields that it had determined by then
+    """
+
+    def __init__(self, text: str, type_: str = "", known: Mapping[str, Any] | None = None) -> None:
+        super().__init__(text)
+        self.type = type_
+        self.known = known or {}
+
+
+class Moved(Exception):
+    """The order changed during the reconciliation, which has to start again."""
+
+
+class Finished(Exception):
+    """Nothing is left to do for this order."""
+
+
+def failure_of(error: ActivityError, summary: str) -> StepFailed | Moved:
+    """Translates the error of the activity with this summary."""
+    cause = error.cause
+    if isinstance(cause, ApplicationError):
+        if cause.type == MOVED:
+            return Moved()
+        known = next((detail for detail in cause.details if isinstance(detail, dict)), None)
+        return StepFailed(cause.message, cause.type or "", known)
+    if isinstance(cause, TemporalTimeout):
+        return StepFailed(f"{summary}: no answer in time")
+    return StepFailed(f"{summary}: {cause or error}")

@@ -1,0 +1,187 @@
+"""When an order is reconciled next. Everything here is a pure function of the last result and a small state.
+
+A signal or a date begins the next reconciliation at once. Without either:
+
+- A Ready order on the management cluster waits, and costs nothing.
+- After a failed step, a reconciliation follows after a pause that grows (`Backoff`).
+- Any other order is polled by a read-only check, which ends the wait once a reconciliation would change something.
+
+`workflows.reconcile.pace` has the intervals, and the reasons for them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from enum import Enum
+
+from workflows.reconcile import pace
+from workflows.reconcile.times import doubled
+from workflows.reconcile.verdict import FROZEN_SECONDS, REFRESH_SECONDS, UNREADY_REFRESH_SECONDS, Verdict
+
+
+@dataclass(frozen=True, kw_only=True)
+class Result:
+    """The result of a reconciliation.
+
+    note    a message for `Ready` about a pause, an error or a teardown
+    left    describes what a deletion waits for
+    due_at  the nearest date at which a verdict expires
+    gated   a gate has refused the order
+    """
+
+    tearing_down: bool = False
+    verdicts: tuple[Verdict, ...] = ()
+    note: str = ""
+    left: tuple[str, ...] = ()
+    due_at: datetime | None = None
+    gated: bool = False
+
+    @property
+    def ready(self) -> bool:
+        return bool(self.verdicts) and not self.unmet and not self.note
+
+    @property
+    def unmet(self) -> tuple[Verdict, ...]:
+        return tuple(verdict for verdict in self.verdicts if not verdict.status)
+
+    @property
+    def failed(self) -> bool:
+        """True if a verdict reports a failed step."""
+        return any(verdict.trouble for verdict in self.verdicts)
+
+    @property
+    def final(self) -> bool:
+        """True for a refusal that only a signal can end."""
+        return any(verdict.requeue_after is None for verdict in self.unmet)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Backoff:
+    """How long an order has been without progress.
+
+    failures       the failed reconciliations in a row
+    failing_since  the time of the first of them, for the status
+    stuck_since    since when reconciliations have failed, or have been repeated with the same reasons
+    grace_until    the time until which a Ready order does not report its failing step
+    moves          the reconciliations in a row that a change of the order has interrupted
+    reasons        the reasons of the last result without a failure
+    """
+
+    failures: int = 0
+    failing_since: datetime | None = None
+    stuck_since: datetime | None = None
+    grace_until: datetime | None = None
+    moves: int = 0
+    reasons: frozenset[str] = frozenset()
+
+    def stuck_for(self, now: datetime) -> float:
+        return (now - self.stuck_since).total_seconds() if self.stuck_since else 0
+
+    def is_lasting(self, now: datetime) -> bool:
+        """True if the order has been failing for so long that quick retries of a step would only add cost."""
+        return self.failures > 0 and self.stuck_for(now) > pace.RECENT_SECONDS
+
+    def after_failure(self, now: datetime, *, counted: bool) -> Backoff:
+        """`counted` is True if another step of the same reconciliation has failed before."""
+        failures = self.failures if counted else self.failures + 1
+        stuck_since = now if failures == 1 else self.stuck_since or now
+        return replace(self, failures=failures, failing_since=self.failing_since or now, stuck_since=stuck_since)
+
+    def after_success(self) -> Backoff:
+        stuck_since = None if self.failures else self.stuck_since
+        return replace(self, failures=0, failing_since=None, stuck_since=stuck_since, grace_until=None)
+
+    def with_grace(self, failing_from: datetime, verdicts: Sequence[Verdict]) -> Backoff:
+        """Begins the grace period of a Ready order, unless it has begun. It ends when a verdict expires, too."""
+        ends = [failing_from + timedelta(seconds=pace.GRACE_SECONDS)]
+        ends += [verdict.until for verdict in verdicts if verdict.until]
+        return replace(self, grace_until=self.grace_until or min(ends))
+
+    def allows_retry(self, now: datetime, lasts: timedelta) -> bool:
+        """True if another attempt of this length would end within the grace period."""
+        end = now + timedelta(seconds=pace.GRACE_PAUSE) + lasts
+        return self.grace_until is not None and end <= self.grace_until
+
+    def pause(self, now: datetime, *, probed: bool = False) -> float:
+        """The pause after a failure. `probed` is True if the watcher signals the order when the cause ends."""
+        return pace.pause(self.failures, self.stuck_for(now), probed=probed)
+
+    @property
+    def pause_after_move(self) -> float:
+        """A client that writes the order continuously must not cause continuous reads."""
+        return doubled(0.2, self.moves, pace.FIRST_PAUSE)
+
+
+class Woken(Enum):
+    """What has ended a wait."""
+
+    EVENT = "a signal, a date, or the end of a pause"
+    POLL = "a poll has found that a reconciliation is due"
+    REFRESH = "the order has waited for hours"
+
+
+@dataclass(frozen=True)
+class NextWait:
+    """The wait before the next reconciliation.
+
+    every    seconds between polls; None waits for a signal or a date
+    blind    a poll cannot detect progress, so a reconciliation follows after `every`
+    refresh  seconds until an unconditional reconciliation
+    """
+
+    every: float | None = None
+    blind: bool = False
+    refresh: float | None = None
+
+
+def next_wait(
+    result: Result,
+    backoff: Backoff,
+    now: datetime,
+    *,
+    pause: float | None = None,
+    woken: Woken = Woken.EVENT,
+    paused: bool = False,
+    on_target: bool = False,
+) -> tuple[NextWait, Backoff]:
+    """The wait after a reconciliation, and the back-off with that reconciliation recorded.
+
+    pause      the back-off in seconds if the reconciliation ended early
+    woken      what began the reconciliation
+    paused     the order or its plane is paused
+    on_target  the order lives on a target cluster
+    """
+    delays = [verdict.requeue_after for verdict in result.verdicts if verdict.requeue_after is not None]
+    if result.left:
+        delays.append(pace.FIRST_PAUSE)
+    if paused:
+        delays.append(FROZEN_SECONDS)
+    waits = bool(result.unmet) and not result.final and not result.tearing_down
+    refresh = UNREADY_REFRESH_SECONDS if waits else None
+    if pause is not None:
+        return NextWait(pause, blind=True, refresh=refresh), backoff
+    if result.failed:
+        return NextWait(min(delays), blind=True, refresh=refresh), backoff
+    if on_target and not result.final:
+        delays.append(REFRESH_SECONDS)
+    backoff = _with_progress(result, backoff, now, woken)
+    if not delays:
+        return NextWait(), backoff
+    requested = max(min(delays), pace.repeat_interval(backoff.stuck_for(now)))
+    # After hours without progress, frequent polls are as useless as they are behind a gate.
+    watched = result.gated or paused or woken is Woken.REFRESH
+    return NextWait(pace.first_interval(requested, watched=watched), refresh=refresh), backoff
+
+
+def _with_progress(result: Result, backoff: Backoff, now: datetime, woken: Woken) -> Backoff:
+    """An order is stuck while its frequent polls cause reconciliations that end with the same reasons."""
+    reasons = frozenset(verdict.reason for verdict in result.verdicts)
+    intervals = (verdict.requeue_after for verdict in result.verdicts if verdict.requeue_after)
+    frequent = bool(result.left) or any(interval < FROZEN_SECONDS for interval in intervals)
+    if reasons != backoff.reasons or not frequent:
+        return replace(backoff, reasons=reasons, stuck_since=None)
+    if woken is Woken.POLL:
+        return replace(backoff, stuck_since=backoff.stuck_since or now)
+    return backoff

@@ -1,0 +1,110 @@
+"""Carries out the waits of a run: the poll, the timer for a date, and the wait for late writes."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from temporalio import workflow
+from temporalio.common import Priority
+from temporalio.exceptions import ActivityError, CancelledError
+from temporalio.exceptions import TimeoutError as TemporalTimeout
+from temporalio.workflow import ActivityCancellationType
+
+from workflows.reconcile import pace, payloads
+from workflows.reconcile.times import rfc3339
+from workflows.run import display
+from workflows.run.requests import Requests
+from workflows.run.schedule import Woken
+
+
+async def poll(wait: payloads.Wait, priority: Priority, requests: Requests) -> Woken:
+    """Runs the polling activity until it ends or a request arrives."""
+    begun = workflow.now()
+    polling: workflow.ActivityHandle[None] = workflow.start_activity(
+        payloads.POLL.name,
+        wait,
+        start_to_close_timeout=payloads.POLL_START_TO_CLOSE,
+        retry_policy=payloads.POLL_RETRY,
+        cancellation_type=ActivityCancellationType.TRY_CANCEL,
+        summary=display.plain(wait.words, 180),
+        priority=priority,
+    )
+    wakeup = asyncio.create_task(workflow.wait_condition(lambda: requests.pending))
+    await workflow.wait([polling, wakeup], return_when=asyncio.FIRST_COMPLETED)
+    for task in (polling, wakeup):
+        task.cancel()
+    result, _ = await asyncio.gather(polling, wakeup, return_exceptions=True)
+    if isinstance(result, ActivityError) and not requests.pending:
+        # Polls are retried forever. A permanent failure must not cause a busy loop of reconciliations.
+        workflow.logger.warning("polling failed permanently: %s", result.cause or result)
+        with contextlib.suppress(asyncio.TimeoutError):
+            await workflow.wait_condition(lambda: requests.pending, timeout=wait.every)
+    if wait.refresh is not None and workflow.now() - begun >= timedelta(seconds=wait.refresh - 1):
+        return Woken.REFRESH
+    return Woken.EVENT if wait.blind or requests.pending else Woken.POLL
+
+
+class Timer:
+    """One durable timer that requests a reconciliation at the order's nearest date."""
+
+    def __init__(self, requests: Requests) -> None:
+        self._requests = requests
+        self._date: datetime | None = None
+        self._task: asyncio.Task[None] | None = None
+
+    def set(self, date: datetime | None) -> None:
+        """An unchanged date adds no events to the history."""
+        if self._task is not None:
+            if date == self._date and not self._task.done():
+                return
+            self._task.cancel()
+        self._date = date
+        self._task = asyncio.create_task(self._wake_at(date)) if date else None
+
+    async def _wake_at(self, date: datetime) -> None:
+        left = (date - workflow.now()).total_seconds()
+        # A worker whose clock is slow returns a date that has passed.
+        seconds = min(left, pace.LONGEST_TIMER) if left > 0 else pace.FIRST_PAUSE
+        await workflow.sleep(seconds, summary=f"until {rfc3339(date)}")
+        self._requests.add()
+
+
+@dataclass
+class LateWrites:
+    """Tracks the steps that may still write although the run no longer waits for them. A teardown outlasts them.
+
+    until      the time until which such a step might write
+    first_run  the run may follow a terminated or failed one, whose steps are not reported to it
+    """
+
+    until: datetime | None
+    first_run: bool
+
+    def after_failure(self, error: ActivityError) -> None:
+        if isinstance(error.cause, TemporalTimeout):
+            self.until = workflow.now() + payloads.STEP_DEADLINE
+        elif isinstance(error.cause, CancelledError):  # a person cancelled the run; the activity keeps running
+            self.until = workflow.now() + payloads.START_TO_CLOSE
+
+    def allow_for_earlier_run(self) -> None:
+        if self.first_run:
+            self.until = workflow.now() + payloads.START_TO_CLOSE
+
+    def after_admission(self, *, new: bool) -> None:
+        """Records that the order is served. From now on this run tracks all steps. A `new` order had no earlier run."""
+        if not new:
+            self.allow_for_earlier_run()
+        self.first_run = False
+
+    async def outlast(self) -> None:
+        if workflow.info().attempt > 1 and workflow.patched("a-reborn-teardown-waits"):
+            self.allow_for_earlier_run()
+        if self.until is not None and self.until > workflow.now():
+            # Capped, because the server's clock may have been wrong when the time was set.
+            longest = max(payloads.START_TO_CLOSE, payloads.STEP_DEADLINE)
+            left = min(self.until - workflow.now(), longest)
+            await workflow.sleep(left, summary="until no step that timed out, or was left behind, can write")
+        self.until = None
