@@ -1,0 +1,22 @@
+"""The program of docs/temporal-client.md, run as it stands there."""
+
+import asyncio
+import sys
+
+from tests import ROOT
+from tests.support.pages import blocks
+from workflows.keystoneproject import reasons
+
+
+async def test_the_documented_client_prints_the_verdicts(product):
+    (program,) = blocks(ROOT / "docs/temporal-client.md", "python")
+    await product.world.plane()
+    async with product.world.korc.playing():
+        ref = await product.world.order()
+        await product.reads(ref, reasons.PROVISIONED)
+        arguments = (product.client.service_client.config.target_host, product.client.namespace, ref.workflow_id)
+        process = await asyncio.create_subprocess_exec(
+            sys.executable, "-c", program.text, *arguments, cwd=ROOT, stdout=asyncio.subprocess.PIPE
+        )
+        printed, _ = await process.communicate()
+    assert printed.decode() == "ProjectReady True ProjectProvisioned\n"
