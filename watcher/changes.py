@@ -220,7 +220,7 @@ def _meta(found: Object) -> dict[str, Any]:
 
 
 def _part(found: Object, *path: str) -> dict[str, Any]:
-    """The object at this path. Empty if it is missing or something else, because anybody may have written it."""
+    """The mapping at this path. Empty if it is missing or has another type, because the input is not trusted."""
     part: Any = found
     for field in path:
         part = part.get(field) if isinstance(part, dict) else None

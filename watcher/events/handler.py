@@ -265,7 +265,7 @@ class EventHandler:
 
 
 def _unless_malformed(read: Callable[[], T]) -> T | None:
-    """The result, or None if the object does not have the expected shape. Anybody may have written it."""
+    """The result, or None if the object does not have the expected shape. The input is not trusted."""
     try:
         return read()
     except (AttributeError, KeyError, TypeError, ValueError, RecursionError):

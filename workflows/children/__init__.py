@@ -1,1 +1,1 @@
-"""The children of an order, whatever their controller: manifests, state and removal."""
+"""Manifests, state and removal of an order's children, for any controller."""

@@ -189,7 +189,7 @@ class Story:
 
     @event("a backup is made")
     async def backup_is_made(self) -> None:
-        """Without what is being deleted. Children that return without their order would have nobody to remove them."""
+        """Omits terminating objects, because children that are restored without their order are never removed."""
         found = [(kind, live) for kind in _KINDS for live in (await self.admin.list(kind))["items"]]
         going = [live for _, live in found if "deletionTimestamp" in live["metadata"]]
         refs = [ref for ref in self.all_refs() if await self.world.find(ref) in going]
