@@ -99,7 +99,12 @@ async def _take_back(console: Console, here: Stack, samples: Sequence[Sample]) -
         if time.monotonic() > deadline:
             raise Surprise(f"an order is still there after its deletion; see `{_make(here, 'logs PART=worker')}`")
         await asyncio.sleep(0.25)
-    left = [*await _children_left(here), *await _identities_left(here)]
+    # The garbage collector deletes the Secrets that External Secrets has made, shortly after their owners.
+    left = await _children_left(here)
+    while left and time.monotonic() < deadline:
+        await asyncio.sleep(0.5)
+        left = await _children_left(here)
+    left += await _identities_left(here)
     left += [*await proofs.schemas_left(here), *await proofs.secrets_left(here)]
     if left:
         raise Surprise(f"left behind: {', '.join(left)}")
