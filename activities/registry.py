@@ -2,6 +2,7 @@
 
 import activities.delivery.stores
 import activities.keystone.removal
+import activities.kinds.controlplane
 import activities.kinds.keystoneapplicationcredential
 import activities.kinds.keystoneproject
 import activities.kinds.keystoneroleassignment
@@ -20,6 +21,7 @@ FUNCTIONS = Functions(
     activities.step.removal,
     activities.delivery.stores,
     activities.keystone.removal,
+    kinds.controlplane,
     kinds.keystoneproject,
     kinds.keystoneuser,
     kinds.keystoneroleassignment,

@@ -19,8 +19,9 @@ def main(
     settings = start.configure(WatcherSettings, argv, prog, "Watches the clusters and signals the orders' workflows.")
     with start.importing():
         from watcher.program import run
-        from workflows.registry import REGISTRY
-    start.leave(run(settings, registry or REGISTRY))
+        from workflows.registry import REGISTRY, with_planes
+    served = with_planes(settings.plane_namespaces) if settings.plane_namespaces else REGISTRY
+    start.leave(run(settings, registry or served))
 
 
 if __name__ == "__main__":

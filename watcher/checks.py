@@ -36,7 +36,7 @@ async def check_cluster(cluster: Cluster, settings: WatcherSettings, registry: R
             missing.append(_name(source.kind))
     if not await _may_list(cluster, SECRET, settings.clusters_namespace, REGISTRATION_LABEL | _NONE):
         missing.append(f"secrets in namespace {settings.clusters_namespace}")
-    if missing:
+    if missing := list(dict.fromkeys(missing)):
         raise CannotStart(
             f"no permission to list {', '.join(missing)} on the management cluster: bind the roles of deploy/rbac to"
             " the watcher's identity (it needs list and watch on each)"

@@ -19,8 +19,9 @@ def main(
     settings = start.configure(WorkerSettings, argv, prog, "Runs the workflows and activities that reconcile orders.")
     with start.importing():
         from worker.program import run
-        from workflows.registry import REGISTRY
-    start.leave(run(settings, registry or REGISTRY))
+        from workflows.registry import with_planes
+    # Even without a namespace, because the run of a plane that is no longer served has to end.
+    start.leave(run(settings, registry or with_planes(settings.plane_namespaces)))
 
 
 if __name__ == "__main__":

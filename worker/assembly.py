@@ -26,6 +26,7 @@ from activities.clients.openbao.sessions import OpenBao
 from activities.orders.shared import Orders
 from activities.registry import FUNCTIONS
 from activities.step.functions import Functions
+from activities.step.options import Options
 from activities.step.runner import StepRunner
 from activities.step.window import Window
 from worker.runtime.release import version
@@ -34,10 +35,14 @@ from workflows.declaration.kind import Registry
 
 
 def activities_over(
-    clusters: Clusters, openbao: OpenBao, registry: Registry, functions: Functions = FUNCTIONS
+    clusters: Clusters,
+    openbao: OpenBao,
+    registry: Registry,
+    functions: Functions = FUNCTIONS,
+    options: Options | None = None,
 ) -> list[Callable[..., Any]]:
     """The shared activities, and those of every kind in the registry."""
-    runner = StepRunner(clusters, openbao, registry, functions)
+    runner = StepRunner(clusters, openbao, registry, functions, options)
     orders = Orders(clusters, runner)
     return [orders.admit, orders.examine, orders.report, orders.release, orders.poll, *runner.activities.values()]
 

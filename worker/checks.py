@@ -23,11 +23,10 @@ from workflows.api.kinds import (
     Kind,
 )
 from workflows.declaration.kind import Registry
+from workflows.reconcile.naming import REFERENCE_LEASE
 
 _log = logging.getLogger(__name__)
 
-REFERENCE_LEASE = "c5c3.openstack.c5c3.io"
-"""The reference operator's leader election Lease."""
 _RENEWED_WITHIN = 10.0  # the reference renews every 2 s and gives up leading after 10
 _POLL_SECONDS = 1.0
 
@@ -41,11 +40,12 @@ async def check_cluster(
 ) -> None:
     """Raises CannotStart unless the required kinds are readable and no reference operator conflicts."""
     await _answers(cluster, settings, patience)
-    needed = (*registry.definitions(), CONTROL_PLANE, KORC_PROJECT)
+    needed = tuple(dict.fromkeys((*registry.definitions(), CONTROL_PLANE, KORC_PROJECT)))
     if missing := await _unserved(cluster, needed, settings.operator_namespace):
         raise CannotStart(
             f"the management cluster does not serve {missing}: install the CustomResourceDefinitions of deploy/crds for"
-            " our kinds, and ControlPlane's and K-ORC's with their operators"
+            " our kinds and K-ORC's with K-ORC. ControlPlane's comes with the chart's planes.serve, or is in"
+            " deploy/crds/upstream"
         )
     others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE) if kind.group and kind not in needed]
     if missing := await _unserved(cluster, others, settings.operator_namespace):

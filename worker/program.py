@@ -24,6 +24,7 @@ from temporalio.worker import Worker
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, connect_management
 from activities.clients.openbao.sessions import OpenBao
+from activities.step.options import Options
 from worker import assembly, health, versions
 from worker.checks import CannotStart, check_cluster
 from worker.runtime import temporal
@@ -92,9 +93,13 @@ async def _serve(
         await _unless(stop, temporal.check_search_attributes(client))
 
         openbao = OpenBao(settings.service_account_token_file)
-        worker = assembly.build(
-            client, settings, registry.workflows, assembly.activities_over(clusters, openbao, registry)
+        options = Options(
+            backup=settings.backup,
+            reference_namespace=settings.reference_namespace,
+            openbao_url=settings.planes_openbao_url or "",
         )
+        activities = assembly.activities_over(clusters, openbao, registry, options=options)
+        worker = assembly.build(client, settings, registry.workflows, activities)
         polling = health.Polling(worker, identity)
 
         async def why_not_ready() -> str:

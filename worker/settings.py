@@ -57,6 +57,13 @@ def _http_url(value: str) -> str:
     return value
 
 
+def _namespaces(value: str) -> str:
+    names = value.replace(",", " ").split()
+    if not all(map(saved.NAMESPACE.fullmatch, names)):
+        raise ValueError("it is a list of namespaces, as in my-cloud,staging")
+    return ",".join(names)
+
+
 def _bare(value: str) -> str:
     value = saved.text(value).strip()
     return value[1:-1] if len(value) > 1 and value[0] == value[-1] and value[0] in "\"'" else value
@@ -107,6 +114,9 @@ class ConnectionSettings(BaseSettings):
         None, description="a kubeconfig of the management cluster; without it the pod's ServiceAccount is used"
     )
     clusters_namespace: str = Field("c5c3-clusters", description="the namespace of the Secrets that register clusters")
+    serve_planes: Annotated[str, AfterValidator(_namespaces)] | None = Field(
+        None, description="the namespaces whose External ControlPlanes are served, separated by commas"
+    )
 
     @model_validator(mode="before")
     @classmethod
@@ -141,6 +151,10 @@ class ConnectionSettings(BaseSettings):
         return self
 
     @property
+    def plane_namespaces(self) -> frozenset[str]:
+        return frozenset(self.serve_planes.split(",") if self.serve_planes else ())
+
+    @property
     def http_bind(self) -> tuple[str | None, int]:
         """Host (None for every interface) and port of `http_address`."""
         host, _, port = self.http_address.rpartition(":")
@@ -164,6 +178,12 @@ class WorkerSettings(ConnectionSettings):
     )
     serve_beside_reference: bool = Field(
         False, description="whether to start although the reference operator runs, because it serves other kinds"
+    )
+    backup: bool = Field(
+        True, description="whether users' passwords and application credentials are copied to OpenBao before delivery"
+    )
+    planes_openbao_url: Annotated[str, AfterValidator(_http_url)] | None = Field(
+        None, description="OpenBao's address for the secret stores of served planes; without it they get no stores"
     )
     service_account_token_file: Path = Field(
         Path("/var/run/secrets/kubernetes.io/serviceaccount/token"),
@@ -193,6 +213,15 @@ class WorkerSettings(ConnectionSettings):
     def _versioned(self) -> Self:
         if (self.deployment_name is None) != (self.build_id is None):
             raise ValueError("C5C3_DEPLOYMENT_NAME and C5C3_BUILD_ID belong together: set both or neither")
+        return self
+
+    @model_validator(mode="after")
+    def _one_operator_for_planes(self) -> Self:
+        if self.serve_planes and self.serve_beside_reference:
+            raise ValueError(
+                "C5C3_SERVE_PLANES and C5C3_SERVE_BESIDE_REFERENCE exclude each other, because the reference operator"
+                " serves all ControlPlanes: unset one of them"
+            )
         return self
 
 

@@ -1,5 +1,8 @@
 """The kinds that c5c3-orders serves. Worker, watcher and command line receive this registry as an argument."""
 
+from collections.abc import Collection
+
+from workflows.controlplane.workflow import ControlPlane
 from workflows.declaration.kind import Registry
 from workflows.keystoneapplicationcredential.teardown import KeystoneApplicationCredentialTeardown
 from workflows.keystoneapplicationcredential.workflow import KeystoneApplicationCredential
@@ -28,3 +31,9 @@ REGISTRY = Registry(
     KeystoneApplicationCredential,
     KeystoneApplicationCredentialTeardown,
 )
+"""The kinds of orders."""
+
+
+def with_planes(namespaces: Collection[str]) -> Registry:
+    """The kinds of orders, and the ControlPlanes of these namespaces."""
+    return Registry(*REGISTRY.workflows, ControlPlane, only_in={ControlPlane.kind.name: namespaces})

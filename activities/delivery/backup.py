@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
+from types import MappingProxyType
 
-from activities.clients.errors import ClusterError
+from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
 from activities.delivery import passwords
 from activities.step.context import StepContext
@@ -17,6 +18,7 @@ from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Seen, child_of, fingerprint, mention
 
 Values = Mapping[str, str]
+_NONE: Values = MappingProxyType({})
 
 
 def fingerprints(values: Values) -> dict[str, str]:
@@ -53,7 +55,10 @@ async def store_fault(ctx: StepContext, namespace: str) -> str:
     if kind is None:
         return f"ControlPlane {ctx.plane.key} names a store of kind {ref['kind']!r}, which does not exist."
     named = f"{kind.kind} {namespace}/{ref['name']}" if kind is SECRET_STORE else f"{kind.kind} {ref['name']}"
-    raw = await ctx.management.reads.since_scheduled(kind, namespace if kind is SECRET_STORE else None, ref["name"])
+    try:
+        raw = await ctx.management.reads.since_scheduled(kind, namespace if kind is SECRET_STORE else None, ref["name"])
+    except NotServed:
+        return f"{named} does not exist, because External Secrets is not installed."
     if raw is None:
         return f"{named} does not exist."
     store = child_of(kind, raw)
@@ -84,13 +89,22 @@ async def unwritable(ctx: StepContext, delivery: backup.Delivery, seen: Seen) ->
     return ""
 
 
-async def deliver(ctx: StepContext, layout: backup.Layout, values: Values) -> Decision:
-    """Backs the values up in OpenBao, and then writes the Secret beside the order."""
-    delivery = backup.Delivery(layout, ctx.inputs, ctx.children, fingerprints(values))
+def delivery_of(ctx: StepContext, layout: backup.Layout, values: Values, additional: Values) -> backup.Delivery:
+    return backup.Delivery(
+        layout, ctx.inputs, ctx.children, fingerprints(values), fingerprints(additional), ctx.options.backup
+    )
+
+
+async def deliver(ctx: StepContext, layout: backup.Layout, values: Values, additional: Values = _NONE) -> Decision:
+    """Backs the values up in OpenBao, and then writes the Secret beside the order, with the additional values."""
+    delivery = delivery_of(ctx, layout, values, additional)
 
     def fill(body: Object) -> Object:
-        keys = values if body == delivery.source else layout.keys
-        return with_values(body, {key: values[key] for key in keys}) if body["kind"] == SECRET else body
+        if body["kind"] != SECRET:
+            return body
+        if body == delivery.source:
+            return with_values(body, values)
+        return with_values(body, {**{key: values[key] for key in layout.keys}, **additional})
 
     async with await ctx.projection(fill=fill) as projection:
         await projection.get(*delivery.objects)

@@ -7,8 +7,9 @@ from functools import partial
 
 from activities.clients.kube.cluster import Object
 from activities.delivery import passwords
-from activities.delivery.backup import Values, fingerprints, text_of, with_values
+from activities.delivery.backup import Values, fingerprints, with_values
 from activities.delivery.rotation import request_generation
+from activities.keystone.logins import authority_of
 from activities.step.context import StepContext
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
 from workflows.api.rotation import CredentialStatus
@@ -38,13 +39,12 @@ class Access:
 async def access(ctx: StepContext, series: Series, password: str) -> Access | None:
     """The login with this password, or None if the CA bundle that the plane names is missing."""
     user_id, project_id, *roles = series.scope
-    values = {clouds.DOCUMENT: clouds.login_by_id(ctx.plane, ctx.plane.service_auth_url, user_id, password, project_id)}
+    values = {clouds.DOCUMENT: clouds.login_by_id(clouds.Cloud.of(ctx.plane), user_id, password, project_id)}
     _, bundle = ctx.plane.keystone_bundle
-    if bundle.name:
-        secret = await ctx.management.get(SECRET, ctx.plane.namespace, bundle.name)
-        values[clouds.CACERT] = text_of(secret, bundle.key or "ca.crt")
-        if not values[clouds.CACERT]:
-            return None
+    if authority := await authority_of(ctx):
+        values[clouds.CACERT] = authority
+    elif bundle.name:
+        return None
     content = fingerprints(values)
     return Access(
         values,

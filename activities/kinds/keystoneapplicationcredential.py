@@ -11,9 +11,11 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.delivery.backup import deliver, read_value
 from activities.keystone import credentials, membership
+from activities.keystone.logins import consumer_of
 from activities.step import references
 from activities.step.context import StepContext
 from activities.step.functions import implements
+from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.kinds import KORC_USER
 from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import Removing
@@ -51,13 +53,15 @@ async def deliver_credential(ctx: StepContext) -> Decision:
     """Delivers the live generation."""
     if refused := unpublished(ctx.plane, ctx.inputs.ref):
         return Decision(verdict=refused)
-    url = ctx.plane.auth_url_from(ctx.inputs.ref.cluster)
     status = CredentialStatus.model_validate(ctx.inputs.order.status)
     secret = await read_value(ctx, ctx.children, f"{VALUE}{status.generation}", "value")
     if not (status.id and secret):
         message = f"The secret of generation {status.generation} is lost; the next generation is delivered."
         return Decision(verdict=not_ready(backup.DELIVERY_READY, reasons.WAITING, message, REFRESH_SECONDS))
-    return await deliver(ctx, decide.LAYOUT, clouds.credential_login(ctx.plane, url, status.id, secret))
+    block = KeystoneApplicationCredentialSpec.model_validate(ctx.inputs.order.spec).secret
+    consumer = await consumer_of(ctx, block, secret, ctx.plane.namespace)
+    values = clouds.credential_login(consumer.cloud, status.id, secret)
+    return await deliver(ctx, decide.LAYOUT, values, consumer.additional(values))
 
 
 @implements(kind.RENEW_LOGIN)

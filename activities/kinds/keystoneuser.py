@@ -2,10 +2,21 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
+from typing import NamedTuple
 
-from activities.delivery.backup import Values, deliver, fingerprints, read_value, store_fault, unwritable, with_password
+from activities.delivery.backup import (
+    Values,
+    deliver,
+    delivery_of,
+    read_value,
+    store_fault,
+    unwritable,
+    with_password,
+)
 from activities.delivery.rotation import request_generation
+from activities.keystone.logins import consumer_of
 from activities.keystone.removal import read_shared_user
 from activities.projection.projection import Projection
 from activities.step import references
@@ -15,11 +26,20 @@ from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_USER, SECR
 from workflows.delivery import backup
 from workflows.keystoneuser import kind, manifests, reasons, schedule
 from workflows.keystoneuser.decide import Delays, UserOrder, decide, reserved
+from workflows.keystoneuser.scope import Scope, scope_of
 from workflows.logins import clouds, passwords
 from workflows.logins.delivery import unpublished
 from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.verdict import Verdict, not_ready
+
+
+class _Login(NamedTuple):
+    """The values to deliver. `refused` is set if they do not log in to the project that the spec names."""
+
+    values: Values
+    additional: Values
+    refused: Verdict | None
 
 
 @implements(kind.PROVISION)
@@ -28,7 +48,7 @@ async def provision_user(ctx: StepContext) -> Decision:
     order = UserOrder(ctx.inputs)
     if refused := reserved(order):
         return Decision(verdict=refused)
-    if fault := await store_fault(ctx, ctx.plane.namespace):
+    if ctx.options.backup and (fault := await store_fault(ctx, ctx.plane.namespace)):
         return Decision(verdict=not_ready(reasons.USER_READY, reasons.STORE_NOT_READY, fault))
     async with await ctx.projection(fill=with_password) as projection:
         await side_by_side(
@@ -45,10 +65,11 @@ async def provision_user(ctx: StepContext) -> Decision:
 
 @implements(kind.DELIVER)
 async def deliver_password(ctx: StepContext) -> Decision:
-    values = await _login(ctx, UserOrder(ctx.inputs))
-    if isinstance(values, Verdict):
-        return Decision(verdict=values)
-    return await deliver(ctx, manifests.LAYOUT, values)
+    login = await _login(ctx, UserOrder(ctx.inputs))
+    if isinstance(login, Verdict):
+        return Decision(verdict=login)
+    decision = await deliver(ctx, manifests.LAYOUT, login.values, login.additional)
+    return replace(decision, verdict=login.refused) if login.refused and decision.verdict.status else decision
 
 
 @implements(kind.ROTATION)
@@ -63,21 +84,28 @@ async def _delays(ctx: StepContext, order: UserOrder, projection: Projection) ->
     ref = ctx.inputs.ref
     dependents = await references.referring(ctx, KEYSTONE_APPLICATION_CREDENTIAL, {"userRef": ref.name})
     deleting = [each["metadata"]["name"] for each in dependents if each["metadata"].get("deletionTimestamp")]
-    values = await _login(ctx, order)
-    if isinstance(values, Verdict):
-        return partial(schedule.delay, ref.namespace, deleting, values, "")
-    current = backup.Delivery(manifests.LAYOUT, ctx.inputs, order.children, fingerprints(values))
+    login = await _login(ctx, order)
+    if isinstance(login, Verdict):
+        return partial(schedule.delay, ref.namespace, deleting, login, "")
+    current = delivery_of(ctx, manifests.LAYOUT, login.values, login.additional)
     await projection.get(*current.objects)
     return partial(schedule.delay, ref.namespace, deleting, current, await unwritable(ctx, current, projection.seen))
 
 
-async def _login(ctx: StepContext, order: UserOrder) -> Values | Verdict:
+async def _login(ctx: StepContext, order: UserOrder) -> _Login | Verdict:
     """The values to deliver for the password that Keystone holds, or the reason why there are none."""
     plane, ref = ctx.plane, ctx.inputs.ref
     if refused := unpublished(plane, ref):
         return refused
     suffix = f"{passwords.STEM}{order.status.password_generation}"
-    if password := await read_value(ctx, order.children, suffix, "password"):
-        return clouds.password_login(plane, plane.auth_url_from(ref.cluster), order.name, plane.admin_domain, password)
-    message = f"Secret {plane.namespace}/{order.children.name(suffix)} has no password to deliver."
-    return not_ready(backup.DELIVERY_READY, reasons.WAITING, message)
+    if not (password := await read_value(ctx, order.children, suffix, "password")):
+        message = f"Secret {plane.namespace}/{order.children.name(suffix)} has no password to deliver."
+        return not_ready(backup.DELIVERY_READY, reasons.WAITING, message)
+    block, scope = order.spec.secret, Scope()
+    if block is not None and block.project_ref is not None:
+        scope = scope_of(ctx.inputs, block.project_ref.name, await references.targets(ctx))
+    if scope.refused and not ctx.inputs.order.status.get("secretName"):
+        return scope.refused
+    consumer = await consumer_of(ctx, block, password, plane.namespace)
+    values = clouds.password_login(consumer.cloud, order.name, plane.admin_domain, password, scope.project)
+    return _Login(values, consumer.additional(values), scope.refused)

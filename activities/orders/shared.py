@@ -214,6 +214,9 @@ class Orders:
         raw = await home.get(kind.resource, ref.namespace, ref.name)
         if raw is None:
             return Admitted(state=State.GONE), None, home
+        if not self._kinds.serves(ref.kind, raw):
+            _log.info("skipped: it is not served by this installation", extra={"order": ref.workflow_id})
+            return Admitted(state=State.GONE, unknown=True), None, home
         order = _seen(raw, kind.finalizer)
         names = await self._registered.names(ref, order.uid) if ref.cluster else [ref.cluster]
         served = names[0]

@@ -14,6 +14,7 @@ from activities.projection.guard import WriteGuard
 from activities.projection.projection import Projection
 from activities.projection.reader import Elsewhere, Reader
 from activities.projection.writes import Fill
+from activities.step.options import Options
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
 from workflows.children.declared import Beside, Children
@@ -40,6 +41,7 @@ class StepContext:
     openbao: OpenBao
     guard: WriteGuard | None = None
     earlier: list[Seen] = field(default_factory=list)
+    options: Options = field(default_factory=Options)
 
     @classmethod
     def of(cls, ctx: StepContext) -> Self:

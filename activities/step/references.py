@@ -65,8 +65,8 @@ async def referring(ctx: StepContext, kind: Kind, names: Mapping[str, str]) -> l
 
 async def _targets(ctx: StepContext, reference: Reference) -> list[Object]:
     kind, namespace, key = reference.target, ctx.inputs.ref.namespace, reference.source_key(ctx.inputs.order.spec)
-    if len(key) > 1:
-        return await referring(ctx, kind, dict(zip(reference.fields, key, strict=True)))
+    if reference.target_fields:
+        return await referring(ctx, kind, dict(zip(reference.target_fields, key, strict=True)))
     with suppress(NotServed), doing(f"reading referenced {kind.kind} {namespace}/{key[0]}"):
         # A reference is free text, and must not change the request's path.
         if _NAME.fullmatch(key[0]) and (found := await ctx.home.get(kind, namespace, key[0])):

@@ -23,6 +23,7 @@ from activities.step.context import StepContext
 from activities.step.errors import at_boundary
 from activities.step.functions import Functions
 from activities.step.instrument import instrument
+from activities.step.options import Options
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.declaration.sequence import run_steps
 from workflows.declaration.steps import Rotation, Stage, Step
@@ -41,8 +42,16 @@ class CheckResult:
 class StepRunner:
     """Runs the steps of every kind in a registry. `activities` has them by activity type."""
 
-    def __init__(self, clusters: Clusters, openbao: OpenBao, registry: Registry, functions: Functions) -> None:
+    def __init__(
+        self,
+        clusters: Clusters,
+        openbao: OpenBao,
+        registry: Registry,
+        functions: Functions,
+        options: Options | None = None,
+    ) -> None:
         self.registry = registry
+        self._options = options or Options()
         self._clusters = clusters
         self._openbao = openbao
         self._functions = functions
@@ -108,7 +117,9 @@ class StepRunner:
 
     async def _context(self, inputs: StepInput) -> StepContext:
         home = await self._clusters.get(inputs.ref.cluster)
-        return StepContext(self.registry[inputs.ref.kind], inputs, self._clusters, home, self._openbao)
+        return StepContext(
+            self.registry[inputs.ref.kind], inputs, self._clusters, home, self._openbao, options=self._options
+        )
 
     async def _writing(self, inputs: StepInput, *, deleting: bool = False) -> StepContext:
         """The context with a write guard, unless the order is paused. The deadline counts from this call.

@@ -37,6 +37,18 @@ peopleRoles:
 crds:
   install: true
 
+planes:
+  # The namespaces whose External ControlPlanes are served (docs/first-tenant.md). With any, the chart also installs the definition of
+  # ControlPlane. Leave it empty beside CobaltCore's operator.
+  serve: []
+  # OpenBao's address, https://openbao.shared-services.svc:8200. With it, served planes get their secret stores.
+  openBaoURL: ""
+
+# Whether the passwords of KeystoneUsers and the application credentials are copied to OpenBao before they are delivered. Without the
+# backup they need neither OpenBao, External Secrets nor cert-manager.
+backup:
+  enabled: true
+
 # The namespace of the Secrets that register target clusters. It stays when the chart is uninstalled.
 clustersNamespace:
   create: true

@@ -263,7 +263,37 @@ spec:
                         (!has(self.domainName) || self.domainName == oldSelf.domainName)
                       message: domainName is immutable; delete and re-create the KeystoneService to move its account to another domain
                       fieldPath: .domainName
+                secret:
+                  description: >-
+                    What the delivered Secret holds beyond its usual keys. A change causes no rotation.
+                    The reference operator does not have this block.
+                  type: object
+                  properties:
+                    cloudName:
+                      description: Name of the entry in clouds.yaml. Without it, the ControlPlane's cloudName, which is admin by default.
+                      type: string
+                      minLength: 1
+                      maxLength: 255
+                    formats:
+                      description: >-
+                        Further keys. Env adds the OS_* variables for envFrom. CloudConf adds cloud.conf for
+                        cloud-provider-openstack and its CSI drivers.
+                      type: array
+                      x-kubernetes-list-type: set
+                      items:
+                        description: One format.
+                        type: string
+                        enum: [Env, CloudConf]
+                    caFile:
+                      description: >-
+                        The absolute path at which consumers mount the key cacert. If Keystone has its own CA, clouds.yaml,
+                        OS_CACERT and cloud.conf name this path. Without it, only cloud.conf names one: /etc/config/cacert.
+                      type: string
+                      maxLength: 1024
+                      pattern: ^/[^\x00-\x1f]*$
               x-kubernetes-validations:
+                - rule: "!has(self.secret) || has(self.account)"
+                  message: spec.secret needs spec.account, because only an account is delivered
                 - rule: has(self.catalog) || has(self.account)
                   message: at least one of spec.catalog or spec.account must be set
             status:

@@ -32,9 +32,9 @@ spec:
           description: >-
             Orders one Keystone user, in the admin domain of a ControlPlane that assigns this namespace to its owner
             (spec.namespaceAssignments). The password is delivered as the Secret <name>-credentials and rotated on a
-            schedule. The login is unscoped; a KeystoneRoleAssignment gives the user a role on a project. Deleting the
-            order deletes the user, once no KeystoneRoleAssignment and no KeystoneApplicationCredential of this
-            namespace names the order any more.
+            schedule. The login is unscoped unless secret.projectRef names a project on which the user has a role.
+            Deleting the order deletes the user, once no KeystoneRoleAssignment and no KeystoneApplicationCredential of
+            this namespace names the order any more.
           type: object
           required: [spec]
           properties:
@@ -127,6 +127,46 @@ spec:
                             !self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
                             duration(self) <= duration('87600h')
                           message: rotation.interval is at most 87600h
+                secret:
+                  description: >-
+                    What the delivered Secret holds beyond its usual keys. A change causes no rotation.
+                    The reference operator does not have this block.
+                  type: object
+                  properties:
+                    cloudName:
+                      description: Name of the entry in clouds.yaml. Without it, the ControlPlane's cloudName, which is admin by default.
+                      type: string
+                      minLength: 1
+                      maxLength: 255
+                    projectRef:
+                      description: >-
+                        A KeystoneProject in this namespace, to which the login is scoped. The first delivery waits until a
+                        KeystoneRoleAssignment has bound a role of this user on it. Without it, the login is unscoped.
+                      type: object
+                      required: [name]
+                      properties:
+                        name:
+                          description: The KeystoneProject's metadata.name.
+                          type: string
+                          minLength: 1
+                          maxLength: 253
+                    formats:
+                      description: >-
+                        Further keys. Env adds the OS_* variables for envFrom. CloudConf adds cloud.conf for
+                        cloud-provider-openstack and its CSI drivers.
+                      type: array
+                      x-kubernetes-list-type: set
+                      items:
+                        description: One format.
+                        type: string
+                        enum: [Env, CloudConf]
+                    caFile:
+                      description: >-
+                        The absolute path at which consumers mount the key cacert. If Keystone has its own CA, clouds.yaml,
+                        OS_CACERT and cloud.conf name this path. Without it, only cloud.conf names one: /etc/config/cacert.
+                      type: string
+                      maxLength: 1024
+                      pattern: ^/[^\x00-\x1f]*$
             status:
               description: The observed state. Written by the operator alone.
               type: object

@@ -97,6 +97,28 @@ spec:
                   type: string
                   enum: [Retain, Delete]
                   default: Retain
+                secret:
+                  description: >-
+                    What the delivered Secret holds beyond its usual keys.
+                    The reference operator does not have this block.
+                  type: object
+                  properties:
+                    formats:
+                      description: >-
+                        Further keys. URL adds url, the connection URL for SQLAlchemy and oslo.db.
+                      type: array
+                      x-kubernetes-list-type: set
+                      items:
+                        description: One format.
+                        type: string
+                        enum: [URL]
+                    caFile:
+                      description: >-
+                        The absolute path at which consumers mount the key ca.crt. If the database speaks TLS, the URL names
+                        this path as ssl_ca.
+                      type: string
+                      maxLength: 1024
+                      pattern: ^/[^\x00-\x1f]*$
             status:
               description: The observed state. Written by the operator alone.
               type: object

@@ -13,7 +13,7 @@ from deploy.local.parts import keystone, openbao, planes
 
 def table(stack: Stack) -> dict[str, str]:
     """Service name and port -> local base URL, or host:port for protocols without URLs."""
-    managed, _ = planes.planes(stack)
+    managed = planes.managed(stack)
     return {
         f"{managed.name}-keystone.{managed.namespace}.svc:5000": keystone.auth_url(stack).removesuffix("/v3"),
         f"{planes.MARIADB}.{managed.namespace}.svc:3306": f"127.0.0.1:{stack.ports['mariadb']}",

@@ -250,10 +250,10 @@ async def start_part(stack: Stack, name: str, progress: Progress = _silent) -> N
 def environment(stack: Stack) -> dict[str, str]:
     """Environment variables for the user's tools: KUBECONFIG, TEMPORAL_ADDRESS, …"""
     found = {"C5C3_STACK_INSTANCE": stack.instance}
-    # kubectl and temporal of the locked packages, before any other.
-    scripts = sysconfig.get_path("scripts")
+    # kubectl, temporal and openstack of the locked packages, before any other.
+    ours = [sysconfig.get_path("scripts"), str(stack.folder / "bin")]
     search = os.environ.get("PATH", "").split(os.pathsep)
-    found["PATH"] = os.pathsep.join([scripts, *(folder for folder in search if folder != scripts)])
+    found["PATH"] = os.pathsep.join([*ours, *(folder for folder in search if folder not in ours)])
     for part in registry():
         if stack.ports.keys() >= set(part.port_names):  # else it came with a newer version: `up` gives it ports
             found |= part.exports(stack)

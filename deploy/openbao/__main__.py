@@ -20,9 +20,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from activities.clients import saved
-from deploy.openbao import layout
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Connection, Reviewer
 from deploy.openbao.kubernetes import Cluster, tenant
+from workflows.api.tenant_store import tenant_store
 
 STEPS = ("setup-secret-engines", "setup-auth", "setup-policies", "all")
 PROGRAM = "python -m deploy.openbao"
@@ -64,7 +64,7 @@ def parser(program: str = PROGRAM) -> argparse.ArgumentParser:
 def run(options: argparse.Namespace) -> None:
     if options.step == "setup-eso-tenant":
         cluster = Cluster(options.kubeconfig, options.kubectl)
-        objects = layout.tenant_store(options.namespace, options.url, options.openbao_namespace)
+        objects = tenant_store(options.namespace, options.url, options.openbao_namespace)
         cluster.apply(objects)
         for each in objects:
             print(f"wrote {each['kind']} {options.namespace}/{each['metadata']['name']}")

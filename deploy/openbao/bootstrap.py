@@ -14,6 +14,7 @@ import hvac
 import requests
 
 from deploy.openbao import layout
+from workflows.api.tenant_store import TENANT
 
 
 class BootstrapError(Exception):
@@ -116,8 +117,8 @@ class Bootstrap:
         for name, text in texts.items():
             write = self._write if name in layout.OURS else self._write_missing
             write(f"sys/policies/acl/{name}", {"policy": text})
-        if self._read(f"sys/policies/acl/{layout.TENANT}").get("policy") != texts[layout.TENANT]:
-            self._attach(layout.BACKUP_DELETION, layout.TENANT)
+        if self._read(f"sys/policies/acl/{TENANT}").get("policy") != texts[TENANT]:
+            self._attach(layout.BACKUP_DELETION, TENANT)
 
     def database_tenant(self, tenant: layout.Tenant, password: str) -> None:
         """The connection of a plane's database and Keystone's role on it. Roles that it allows stay allowed."""

@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from workflows.api.tenant_store import TENANT
+
 POLICIES = Path(__file__).parent / "policies"
 # Placeholder in policies for the accessor that OpenBao generates for the kubernetes/management mount.
 ACCESSOR = "KUBERNETES_MANAGEMENT_ACCESSOR"
@@ -17,8 +19,6 @@ DATABASE = "database/mariadb"
 HOUR = 3600
 OPERATOR = "c5c3-operator"
 """The product's own role and policy."""
-TENANT = "eso-tenant"
-"""The role and policy of the namespaces' secret stores, which other operators use too."""
 BACKUP_DELETION = "c5c3-backup-deletion"
 
 
@@ -158,48 +158,3 @@ class Tenant:
             "default_ttl": 48 * HOUR,
             "max_ttl": LONGEST,
         }
-
-
-def tenant_store(namespace: str, server: str, openbao_namespace: str | None = None) -> list[dict[str, Any]]:
-    """The ServiceAccount, client certificate and SecretStore through which a namespace reaches OpenBao."""
-    certificate, account = "eso-tenant-client-tls", "eso-tenant-auth"
-    name = f"{certificate}.{namespace}.svc"
-
-    def meta(name: str) -> dict[str, str]:
-        return {"namespace": namespace, "name": name}
-
-    def key(name: str) -> dict[str, str]:
-        return {"name": certificate, "key": name}
-
-    kubernetes = {"mountPath": MANAGEMENT, "role": TENANT, "serviceAccountRef": {"name": account}}
-    vault = {
-        "server": server,
-        **({"namespace": openbao_namespace} if openbao_namespace else {}),
-        "path": "kv-v2",
-        "version": "v2",
-        "auth": {"kubernetes": kubernetes},
-        "caProvider": {"type": "Secret", "name": certificate, "key": "ca.crt"},
-        "tls": {"certSecretRef": key("tls.crt"), "keySecretRef": key("tls.key")},
-    }
-    return [
-        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": meta(account)},
-        {
-            "apiVersion": "cert-manager.io/v1",
-            "kind": "Certificate",
-            "metadata": meta(certificate),
-            "spec": {
-                "secretName": certificate,
-                "commonName": name if len(name) <= 64 else certificate,  # cert-manager refuses a longer one
-                "duration": "8760h",
-                "renewBefore": "720h",
-                "usages": ["client auth"],
-                "issuerRef": {"kind": "ClusterIssuer", "name": "openbao-ca-issuer"},
-            },
-        },
-        {
-            "apiVersion": "external-secrets.io/v1",
-            "kind": "SecretStore",
-            "metadata": meta("openbao-tenant-store"),
-            "spec": {"provider": {"vault": vault}},
-        },
-    ]

@@ -21,6 +21,7 @@ from watcher.index.orders import Index
 from watcher.index.tally import Total
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.declaration.plane import Awaited
+from workflows.keystone import korc
 from workflows.reconcile.order import OrderRef, plane_of
 
 _log = logging.getLogger(__name__)
@@ -158,13 +159,15 @@ class EventHandler:
         former = before.orders if before else frozenset()
         if not (event.named or event.looked_up or self._source.kept(key[1])):
             self._forget(key)
+            for ref in former if self._source.is_order else ():  # it is no longer served
+                self._drop(ref)
             return self._count("news" if before else "foreign", self._concerned(key, former))
         now = self._remember(event)
         if self._source.is_order:
             self._index_order(event)
         if before is not None and before.facts == now.facts and not now.lost_ours(before):
             return self._count("unchanged")
-        if self._source.kind == CONTROL_PLANE:
+        if self._source.is_plane:
             self._index.place(key, _unless_malformed(lambda: keystone_of(found)))
             self._index.refer(key, _unless_malformed(lambda: references_of(found, self._index.registry)) or frozenset())
             return self._count("news", self._index.edit(key, found))
@@ -177,7 +180,7 @@ class EventHandler:
 
     def _gone(self, event: _Event) -> set[OrderRef]:
         before = self._forget(event.key)
-        if self._source.kind == CONTROL_PLANE:
+        if self._source.is_plane:
             self._index.drop_plane(event.key)
         former = before.orders if before else frozenset()
         orders = self._concerned(event.key, event.named | former) | event.looked_up
@@ -213,6 +216,7 @@ class EventHandler:
         found = event.found
         for ref in event.named:
             if wants_us(self._source.kind, found):
+                self._report_refused_login(ref, found)
                 self._index.put(
                     ref,
                     plane_of(found),
@@ -226,6 +230,15 @@ class EventHandler:
             else:
                 self._drop(ref)
             self._link(ref, found)  # even an order that is not served holds its targets until it is gone
+
+    def _report_refused_login(self, ref: OrderRef, found: Object) -> None:
+        """Enqueues a served plane when one of its orders begins to report a refused login, so that it is probed."""
+        refused = korc.AUTHENTICATION_FAILED
+        if refused in changes.unmet(found) and not self._index.reports(ref, refused):
+            namespace, name = plane_of(found)
+            plane = OrderRef(kind=CONTROL_PLANE.kind, cluster="", namespace=namespace, name=name)
+            if self._index.is_ready(plane) and plane != ref:
+                self._enqueue([plane])
 
     def _drop(self, ref: OrderRef) -> None:
         """Also enqueues the plane's orders whose name is taken, because this order has released its claims."""

@@ -10,6 +10,7 @@ from watcher import changes
 from watcher.index.orders import Dependency, Index, Place
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
+    CONTROL_PLANE,
     SECRET,
     SECRET_STORE,
     STORE_KINDS,
@@ -94,12 +95,18 @@ class Source:
         """The watcher never receives the data of a Secret."""
         return self.kind == SECRET
 
+    @property
+    def is_plane(self) -> bool:
+        """True for the planes that orders name. Served planes have a second source, in which they are orders."""
+        return self.kind == CONTROL_PLANE and not self.is_order
 
-def itself(kind: Kind) -> Mapper:
-    """Maps an order to itself."""
+
+def itself(kind: Kind, serves: Callable[[Object], bool] = lambda _found: True) -> Mapper:
+    """Maps an order to itself, and an object of the kind that this program does not serve to nothing."""
 
     def orders(cluster: str, found: Object) -> Iterable[OrderRef]:
-        yield OrderRef(kind=kind.kind, cluster=cluster, namespace=_namespace(found), name=found["metadata"]["name"])
+        if serves(found):
+            yield OrderRef(kind=kind.kind, cluster=cluster, namespace=_namespace(found), name=found["metadata"]["name"])
 
     return orders
 

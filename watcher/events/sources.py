@@ -31,7 +31,7 @@ _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]
 def sources_of(registry: Registry) -> tuple[Source, ...]:
     """Orders, planes, secret stores and children."""
     return (
-        *map(_orders, registry),
+        *(_orders(registry, kind) for kind in registry),
         Source(kinds.CONTROL_PLANE, changes.plane, looked_up=mapping.by_plane, kept=lambda _: True),
         *(
             Source(
@@ -47,8 +47,8 @@ def sources_of(registry: Registry) -> tuple[Source, ...]:
     )
 
 
-def _orders(kind: OrderKind) -> Source:
-    names, keeps = mapping.itself(kind.resource), partial(_keeps, kind)
+def _orders(registry: Registry, kind: OrderKind) -> Source:
+    names, keeps = mapping.itself(kind.resource, partial(registry.serves, kind.name)), partial(_keeps, kind)
     return Source(kind.resource, changes.order, names, on_targets=kind.on_targets, is_order=True, keeps=keeps)
 
 

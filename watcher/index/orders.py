@@ -66,6 +66,10 @@ class Index:
                 found.update(ref for ref in self._waiting.get(reason, ()) if ref.kind == kind.name)
         return found
 
+    def reports(self, ref: OrderRef, reason: str) -> bool:
+        """True if the order had a False condition with this reason at its last event."""
+        return ref in self._waiting.get(reason, ())
+
     def view(self, ref: OrderRef) -> bytes:
         """A digest of a known order's view of its plane; empty without the plane."""
         views = self.planes.get(self._entries[ref].plane)

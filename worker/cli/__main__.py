@@ -52,8 +52,9 @@ class _Program(click.Group):
         at = 0
         while at < len(args) and args[at].startswith(flags):
             at += 2 if args[at] in flags else 1
+        end = at + 2 if args[at : at + 1] == [_plane.name] else at + 1
         with self._reported(ctx):
-            return super().parse_args(ctx, [args[at], *args[:at], *args[at + 1 :]] if at < len(args) else [])
+            return super().parse_args(ctx, [*args[at:end], *args[:at], *args[end:]] if at < len(args) else [])
 
     def invoke(self, ctx: Context) -> Any:
         with self._reported(ctx):
@@ -214,6 +215,47 @@ def _completion(shell: str) -> None:
     shell_complete(main, {}, PROGRAM, "_C5C3_ORDERS_COMPLETE", f"{shell}_source")
 
 
+@click.group("plane")
+def _plane() -> None:
+    """Describe an existing OpenStack as a ControlPlane."""
+
+
+@_plane.command("init")
+@click.argument("name", type=arguments.object_name)
+@click.option(
+    "-n", "--namespace", type=arguments.object_name, metavar="NAME", help="Default: that of the kubeconfig's context."
+)
+@click.option("--os-cloud", metavar="NAME", help="The admin's cloud in clouds.yaml. Default: OS_CLOUD.")
+@click.option(
+    "--assign",
+    type=arguments.assignment,
+    multiple=True,
+    metavar="NAMESPACE[@CLUSTER][=ROLE,...]",
+    help="A namespace that may order, and the roles that it may request. Repeatable.",
+)
+@click.option(
+    "--allow-services",
+    type=arguments.object_name,
+    multiple=True,
+    metavar="NAMESPACE",
+    help="A namespace that may order KeystoneServices, and so any role. Repeatable.",
+)
+@click.option("--without-secret", is_flag=True, help="Print the ControlPlane alone, for Git.")
+def _init_plane(namespace: str | None, **given: Any) -> None:
+    """Print a Secret and a ControlPlane for `kubectl apply -f -`.
+
+    The admin's login is read as `openstack` reads it: from clouds.yaml, secure.yaml and the OS_* variables. It is tried
+    once. Nothing is written.
+    """
+    from worker.cli import kubeconfig
+
+    if not (namespace := namespace or kubeconfig.namespace(None, None)):
+        raise click.UsageError("The plane lacks the namespace. Add -n NAMESPACE.")
+    from worker.cli.plane import init
+
+    click.echo(init.manifests(namespace=namespace, **given), nl=False)
+
+
 def _version(ctx: Context, _: Parameter, wanted: bool) -> None:
     if wanted and not ctx.resilient_parsing:
         from worker.runtime.release import version
@@ -225,7 +267,7 @@ def _version(ctx: Context, _: Parameter, wanted: bool) -> None:
 _COMMANDS = (
     _Verb(
         "list",
-        "List the orders of all clusters.",
+        "List the orders of all clusters, and the served ControlPlanes.",
         [
             Argument(["kinds"], required=False, metavar="[KIND[,KIND]...]", shell_complete=_complete_kind),
             Option(["--kind"], metavar="KIND", shell_complete=_complete_kind, help="Only orders of this kind."),
@@ -273,6 +315,7 @@ _COMMANDS = (
             _output(),
         ],
     ),
+    _plane,
     _server("worker", "Run the worker, which reconciles orders."),
     _server("watcher", "Run the watcher, which signals changes to the workflows."),
     click.Command("files", callback=lambda: click.echo(FILES), help="Print the folder with docs/ and deploy/."),

@@ -15,11 +15,7 @@ from workflows.api.kinds import CONTROL_PLANE, Kind
 MANAGEMENT = "management"
 """The management cluster's name in options and output."""
 
-KINDS = tuple(
-    each
-    for each in vars(kinds).values()
-    if isinstance(each, Kind) and each.group == CONTROL_PLANE.group and each != CONTROL_PLANE
-)
+KINDS = tuple(each for each in vars(kinds).values() if isinstance(each, Kind) and each.group == CONTROL_PLANE.group)
 """The kinds of the product's registry, without the cost of importing it."""
 
 SHORT_NAMES = {
@@ -43,6 +39,14 @@ class OrderName(NamedTuple):
     namespace: str
     name: str
     cluster: str = ""
+
+
+class Assignment(NamedTuple):
+    """A namespace that may order, and the roles that its orders may request."""
+
+    namespace: str
+    cluster: str
+    roles: tuple[str, ...]
 
 
 class Goal(NamedTuple):
@@ -115,6 +119,23 @@ def namespace(text: str) -> str:
     if text and not re.fullmatch("[a-z0-9]([-a-z0-9]*[a-z0-9])?", text):
         raise click.UsageError(f"{text!r} is not a namespace. A namespace has lower-case letters, digits and '-'.")
     return text
+
+
+def object_name(text: str) -> str:
+    """Validates the name of a new object that other objects carry in a label."""
+    if len(text) > 63 or not re.fullmatch("[a-z0-9]([-a-z0-9]*[a-z0-9])?", text):
+        raise click.BadParameter(f"{text!r} is not a name of at most 63 lower-case letters, digits and inner '-'.")
+    return text
+
+
+def assignment(text: str) -> Assignment:
+    """Parses `NAMESPACE[@CLUSTER][=ROLE,...]`."""
+    place, _, roles = text.partition("=")
+    name, _, cluster = place.strip().partition("@")
+    if cluster and not re.fullmatch("[a-z0-9]([-a-z0-9.]*[a-z0-9])?", cluster):
+        raise click.BadParameter(f"{cluster!r} is not the name of a cluster.")
+    named = tuple(filter(None, map(str.strip, roles.split(","))))
+    return Assignment(object_name(name), "" if cluster == MANAGEMENT else cluster, named)
 
 
 def duration(text: str) -> float:

@@ -17,10 +17,10 @@ from worker.cli.explain import report
 from worker.cli.reach import Reach, cause, settings
 from worker.runtime.start import allow_deep_objects
 from worker.settings import BadSettings
-from workflows.api.kinds import MARIADB_DATABASE
+from workflows.api.kinds import CONTROL_PLANE, MARIADB_DATABASE
 from workflows.declaration.kind import Registry
 from workflows.reconcile.order import OrderRef
-from workflows.registry import REGISTRY
+from workflows.registry import with_planes
 
 _SETTINGS = ("temporal_address", "temporal_namespace", "task_queue", "operator_namespace")
 """Options that override the setting of the same name."""
@@ -37,7 +37,9 @@ def run(name: str, registry: Registry | None, given: dict[str, Any]) -> Any:
     allow_deep_objects()
     logging.getLogger("worker.cli").setLevel(loaded.log_level.upper())
     ui = given.pop("temporal_ui", None) or ""
-    reach = Reach(registry or REGISTRY, loaded, given.pop("kubeconfig"), given.pop("context"), ui)
+    reach = Reach(
+        registry or with_planes(loaded.plane_namespaces), loaded, given.pop("kubeconfig"), given.pop("context"), ui
+    )
     if order := given.pop("order", None):
         given["ref"] = OrderRef(**order._asdict())
 
@@ -68,12 +70,16 @@ async def _list(
 ) -> int:
     def wanted(order: orders.Order) -> bool:
         reasons = map(str.lower, (order.reason, *order.reasons))
+        if not kinds and order.foreign:
+            return False
         return not (not_ready and order.ready) and (not reason or reason.lower() in reasons)
 
     clusters = await reach.clusters()
     scope = [kind for kind in reach.registry if not kinds or kind.name in kinds], namespace or None, cluster
     every = await orders.listed(clusters, *scope)
-    found = every.model_copy(update={"orders": tuple(filter(wanted, every.orders))})
+    # Service owners have no right to list planes, and have not asked for them.
+    unread = tuple(each for each in every.unread if kinds or not (each.forbidden and each.what == CONTROL_PLANE.plural))
+    found = every.model_copy(update={"orders": tuple(filter(wanted, every.orders)), "unread": unread})
     if follow and found.answered:
         show.unread(found)
         lines = watch.Lines(found.orders, output)
@@ -84,7 +90,8 @@ async def _list(
         if found.orders:
             show.orders(show.console(uncut=output == "wide"), found)
         elif found.answered:
-            print("no orders" + (f" in namespace {namespace}" if namespace else "") + " match" * bool(every.orders))
+            filtered = any(kinds or not each.foreign for each in every.orders)
+            print("no orders" + (f" in namespace {namespace}" if namespace else "") + " match" * filtered)
         show.unread(found)
     return 1 if found.failed else 0
 

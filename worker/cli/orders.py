@@ -18,18 +18,25 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, Unregistered, namespaces_of
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.reach import cause, forbidden
-from workflows.api.kinds import Kind
+from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.api.meta import Condition, Meta, Model, find
+from workflows.controlplane.rivals import is_servable
 from workflows.declaration.kind import OrderKind
 from workflows.reconcile.order import OrderRef, finalizer, plane_of
 
 _NO_STATUS = "no status yet; if it stays so, `c5c3-orders doctor` checks watcher and worker"
+_NOT_SERVED = (
+    "no operator reports on it; the chart's planes.serve lists the namespaces whose External planes are served"
+)
 TARGETS = "registered target clusters"
 PAUSED_REASON = "Paused"
 
 
 class Order(Model):
-    """One order. `cluster` is `management` or a target cluster's name; `reason` and `message` explain its state."""
+    """One order. `cluster` is `management` or a target cluster's name; `reason` and `message` explain its state.
+
+    foreign  a ControlPlane that the product has not reported on
+    """
 
     kind: str
     cluster: str
@@ -44,6 +51,8 @@ class Order(Model):
     uid: str = Field("", exclude=True)
     reasons: tuple[str, ...] = Field((), exclude=True)
     finalized: bool = Field(False, exclude=True)
+    foreign: bool = Field(False, exclude=True)
+    spec: dict[str, Any] = Field(default_factory=dict, exclude=True)
 
     @property
     def ref(self) -> OrderRef:
@@ -175,7 +184,9 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
     ready = find(conditions, "Ready")
     unready = next((each for each in conditions if each.type != "Ready" and each.status != "True"), None)
     condition = unready or ready
-    reason, message = (condition.reason, condition.message) if condition else ("-", _NO_STATUS)
+    is_plane = kind == CONTROL_PLANE
+    unreported = _NOT_SERVED if is_plane else _NO_STATUS
+    reason, message = (condition.reason, condition.message) if condition else ("-", unreported)
     if meta.deletion_timestamp and ready is not None and unready is None:
         reason, message = "Deleting", "The teardown has not begun yet." if ready.status == "True" else ready.message
     elif unready is not None and ready is not None and _is_a_note(ready, conditions):
@@ -196,6 +207,8 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
         deleting=meta.deletion_timestamp,
         reasons=tuple(each.reason for each in conditions),
         finalized=finalizer(kind.kind) in meta.finalizers,
+        foreign=is_plane and (ready is None or not is_servable(raw)),
+        spec=raw.get("spec") or {},
     )
 
 

@@ -1,4 +1,4 @@
-"""The subset of a ControlPlane that orders read. A full upstream object parses too. Planes are never written."""
+"""The subset of a ControlPlane that orders read. A full upstream object parses too."""
 
 from __future__ import annotations
 
@@ -8,6 +8,10 @@ from typing import Any
 from pydantic import ConfigDict, Field, model_validator
 
 from workflows.api.meta import Condition, Meta, Model, is_true
+from workflows.api.tenant_store import TENANT_STORE
+
+ADMIN_CREDENTIAL_READY = "AdminCredentialReady"
+"""The plane's condition for which the Keystone kinds wait."""
 
 BUILT_IN_SERVICES = ("glance", "placement", "barbican", "neutron", "cinder", "nova")
 """The services whose user and project `service-<name>` the plane creates itself, enabled or not."""
@@ -145,6 +149,7 @@ class AdminCredential(Model):
     """The plane's own identity in Keystone."""
 
     cloud_credentials_ref: CloudCredentialsRef = CloudCredentialsRef()
+    password_secret_ref: SecretKeyRef = SecretKeyRef()
     user_name: str = ""
     project_name: str = ""
     domain_name: str = ""
@@ -285,10 +290,11 @@ class ControlPlane(Model):
         ref = keystone.ca_bundle_secret_ref if self.keystone_cluster else SecretKeyRef()
         return "spec.services.keystone.caBundleSecretRef", ref
 
-    @property
-    def service_interface(self) -> str:
-        """The catalog interface that services use: `internal`, unless Keystone is External."""
-        return self.endpoint_type if self.external else "internal"
+    def interface_from(self, cluster: str) -> str:
+        """The catalog's interface for clients on this cluster."""
+        if self.external:
+            return self.endpoint_type
+        return "internal" if cluster == self.keystone_cluster else "public"
 
     @property
     def store_ref(self) -> dict[str, str]:
@@ -298,7 +304,7 @@ class ControlPlane(Model):
         """
         ref = self.spec.secret_store_ref
         if not ref.name:
-            return {"kind": "SecretStore", "name": "openbao-tenant-store"}
+            return {"kind": "SecretStore", "name": TENANT_STORE}
         return {"kind": ref.kind or "ClusterSecretStore", "name": ref.name}
 
     @property
@@ -339,7 +345,7 @@ class ControlPlane(Model):
 
     @property
     def admin_credential_ready(self) -> bool:
-        return is_true(self.status.conditions, "AdminCredentialReady")
+        return is_true(self.status.conditions, ADMIN_CREDENTIAL_READY)
 
     @property
     def paused(self) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from workflows.api.controlplane import ControlPlaneRef
 from workflows.api.meta import Model, NameRef
 from workflows.api.rotation import Generation, Schedule
+from workflows.api.secret import LoginSecretSpec
 
 
 class KeystoneApplicationCredentialSpec(Model):
@@ -15,3 +16,4 @@ class KeystoneApplicationCredentialSpec(Model):
     project_ref: NameRef
     credential_generation: Generation = 1
     rotation: Schedule = Schedule()
+    secret: LoginSecretSpec | None = None

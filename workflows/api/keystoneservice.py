@@ -13,6 +13,7 @@ from pydantic import Field
 from workflows.api.controlplane import ControlPlane, ControlPlaneRef
 from workflows.api.meta import Model
 from workflows.api.rotation import CredentialStatus, Schedule, Time
+from workflows.api.secret import LoginSecretSpec
 
 
 class Endpoint(Model):
@@ -88,6 +89,7 @@ class KeystoneServiceSpec(Model):
     control_plane_ref: ControlPlaneRef
     catalog: Catalog | None = None
     account: Account | None = None
+    secret: LoginSecretSpec | None = None
 
 
 class EndpointStatus(Model):

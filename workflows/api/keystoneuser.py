@@ -7,6 +7,7 @@ from pydantic import Field
 from workflows.api.controlplane import ControlPlaneRef
 from workflows.api.meta import Model
 from workflows.api.rotation import Generation, Schedule, Time
+from workflows.api.secret import UserSecretSpec
 
 
 class KeystoneUserSpec(Model):
@@ -16,6 +17,7 @@ class KeystoneUserSpec(Model):
     user_name: str = ""
     password_generation: Generation = 1
     rotation: Schedule = Schedule()
+    secret: UserSecretSpec | None = None
 
     def effective_name(self, metadata_name: str) -> str:
         """The user's name in Keystone: `userName`, or the order's own name."""

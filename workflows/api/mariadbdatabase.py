@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from workflows.api.controlplane import ControlPlaneRef
 from workflows.api.meta import Model
+from workflows.api.secret import SecretSpec
 
 RETAIN = "Retain"
 DELETE = "Delete"
@@ -18,6 +19,7 @@ class MariaDBDatabaseSpec(Model):
     control_plane_ref: ControlPlaneRef
     database_name: str = ""
     deletion_policy: str = ""
+    secret: SecretSpec | None = None
 
     def effective_name(self, metadata_name: str) -> str:
         """The schema's name: `databaseName`, or the order's name with `_` for `-`."""

@@ -6,7 +6,7 @@ from it, the watcher its event sources, and the command line its kinds. docs/add
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from types import ModuleType
 from typing import Any, ClassVar, Protocol
@@ -21,6 +21,7 @@ from workflows.declaration.references import Reference, Spec
 from workflows.declaration.steps import ConditionType, Removal, Rotation, Step
 from workflows.reconcile.gates import Gate
 from workflows.reconcile.naming import child_prefix, ownership_labels
+from workflows.reconcile.observed import Body
 from workflows.reconcile.order import OrderRef, finalizer
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.payloads import OrderSeen
@@ -53,6 +54,7 @@ class OrderKind:
 
     reasons     the module whose constants are the kind's reasons; metrics report any other as `Other`
     on_targets  orders may live on target clusters too
+    selects     False for an object of the kind that another operator serves
     plane       None if its orders name no ControlPlane
     removal     None if a deletion leaves everything as it is. The orders then get no finalizer and no teardown
     rotation    None if the kind does not have the update `rotate`
@@ -62,6 +64,7 @@ class OrderKind:
     spec: type[Model]
     reasons: ModuleType
     on_targets: bool = True
+    selects: Callable[[Body], bool] = lambda _found: True
     plane: PlaneUse | None
     references: tuple[Reference, ...] = ()
     steps: tuple[Step, ...]
@@ -135,10 +138,14 @@ class KindWorkflow(Protocol):
 
 
 class Registry:
-    """The kinds that a program serves, given by their workflow classes."""
+    """The kinds that a program serves, given by their workflow classes.
 
-    def __init__(self, *workflows: type[KindWorkflow]) -> None:
+    only_in  the namespaces of the kinds that are not served everywhere, by the kind's name
+    """
+
+    def __init__(self, *workflows: type[KindWorkflow], only_in: Mapping[str, Collection[str]] | None = None) -> None:
         self.workflows = workflows
+        self._only_in = only_in or {}
         self._kinds = {each.kind.name: each.kind for each in workflows}
         self.references = tuple(reference for kind in self for reference in kind.references)
 
@@ -147,6 +154,12 @@ class Registry:
 
     def __getitem__(self, name: str) -> OrderKind:
         return self._kinds[name]
+
+    def serves(self, kind: str, found: Body) -> bool:
+        """True if the object is an order of this program."""
+        namespaces = self._only_in.get(kind)
+        in_scope = namespaces is None or found["metadata"].get("namespace") in namespaces
+        return in_scope and self[kind].selects(found)
 
     @property
     def resources(self) -> dict[str, Kind]:

@@ -16,7 +16,8 @@ Spec = Mapping[str, Any]
 class Reference:
     """A reference from one order to another in the same namespace.
 
-    fields  one field of the spec that names the target, or several whose values both orders have in common
+    fields  the paths of name references in the spec. A single one names the target, unless there is `shared`
+    shared  the target's fields that have the same values. With several `fields`, these are the default
     hold    the reason on the target's first condition while its deletion waits; empty if it does not wait
     noun    the target in that message: "their project"
     why     a sentence for that message
@@ -30,11 +31,24 @@ class Reference:
     noun: str
     why: str = ""
     only: Callable[[str, Sequence[Body]], bool] | None = None
+    shared: tuple[str, ...] = ()
+
+    @property
+    def target_fields(self) -> tuple[str, ...]:
+        """Empty if the reference names its target."""
+        return self.shared or (self.fields if len(self.fields) > 1 else ())
 
     def source_key(self, spec: Spec) -> tuple[str, ...]:
         """Equals the `target_key` of the orders that this spec refers to."""
-        refs = (spec.get(field) for field in self.fields)
-        return tuple(str(ref.get("name") or "") if isinstance(ref, Mapping) else "" for ref in refs)
+        return tuple(_name_at(spec, path) for path in self.fields)
 
     def target_key(self, name: str, spec: Spec) -> tuple[str, ...]:
-        return (name,) if len(self.fields) == 1 else self.source_key(spec)
+        return tuple(_name_at(spec, path) for path in self.target_fields) or (name,)
+
+
+def _name_at(spec: Spec, path: str) -> str:
+    """The name in the reference at this dotted path, or empty."""
+    found: Any = spec
+    for field in (*path.split("."), "name"):
+        found = found.get(field) if isinstance(found, Mapping) else None
+    return str(found or "")

@@ -2,19 +2,20 @@
 
 Nothing is delivered before OpenBao has it. A PushSecret's `Ready` may refer to an earlier push, so its annotations
 record the content's hash and the version that was synced before. Secrets are compared by fingerprints.
+An installation without a backup leaves out the PushSecret.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from workflows.api.kinds import PUSH_SECRET, SECRET
 from workflows.api.meta import is_true
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, as_declared, decide_declared
 from workflows.delivery.external_secrets import push_spec, ready_detail, source_deleted
-from workflows.delivery.secret import delivered_secret
+from workflows.delivery.secret import applied_keys, delivered_secret
 from workflows.reconcile.decision import Act, Decision, Write, write
 from workflows.reconcile.inherited import outdated
 from workflows.reconcile.observed import Body, Seen, mention
@@ -52,12 +53,23 @@ class Layout:
 
 @dataclass(frozen=True)
 class Delivery:
-    """One order's delivery. `content` has the fingerprint of each value of the source Secret."""
+    """One order's delivery.
+
+    content     the fingerprint of each value of the source Secret
+    additional  the same for the values that only the delivered Secret has, because they need no backup
+    """
 
     layout: Layout
     inputs: StepInput
     children: Manifests
     content: Mapping[str, str]
+    additional: Mapping[str, str] = field(default_factory=dict)
+    backs_up: bool = True
+
+    @property
+    def wanted(self) -> dict[str, str]:
+        """The fingerprint of each value of the delivered Secret."""
+        return {**{key: self.content[key] for key in self.layout.keys}, **self.additional}
 
     @property
     def source(self) -> Body:
@@ -71,7 +83,7 @@ class Delivery:
     @property
     def objects(self) -> tuple[Body, ...]:
         """The objects that `decide_delivery` reads."""
-        return self.source, self.push(), self.delivered
+        return (self.source, self.push(), self.delivered) if self.backs_up else (self.source, self.delivered)
 
     def push(self, annotations: Mapping[str, str] | None = None) -> Body:
         plane, folder = self.children.plane, self.children.marks.prefix.removesuffix("-")
@@ -93,6 +105,8 @@ def _source(delivery: Delivery, seen: Seen) -> Decision | None:
 
 
 def _backup(delivery: Delivery, seen: Seen) -> Decision | None:
+    if not delivery.backs_up:
+        return None
     live, digest = seen.of(delivery.push()), delivery.content[delivery.layout.digest_key]
     stem = f"c5c3.io/{delivery.inputs.ref.kind.lower()}-push"
     synced = before = live.status.synced_resource_version if live else ""
@@ -119,8 +133,8 @@ def _secret(delivery: Delivery, seen: Seen) -> Decision | None:
         return Decision(verdict=not_ready(DELIVERY_READY, DELIVERY_REFUSED, message, REFRESH_SECONDS))
     # The reference operator spells its owner reference differently, which alone is no reason for a write.
     ownerless = {**body, "metadata": {**body["metadata"], "ownerReferences": ()}}
-    current = live is not None and all(live.data.get(key) == delivery.content[key] for key in delivery.layout.keys)
-    if live is not None and current:
+    wanted = delivery.wanted
+    if live is not None and includes(live.data, wanted) and applied_keys(live.metadata) <= wanted.keys():
         if marks.controls(live.metadata) and as_declared(live, ownerless) and not outdated(live.metadata, body):
             return None
     elif live is not None and live.immutable:
@@ -136,11 +150,11 @@ def _secret(delivery: Delivery, seen: Seen) -> Decision | None:
 
 
 def _delivered(delivery: Delivery) -> Decision:
-    body, keys = delivery.delivered, delivery.layout.keys
+    body, keys = delivery.delivered, list(delivery.wanted)
     message = f"{mention(body)} on {delivery.inputs.ref.location} holds {', '.join(keys)}."
     return Decision(
         verdict=Verdict(type=DELIVERY_READY, status=True, reason=DELIVERED, message=message),
-        fields={"secretName": body["metadata"]["name"], "secretKeys": list(keys)},
+        fields={"secretName": body["metadata"]["name"], "secretKeys": keys},
     )
 
 

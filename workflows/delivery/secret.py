@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from workflows.api.kinds import SECRET
+from workflows.api.meta import Meta
 from workflows.children.declared import Beside, Children
 from workflows.reconcile.inherited import Inherited
-from workflows.reconcile.naming import child_prefix, ownership_labels
+from workflows.reconcile.naming import FIELD_MANAGER, child_prefix, ownership_labels
 from workflows.reconcile.observed import reference
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks, owners
@@ -34,6 +35,17 @@ def delivered_secret(order: OrderRef, uid: str, namespace_uid: str, inherited: I
         "ownerReferences": owners(order.kind, order.namespace, order.name, uid, namespace_uid),
     }
     return inherited.onto({"kind": SECRET, "metadata": meta, "type": "Opaque"})
+
+
+def applied_keys(secret: Meta) -> set[str]:
+    """The keys that our applies own. The next apply removes those that it lacks, and leaves all other keys."""
+    return {
+        name.removeprefix("f:")
+        for entry in secret.managed_fields
+        if (entry.get("manager"), entry.get("operation")) == (FIELD_MANAGER, "Apply")
+        for name in (entry.get("fieldsV1") or {}).get("f:data") or {}
+        if name.startswith("f:")
+    }
 
 
 def delivering_marks(segment: str, order: OrderRef, uid: str) -> Marks:

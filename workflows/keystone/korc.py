@@ -189,11 +189,14 @@ def words(child: Child) -> str:
     return "K-ORC has not reported on it yet"
 
 
+AUTHENTICATION_FAILED = "AuthenticationFailed"
+CREDENTIAL_DRIFT = "CredentialDrift"
+
 _CLASSES = (
     (("No suitable endpoint could be found in the service catalog",), "CatalogEndpointMismatch"),
-    (("identity:create_application_credential",), "CredentialDrift"),
+    (("identity:create_application_credential",), CREDENTIAL_DRIFT),
     (("x509",), "TLSVerificationFailed"),
-    (("but got 401", "Unauthorized"), "AuthenticationFailed"),
+    (("but got 401", "Unauthorized"), AUTHENTICATION_FAILED),
     (("no such host", "connection refused", "dial tcp", "i/o timeout", '"": '), "EndpointUnreachable"),
 )
 """The last pattern matches any failed request once its URL is removed. Go reports `Post "https://…": EOF`."""

@@ -20,6 +20,7 @@ PROJECT_NOT_FOUND = "ProjectNotFound"
 WAITING_FOR_USER = "WaitingForUser"
 WAITING_FOR_PROJECT = "WaitingForProject"
 PLANE_MISMATCH = "ControlPlaneMismatch"
+NO_ROLE = "NoRoleOnProject"
 
 REFERENCED_BY_ASSIGNMENTS = "ReferencedByRoleAssignments"
 REFERENCED_BY_CREDENTIALS = "ReferencedByApplicationCredentials"
@@ -29,10 +30,10 @@ ROTATION_REFUSED = "RotationRefused"
 _KEEPS_PASSWORD = (ROTATION_REFUSED, "SecretStoreNotReady")
 """The reasons of a KeystoneUser that cannot rotate, but whose current password works."""
 
-_REFERENCED = (
-    ("user", KEYSTONE_USER.kind, "UserReady", USER_NOT_FOUND, WAITING_FOR_USER),
-    ("project", KEYSTONE_PROJECT.kind, "ProjectReady", PROJECT_NOT_FOUND, WAITING_FOR_PROJECT),
-)
+_REFERENCED = {
+    "user": (KEYSTONE_USER.kind, "UserReady", USER_NOT_FOUND, WAITING_FOR_USER),
+    "project": (KEYSTONE_PROJECT.kind, "ProjectReady", PROJECT_NOT_FOUND, WAITING_FOR_PROJECT),
+}
 
 
 @dataclass(frozen=True)
@@ -51,20 +52,25 @@ class Membership:
 
 def refusal(type_: str, inputs: StepInput, references: Mapping[str, Sequence[Body]]) -> Verdict | None:
     """User, then project, must exist beside the order, belong to its plane, and be provisioned."""
-    ref = inputs.ref
-    for noun, kind, condition, not_found, waiting in _REFERENCED:
-        named = f"{kind} {ref.namespace}/{inputs.order.spec[f'{noun}Ref']['name']}"
-        if not references[noun]:
-            message = f"{named} does not exist on {ref.location}; the order is served once it does."
-            return not_ready(type_, not_found, message, REFRESH_SECONDS)
-        (found,) = references[noun]
-        if (plane := "/".join(plane_of(found))) != inputs.order.plane_key:
-            message = (
-                f"{named} names ControlPlane {plane}, and this order {inputs.order.plane_key}; they must be equal."
-            )
-            return not_ready(type_, PLANE_MISMATCH, message, REFRESH_SECONDS)
-        if cause := _unready(found, condition):
-            return not_ready(type_, waiting, f"{named} is not ready: {cause}.", REFRESH_SECONDS)
+    for noun in _REFERENCED:
+        if refused := unusable(type_, inputs, noun, inputs.order.spec[f"{noun}Ref"]["name"], references[noun]):
+            return refused
+    return None
+
+
+def unusable(type_: str, inputs: StepInput, noun: str, name: str, orders: Sequence[Body]) -> Verdict | None:
+    """The same check for one reference. `noun` is `user` or `project`, and `orders` has the named order, if any."""
+    kind, condition, not_found, waiting = _REFERENCED[noun]
+    named = f"{kind} {inputs.ref.namespace}/{name}"
+    if not orders:
+        message = f"{named} does not exist on {inputs.ref.location}; the order is served once it does."
+        return not_ready(type_, not_found, message, REFRESH_SECONDS)
+    (found,) = orders
+    if (plane := "/".join(plane_of(found))) != inputs.order.plane_key:
+        message = f"{named} names ControlPlane {plane}, and this order {inputs.order.plane_key}; they must be equal."
+        return not_ready(type_, PLANE_MISMATCH, message, REFRESH_SECONDS)
+    if cause := _unready(found, condition):
+        return not_ready(type_, waiting, f"{named} is not ready: {cause}.", REFRESH_SECONDS)
     return None
 
 

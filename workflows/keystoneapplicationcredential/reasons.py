@@ -5,10 +5,12 @@
 
 from __future__ import annotations
 
+from workflows.keystone import membership
+
 CREDENTIAL_READY = "CredentialReady"
 
 MINTED = "CredentialMinted"
-NO_ROLE = "NoRoleOnProject"
+NO_ROLE = membership.NO_ROLE
 ROLE_NOT_ALLOWED = "RoleNotAllowed"
 WAITING_FOR_CA = "WaitingForCABundle"
 WAITING = "WaitingForCredential"

@@ -6,20 +6,19 @@ Content is compared byte by byte, so equal input must produce equal bytes.
 
 from __future__ import annotations
 
-import base64
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from workflows.api.keystoneservice import Account
 from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET
 from workflows.delivery.external_secrets import push_spec
 from workflows.keystoneservice.manifests import Body, ServiceOrder, metadata, password_prefix, prefix
-from workflows.logins import clouds, passwords
+from workflows.logins import clouds, formats, passwords
+from workflows.logins.clouds import Cloud
 from workflows.reconcile.observed import reference
 from workflows.reconcile.order import OrderRef
 
-KEYS = ("password", *clouds.CREDENTIAL_KEYS, clouds.CACERT)
-"""The keys that are delivered, as far as the source Secret has them."""
+_KEYS = ("password", *clouds.CREDENTIAL_KEYS, clouds.CACERT)
 
 PUSH_HASH = "c5c3.io/keystoneservice-push-hash"
 """Annotation of the PushSecret: the content's digest. A change triggers a push; the source Secret is not watched."""
@@ -72,7 +71,7 @@ def transfers(order: OrderRef) -> tuple[Body, Body]:
 
 
 def source_secret(order: ServiceOrder) -> Body:
-    """The source Secret without its data."""
+    """The source Secret without its data. It is pushed as a whole."""
     return {"kind": SECRET, "metadata": metadata(order, source_name(order.ref), order.ref.namespace)}
 
 
@@ -81,28 +80,23 @@ def remote_key(order: OrderRef) -> str:
     return f"openstack/keystone/{order.namespace}/{order.name}/service-accounts/credentials"
 
 
-def password_login(order: ServiceOrder, account: Account, password: str) -> dict[str, str]:
-    plane, user = order.plane, account.effective_user(order.ref.name)
-    domain, project = account.effective_domain(plane), account.project.name
-    return clouds.password_login(plane, plane.service_auth_url, user, domain, password, project)
+def delivered_keys(keys: Collection[str]) -> list[str]:
+    """The keys of the source Secret that are delivered, in a fixed order."""
+    return [*(key for key in _KEYS if key in keys), *sorted(filter(formats.is_format_key, keys))]
 
 
-def digest(document: bytes, authority: bytes = b"") -> str:
-    """Identifies the delivered content in annotations."""
-    return hashlib.sha256(document + authority).hexdigest()
-
-
-def source(order: ServiceOrder, account: Account, secret: str, authority: str = "", credential_id: str = "") -> Body:
-    """The source Secret with all login details. It is pushed as a whole.
-
-    secret     the password, or the secret of the application credential with `credential_id`
-    authority  PEM of Keystone's private CA, if any
-    """
+def login(order: ServiceOrder, account: Account, cloud: Cloud, secret: str, credential_id: str = "") -> dict[str, str]:
+    """`secret` is the password, or the secret of the application credential with `credential_id`."""
     if credential_id:
-        login = clouds.credential_login(order.plane, order.plane.service_auth_url, credential_id, secret)
-    else:
-        login = password_login(order, account, secret)
-    return {**source_secret(order), "data": _data(login | ({clouds.CACERT: authority} if authority else {}))}
+        return clouds.credential_login(cloud, credential_id, secret)
+    user, domain = account.effective_user(order.ref.name), account.effective_domain(order.plane)
+    return clouds.password_login(cloud, user, domain, secret, account.project.name)
+
+
+def digest(values: Mapping[str, str]) -> str:
+    """Identifies the content of the source Secret in annotations. The other keys repeat the document."""
+    keys = (clouds.DOCUMENT, clouds.CACERT, *sorted(filter(formats.is_format_key, values)))
+    return hashlib.sha256("".join(values.get(key, "") for key in keys).encode()).hexdigest()
 
 
 def push_secret(order: ServiceOrder, content: str) -> Body:
@@ -115,7 +109,7 @@ def push_secret(order: ServiceOrder, content: str) -> Body:
     return {"kind": PUSH_SECRET, "metadata": meta, "spec": spec}
 
 
-def external_secret(order: ServiceOrder, content: str, synced: str, keys: Sequence[str] = KEYS[:2]) -> Body:
+def external_secret(order: ServiceOrder, content: str, synced: str, keys: Sequence[str] = _KEYS[:2]) -> Body:
     """Fetches the consumer Secret from OpenBao.
 
     content  the digest of the pushed document
@@ -130,7 +124,3 @@ def external_secret(order: ServiceOrder, content: str, synced: str, keys: Sequen
     }
     meta = metadata(order, consumer_name(order.ref), order.ref.namespace, {FORCE_SYNC: f"{content}/{synced}"})
     return {"kind": EXTERNAL_SECRET, "metadata": meta, "spec": spec}
-
-
-def _data(texts: dict[str, str]) -> dict[str, str]:
-    return {key: base64.b64encode(text.encode()).decode() for key, text in texts.items()}

@@ -28,7 +28,7 @@ _OVERDUE = timedelta(minutes=5)
 class Content(Model):
     """Fingerprints of the content to deliver.
 
-    digest   of `clouds.yaml` and the CA certificate, as in the annotations
+    digest   of the whole content, as in the annotations
     source   the fingerprint of each value of the source Secret
     expires  when Keystone stops accepting the password
     rotates  when the schedule replaces the password
@@ -97,9 +97,10 @@ def _fetch(order: ServiceOrder, content: Content, seen: Seen) -> Decision | None
     push = delivery.push_secret(order, content.digest)
     pushed = seen.of(push)
     assert pushed is not None
-    keys = [key for key in delivery.KEYS if key in content.source]
+    keys = delivery.delivered_keys(content.source)
     fetch = delivery.external_secret(order, content.digest, pushed.status.synced_resource_version, keys)
-    current = consumer is not None and all(consumer.data.get(key) == content.source.get(key) for key in delivery.KEYS)
+    held = {key: consumer.data[key] for key in delivery.delivered_keys(consumer.data)} if consumer else {}
+    current = held == {key: content.source[key] for key in keys}
     if not (_deferred(order, seen) and current and external is not None and not outdated(external.metadata, fetch)):
         fetch = order.inherited.onto(fetch)
     if (decision := _unless_declared(order, fetch, seen)) is not None:

@@ -12,7 +12,7 @@ from workflows.delivery.removal import BACKUPS
 from workflows.delivery.secret import DELIVERED_SECRET
 from workflows.keystone.consumers import AWAIT_CONSUMERS
 from workflows.keystone.declared import FOR_LOGINS, SECRETS, USERS
-from workflows.keystoneuser import manifests, reasons, schedule
+from workflows.keystoneuser import manifests, reasons, schedule, scope
 
 _USER = ConditionType(reasons.USER_READY, metric="KeystoneUserProvision", error=reasons.ERROR)
 _DELIVERY = ConditionType(backup.DELIVERY_READY, metric="KeystoneUserDelivery", error=backup.DELIVERY_ERROR)
@@ -28,6 +28,7 @@ KIND = OrderKind(
     spec=KeystoneUserSpec,
     reasons=reasons,
     plane=replace(FOR_LOGINS, awaits={Awaited.NAME: (reasons.COLLISION,), Awaited.STORE: (reasons.STORE_NOT_READY,)}),
+    references=scope.REFERENCES,
     steps=(PROVISION, DELIVER),
     children=_CHILDREN,
     identity=Identity(

@@ -78,10 +78,12 @@ def delay(
         until = f'KeystoneApplicationCredential(s) {names} in namespace "{namespace}" are deleted'
         return Delay(f"{until}, because their teardown logs in with the current password", FROZEN_SECONDS)
     verdict = delivery if isinstance(delivery, Verdict) else decide_delivery(delivery, seen).verdict
-    if isinstance(delivery, Verdict) or not verdict.status or (pushed := seen.of(delivery.push())) is None:
+    if isinstance(delivery, Verdict) or not verdict.status:
         return Delay(f"the current password is delivered ({verdict.reason})", verdict.requeue_after or WAIT_SECONDS)
     if unwritable:
         return Delay(f"the next password could be delivered. {unwritable}", FROZEN_SECONDS)
+    if not delivery.backs_up or (pushed := seen.of(delivery.push())) is None:
+        return None
     check = preflight(delivery.push(), pushed, passwords.subject_of(user), seen.now)
     if check.passed:
         return None

@@ -1,6 +1,6 @@
 """Decides on the Secret beside the order: the database's address and the Secret's content.
 
-Secrets are compared by fingerprints. Their values never reach this module.
+Secrets are compared by fingerprints. Their values never reach a decision.
 """
 
 from __future__ import annotations
@@ -8,16 +8,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
+from urllib.parse import quote, urlencode
 
 from pydantic import Field
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.mariadbdatabase import MariaDBDatabaseStatus
+from workflows.api.mariadbdatabase import MariaDBDatabaseSpec, MariaDBDatabaseStatus
 from workflows.api.meta import Model
+from workflows.api.secret import URL
 from workflows.children.state import as_declared
+from workflows.delivery.secret import applied_keys
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import DatabaseOrder
+from workflows.mariadbdatabase.schema import CHARACTER_SET
 from workflows.reconcile.decision import Act, Decision, write
 from workflows.reconcile.inherited import outdated
 from workflows.reconcile.observed import Body, mention
@@ -27,6 +31,7 @@ from workflows.reconcile.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, 
 PORT = 3306
 CA = "ca.crt"
 KEYS = ("host", "port", "database", "username", "password")
+URL_KEY = "url"
 
 
 class Address(Model):
@@ -54,7 +59,6 @@ class DeliveryState(Model):
     refreshed   the refresh time that External Secrets reports
     ca          None without TLS
     live        the Secret beside the order
-    ours        the keys of `live` that our field manager has set; the other keys are foreign
     wanted      the fingerprint of each value that `live` should hold
     """
 
@@ -62,7 +66,6 @@ class DeliveryState(Model):
     refreshed: str = ""
     ca: Ca | None = None
     live: Child | None = None
-    ours: frozenset[str] = frozenset()
     wanted: dict[str, str] = Field(default_factory=dict)
 
 
@@ -119,7 +122,22 @@ def ca_secret(plane: ControlPlane) -> str | None:
 
 
 def keys(state: DeliveryState) -> tuple[str, ...]:
-    return KEYS if state.ca is None else (*KEYS, CA)
+    optional = [key for key in (CA, URL_KEY) if key in state.wanted]
+    return (*KEYS, *optional)
+
+
+def wants_url(spec: MariaDBDatabaseSpec) -> bool:
+    return spec.secret is not None and URL in spec.secret.formats
+
+
+def url(order: DatabaseOrder, to: Address, user: bytes, password: bytes, *, tls: bool) -> str:
+    """The URL for SQLAlchemy and oslo.db. Only activities call this function."""
+    host = f"[{to.host}]" if ":" in to.host else to.host
+    query = {"charset": CHARACTER_SET}
+    if tls and order.spec.secret is not None and order.spec.secret.ca_file:
+        query["ssl_ca"] = order.spec.secret.ca_file
+    login = f"{quote(user, safe='')}:{quote(password, safe='')}"
+    return f"mysql+pymysql://{login}@{host}:{to.port}/{order.schema_name}?{urlencode(query, safe='/')}"
 
 
 def decide_delivery(order: DatabaseOrder, to: Address, state: DeliveryState) -> Decision:
@@ -169,7 +187,7 @@ def _complete(credential: Child | None) -> bool:
 
 def _as_wanted(live: Child, state: DeliveryState, body: Body) -> bool:
     """True if the Secret has all wanted content and no stale key of ours, such as an unused CA certificate."""
-    stale = state.ours - state.wanted.keys() or outdated(live.metadata, body)
+    stale = applied_keys(live.metadata) - state.wanted.keys() or outdated(live.metadata, body)
     return includes(live.data, state.wanted) and not stale and as_declared(live, body)
 
 

@@ -5,7 +5,8 @@ Each gate is a pure function. The first refusal decides, and its verdict is set 
 
 from __future__ import annotations
 
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, ControlPlane
+from workflows.api.meta import find
 from workflows.reconcile.naming import LABEL_LIMIT
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
@@ -60,14 +61,15 @@ def assignment(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> G
 
 
 def admin_credential(plane: ControlPlane) -> Gate | None:
-    """K-ORC cannot talk to Keystone before the plane's admin credential is minted."""
+    """K-ORC cannot talk to Keystone without a working admin login."""
     if plane.admin_credential_ready:
         return None
-    return Gate(
-        reason=WAITING_FOR_ADMIN_CREDENTIAL,
-        message=f"AdminCredentialReady of ControlPlane {plane.key} is not True yet.",
-        requeue_after=WAIT_SECONDS,
-    )
+    message = f"AdminCredentialReady of ControlPlane {plane.key} is not True yet."
+    if reported := find(plane.status.conditions, ADMIN_CREDENTIAL_READY):
+        message += f" It reads {reported.reason}."
+    elif plane.external:
+        message += f" If that lasts, nothing serves the plane: add {plane.namespace} to the chart's planes.serve."
+    return Gate(reason=WAITING_FOR_ADMIN_CREDENTIAL, message=message, requeue_after=WAIT_SECONDS)
 
 
 def order_name(order: OrderRef) -> Gate | None:

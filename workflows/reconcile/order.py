@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Model
 
 
@@ -65,7 +66,9 @@ def finalizer(kind: str) -> str:
 
 
 def plane_of(order: Mapping[str, Any]) -> tuple[str, str]:
-    """Namespace and name of the order's ControlPlane. The namespace defaults to the order's."""
+    """Namespace and name of the order's ControlPlane. The namespace defaults to the order's. A plane is its own."""
+    if order.get("kind") == CONTROL_PLANE.kind:
+        return str(order["metadata"].get("namespace") or ""), str(order["metadata"]["name"])
     ref = (order.get("spec") or {}).get("controlPlaneRef") or {}
     return str(ref.get("namespace") or order["metadata"].get("namespace") or ""), str(ref.get("name") or "")
 

@@ -108,7 +108,7 @@ class Admitted(Model):
     broken   the order was Ready, but the read-only check found a fault in its credential
     trouble  a failure that occurred after the order was read
     begun    this admission added the finalizer
-    unknown  the order is not served under this name: its cluster is not registered, or has an older registration
+    unknown  the object is not served, or not under this name: its cluster is unregistered or has an older name
     made_on  the cluster name that its children carry, if it differs from the current one
     names    for a deleted order, other names of its cluster under which it may have been served
     """
@@ -129,13 +129,15 @@ class Admitted(Model):
 class StepInput(Model):
     """The input of a kind's step.
 
-    gone  the order vanished before its children could be removed
+    gone    the order vanished before its children could be removed
+    resync  a person has requested this reconciliation
     """
 
     ref: OrderRef
     order: OrderSeen
     plane: ControlPlane | None = None
     gone: bool = False
+    resync: bool = False
 
     @property
     def admitted_plane(self) -> ControlPlane:

@@ -90,6 +90,7 @@ class Run:
     @workflow.signal(description="Reconcile now and reset the back-off. Sent by people; no payload.")
     def resync(self) -> None:
         self._backoff = replace(self._backoff, failures=0, stuck_since=None)
+        self.requests.manual = self.requests.begun + 1
         self.requests.add()
 
     @workflow.update(description="Reconcile now and return the result.")

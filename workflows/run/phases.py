@@ -41,9 +41,9 @@ class Serving(Run):
             return Outcome(verdicts=admitted.refused, fields=self.kind.undeclared(self.order.spec).fields)
         if admitted.found is not None:
             return admitted.found
-        return await run_steps(
-            self.kind, payloads.StepInput(ref=self.ref, order=self.order, plane=admitted.plane), self.execute
-        )
+        resync = self.requests.ended < self.requests.manual <= self.requests.begun
+        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admitted.plane, resync=resync)
+        return await run_steps(self.kind, inputs, self.execute)
 
     async def execute(self, step: Step, inputs: payloads.StepInput) -> Outcome:
         """Runs one step as an activity. A failure becomes a verdict, so that the other steps continue."""

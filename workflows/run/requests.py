@@ -12,6 +12,7 @@ class Requests:
     """Counts the requests and the reconciliations of one run.
 
     pending   a request has arrived since the current reconciliation began
+    manual    the number of the latest reconciliation that a person has requested
     received  the number of requests
     begun     the number of the latest reconciliation
     ended     the number of the latest reconciliation that has a result
@@ -20,6 +21,7 @@ class Requests:
     """
 
     pending: bool = False
+    manual: int = 0
     received: int = 0
     begun: int = 0
     ended: int = 0

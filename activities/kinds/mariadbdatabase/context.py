@@ -14,6 +14,7 @@ from functools import cached_property
 from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import Object
 from activities.clients.openbao.stores import OtherProvider, bao_of, stored_bao
+from activities.delivery.backup import store_fault
 from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
 from workflows.api.child import Child
@@ -83,6 +84,25 @@ async def issuer_of(ctx: DatabaseContext) -> Bao | None:
     with suppress(OtherProvider):
         return await bao_of(management, ref, namespace)
     return None
+
+
+@asynccontextmanager
+async def store_named(ctx: DatabaseContext) -> AsyncIterator[None]:
+    """Names the missing store if OpenBao does not respond at the default address, which is used without a store."""
+    try:
+        yield
+    except OpenBaoError as error:
+        namespace = ctx.plane.namespace
+        if (
+            not error.status
+            and ctx.bao == Bao()
+            and not await stored_bao(ctx.management, ctx.plane.store_ref, namespace)
+        ):
+            error.args = (
+                f"{await store_fault(ctx, namespace)} It has OpenBao's address: create it with `c5c3-orders-openbao"
+                f" setup-eso-tenant {namespace}`. The default address has failed: {error}",
+            )
+        raise
 
 
 @asynccontextmanager

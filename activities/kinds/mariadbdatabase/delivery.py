@@ -9,7 +9,7 @@ from base64 import b64encode
 from contextlib import suppress
 
 from activities.clients.errors import ClusterError
-from activities.clients.kube.cluster import FIELD_MANAGER, Object
+from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig, Unregistered
 from activities.kinds.mariadbdatabase.context import DatabaseContext, child, unavailable, values
 from activities.projection.guard import WriteGuard
@@ -33,7 +33,8 @@ _STATUS_SECONDS = 3.0
 async def deliver_database(shared: StepContext) -> Decision:
     """Writes the credential and the database's address into the Secret beside the order."""
     ctx = DatabaseContext.of(shared)
-    known = next(iter(ctx.earlier), None)
+    # The earlier step has only the credential's fingerprints, and the URL needs its values.
+    known = None if delivery.wants_url(ctx.spec) else next(iter(ctx.earlier), None)
     try:
         to = delivery.address(ctx.order, await _server(ctx, known))
         if isinstance(to, Decision):
@@ -63,11 +64,14 @@ async def _read(
         bundle = values(ca_raw).get(delivery.CA, b"")
         ca = delivery.Ca(where=where, value=fingerprint(bundle))
         data[delivery.CA] = bundle
+    if delivery.wants_url(ctx.spec):
+        user, password = login.get("username", b""), login.get("password", b"")
+        data[delivery.URL_KEY] = delivery.url(ctx.order, to, user, password, tls=ca is not None).encode()
     wanted = {key: fingerprint(value) for key, value in data.items()}
     if credential is not None:
         wanted |= {key: credential.data.get(key, "") for key in ("username", "password")}
     state = delivery.DeliveryState(
-        credential=credential, refreshed=refreshed, ca=ca, live=child(SECRET, live), ours=_ours(live), wanted=wanted
+        credential=credential, refreshed=refreshed, ca=ca, live=child(SECRET, live), wanted=wanted
     )
     return state, data
 
@@ -81,7 +85,7 @@ async def _write(
     uid = live.metadata.uid if live else None
     after = await apply_onto(ctx.home, SECRET, {**manifests.delivered(order), "data": encoded}, uid)
     _log.info("credential delivered", extra={**ctx.log, "child": f"Secret {delivered_name(order.ref)}"})
-    state = state.model_copy(update={"live": child(SECRET, after), "ours": _ours(after)})
+    state = state.model_copy(update={"live": child(SECRET, after)})
     if _another_user(live, state):
         state = state.model_copy(update={"refreshed": await _refreshed(ctx, guard, state.refreshed)})
         # Logged once per change of user, so that the log shows the cadence of refreshes.
@@ -150,14 +154,3 @@ def _another_user(before: Child | None, state: delivery.DeliveryState) -> bool:
     """True if the delivered user replaces an earlier one."""
     old = before.data.get("username") if before else ""
     return bool(old) and old != state.wanted["username"]
-
-
-def _ours(secret: Object | None) -> frozenset[str]:
-    """The keys that our applies own, according to `managedFields`."""
-    fields = ((secret or {}).get("metadata") or {}).get("managedFields") or []
-    ours = [
-        (each.get("fieldsV1") or {}).get("f:data") or {}
-        for each in fields
-        if each.get("manager") == FIELD_MANAGER and each.get("operation") == "Apply"
-    ]
-    return frozenset(name.removeprefix("f:") for data in ours for name in data if name.startswith("f:"))

@@ -19,6 +19,7 @@ from activities.kinds.mariadbdatabase.context import (
     DatabaseContext,
     claim_of,
     complete,
+    store_named,
     trusted,
     unavailable,
     until,
@@ -101,7 +102,7 @@ async def _provision(ctx: DatabaseContext, projection: Projection) -> Decision:
     if ctx.guard is not None or ctx.inputs.order.was_ready:  # a waiting order would log in at every poll
         if not all(client.get(key) for key in CLIENT_KEYS):  # it was issued while this step waited
             client = values(await ctx.management.get(SECRET, order.plane.namespace, CLIENT))
-        async with trusted(ctx), ctx.openbao.session(ctx.bao, client, until(ctx.guard)) as bao:
+        async with store_named(ctx), trusted(ctx), ctx.openbao.session(ctx.bao, client, until(ctx.guard)) as bao:
             stored = await bao.read_role(order.role_name)
             if refusal := await _claim_schema(ctx, projection.seen, bao) or await _write_role(ctx, bao, stored):
                 return refusal

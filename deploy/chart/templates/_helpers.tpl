@@ -46,6 +46,12 @@ capabilities: {drop: [ALL]}
 {{- if ne (empty $v.worker.versioning.deploymentName) (empty $v.worker.versioning.buildId) }}
 {{- fail "worker.versioning.deploymentName and worker.versioning.buildId belong together: set both or neither." }}
 {{- end }}
+{{- if and $v.planes.serve $v.worker.settings.serveBesideReference }}
+{{- fail "planes.serve and worker.settings.serveBesideReference exclude each other, because the reference operator serves all ControlPlanes." }}
+{{- end }}
+{{- if and $v.planes.openBaoURL (not $v.planes.serve) }}
+{{- fail "planes.openBaoURL is only for served planes: set planes.serve too." }}
+{{- end }}
 {{ include "c5c3.variable" (list "C5C3_TEMPORAL_ADDRESS" (required "Set temporal.address: HOST:PORT of the Temporal frontend." $v.temporal.address)) }}
 {{ include "c5c3.variable" (list "C5C3_TEMPORAL_NAMESPACE" $v.temporal.namespace) }}
 {{ include "c5c3.variable" (list "C5C3_TASK_QUEUE" $v.temporal.taskQueue) }}
@@ -76,6 +82,16 @@ capabilities: {drop: [ALL]}
 {{ include "c5c3.variable" (list "C5C3_HTTP_ADDRESS" (printf ":%v" $v.metrics.port)) }}
 {{ include "c5c3.variable" (list "C5C3_CLUSTERS_NAMESPACE" $v.clustersNamespace.name) }}
 {{ include "c5c3.variable" (list "C5C3_OPERATOR_NAMESPACE" .Release.Namespace) }}
+{{- /* The watcher has the worker's settings below too: a change restarts it, and it then signals every order. */}}
+{{- with $v.planes.serve }}
+{{ include "c5c3.variable" (list "C5C3_SERVE_PLANES" (join "," .)) }}
+{{- end }}
+{{- with $v.planes.openBaoURL }}
+{{ include "c5c3.variable" (list "C5C3_PLANES_OPENBAO_URL" .) }}
+{{- end }}
+{{- if not $v.backup.enabled }}
+{{ include "c5c3.variable" (list "C5C3_BACKUP" "false") }}
+{{- end }}
 {{- end }}
 
 {{- /* Where the pods of a program may run. */}}

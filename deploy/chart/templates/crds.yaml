@@ -1,7 +1,8 @@
 {{- /* The kinds of orders and their admission policy, a part of their rules. They are templates, because Helm never upgrades the files in crds/. */}}
+{{- /* The folder upstream has ControlPlane, which belongs to the reference operator unless planes are served. */}}
 {{- if .Values.crds.install }}
 {{- $root := . }}
-{{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
+{{- range $path, $_ := .Files.Glob (ternary "files/crds/*.yaml" "files/crds/**.yaml" (empty .Values.planes.serve)) }}
 {{- range $root.Files.Get $path | splitList "\n---\n" }}
 {{- $one := fromYaml . }}
 {{- $_ := set $one.metadata "labels" (include "c5c3.labels" $root | fromYaml) }}

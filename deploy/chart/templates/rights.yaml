@@ -1,6 +1,10 @@
-{{- /* The rights of deploy/rbac/management.yaml, which a cluster without Helm applies as they are; names alone may differ. */}}
+{{- /* The rights of deploy/rbac/management.yaml and planes.yaml, which a cluster without Helm applies as they are; names alone may differ. */}}
 {{- $namespaces := dict "c5c3-system" .Release.Namespace "c5c3-clusters" .Values.clustersNamespace.name }}
-{{- range include "c5c3.file" (dict "root" . "path" "files/rights.yaml") | splitList "\n---\n" }}
+{{- $objects := include "c5c3.file" (dict "root" . "path" "files/rights.yaml") | splitList "\n---\n" }}
+{{- if .Values.planes.serve }}
+{{- $objects = concat $objects (include "c5c3.file" (dict "root" . "path" "files/planes.yaml") | splitList "\n---\n") }}
+{{- end }}
+{{- range $objects }}
 {{- $one := fromYaml . }}
 {{- $meta := $one.metadata }}
 {{- with $meta.namespace }}{{ $_ := set $meta "namespace" (index $namespaces .) }}{{ end }}
@@ -13,6 +17,8 @@
 {{- $wanted = and $.Values.clustersNamespace.create (eq $meta.name "c5c3-clusters") }}
 {{- $_ := set $meta "name" (index $namespaces $meta.name) }}
 {{- $_ := set $meta "annotations" (dict "helm.sh/resource-policy" "keep") }}
+{{- else if eq $meta.name "c5c3-orders-stores" }}
+{{- $wanted = and $wanted $.Values.planes.openBaoURL }}
 {{- else if eq $one.kind "ServiceAccount" }}
 {{- $wanted = $.Values.serviceAccount.create }}
 {{- $_ := set $meta "name" $.Values.serviceAccount.name }}

@@ -1,6 +1,5 @@
-# The part of the reference operator's ControlPlane that orders read, for clusters where that operator is not installed: tests and the
-# local stack. Not installed by default; where the reference operator runs, its own CRD rules. Whatever is not listed here is kept as it
-# is, so that a full ControlPlane is admitted and read back unharmed.
+# The part of the reference operator's ControlPlane that this product reads. The chart installs it with planes.serve. Where the reference
+# operator runs, its own CRD rules. Whatever is not listed here is kept as it is, so that a full ControlPlane is admitted and read back unharmed.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -23,6 +22,7 @@ spec:
         - {name: Ready, type: string, jsonPath: ".status.conditions[?(@.type=='Ready')].status"}
         - {name: Release, type: string, jsonPath: .spec.openStackRelease}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
       schema:
         openAPIV3Schema:
           description: One OpenStack control plane. Orders name it, and its spec says which namespaces may order from it.

@@ -23,6 +23,8 @@ from deploy.local.parts import mariadb
 from deploy.local.provide import venvs
 
 REGION = "RegionOne"
+INTERNAL_URL = "http://cp-keystone.openstack.svc:5000/v3"
+"""The Service of the plane `cp`. Only K-ORC and the stand-ins reach it, through their proxy."""
 _REMEDY = "see the reason above it in the log, or remove the instance's folder to start afresh"
 
 # keystone reads the arguments of whatever program it runs in: it must not see uvicorn's.
@@ -193,7 +195,7 @@ async def _fill(stack: Stack) -> None:
         *("-c", _MANAGE, folder / "keystone.conf"),
         *("--bootstrap-username", "admin", "--bootstrap-project-name", "admin", "--bootstrap-role-name", "admin"),
         *("--bootstrap-service-name", "keystone", "--bootstrap-region-id", REGION),
-        *("--bootstrap-public-url", url, "--bootstrap-internal-url", url, "--bootstrap-admin-url", url),
+        *("--bootstrap-public-url", url, "--bootstrap-internal-url", INTERNAL_URL, "--bootstrap-admin-url", url),
         env={**_variables(folder), "OS_BOOTSTRAP_PASSWORD": admin_password(stack)},
         remedy=_REMEDY,
     )
@@ -223,9 +225,9 @@ def _answers(url: str, certificate: Path) -> bool:
 
 def _filled(stack: Stack) -> bool:
     """The last thing that the bootstrap writes is the catalog's endpoints."""
-    query = "SELECT COUNT(*) FROM keystone.endpoint WHERE url = %s"
+    query = "SELECT COUNT(DISTINCT interface) FROM keystone.endpoint WHERE url = IF(interface = 'internal', %s, %s)"
     try:
-        return bool(mariadb.execute(stack, (query, (auth_url(stack),)))[0][0] == 3)
+        return bool(mariadb.execute(stack, (query, (INTERNAL_URL, auth_url(stack))))[0][0] == 3)
     except pymysql.MySQLError:
         return False
 

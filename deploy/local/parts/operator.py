@@ -37,7 +37,13 @@ def manifests(cluster: str) -> list[Path]:
     """The files that a person applies to this cluster: its order kinds, roles for people, and last our rights."""
     kinds = sorted((DEPLOY / "crds").glob("*.yaml"))
     served = [file for file in kinds if cluster == "management" or not file.name.startswith(AT_HOME)]
-    return [*served, DEPLOY / "rbac" / "people.yaml", DEPLOY / "rbac" / f"{cluster}.yaml"]
+    return [*served, DEPLOY / "rbac" / "people.yaml", *rights(cluster)]
+
+
+def rights(cluster: str) -> list[Path]:
+    """The product's rights. On the management cluster it also serves planes."""
+    names = ("planes", "management") if cluster == "management" else (cluster,)
+    return [DEPLOY / "rbac" / f"{name}.yaml" for name in names]
 
 
 class Operator(Part):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from deploy.local import kube
 from deploy.local.kube import answers
 from deploy.local.part import Part, Process, Stack
-from deploy.local.parts import keystone
+from deploy.local.parts import standins
 from deploy.local.parts.crds import load
 from deploy.local.provide import programs
 
@@ -45,13 +45,9 @@ class Korc(Operator):
     port_names = ("korc",)
 
     def process(self, stack: Stack) -> Process:
-        """A login for a Managed Keystone names its Service and has no CA certificate."""
+        """A login for a Managed Keystone names its Service. Keystone's CA comes only from a Secret's `cacert`."""
         plain = super().process(stack)
-        service = {
-            "HTTP_PROXY": f"http://127.0.0.1:{stack.ports['standin-service']}",
-            "SSL_CERT_FILE": str(keystone.authority_pair(stack).certificate),
-        }
-        return Process(plain.argv, {**plain.env, **service})
+        return Process(plain.argv, {**plain.env, "HTTP_PROXY": standins.proxy(stack)})
 
     async def configure(self, stack: Stack) -> None:
         source = await programs.module_folder(stack.home, "operators", programs.KORC)

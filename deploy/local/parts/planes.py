@@ -1,7 +1,7 @@
-"""The two control planes: `cp` with a managed Keystone and `cp-ext` with an external one.
+"""The control plane `cp`, whose Keystone is Managed. `external_plane` has the plane that the product serves.
 
-The bootstrap stands in for their operator. It writes the objects that a plane supplies and the conditions that orders
-wait for. Correct conditions are not rewritten, so `up` changes nothing on a running stack.
+The bootstrap stands in for the plane's operator. It writes the objects that a plane supplies and the conditions that
+orders wait for. Correct conditions are not rewritten, so `up` changes nothing on a running stack.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from deploy.local.parts import keystone, mariadb
 Object = dict[str, Any]
 TARGET = "edge-1"  # the name that the target cluster is registered under
 MARIADB = "mariadb"
-NAMESPACES = ("openstack", "openstack-ext", "team-a", "team-b", "team-ext")
+NAMESPACES = ("openstack", "openstack-ext", "my-cloud", "team-a", "team-b", "team-ext")
 
 
 @dataclass(frozen=True)
@@ -38,10 +38,10 @@ class Plane:
     registrations: tuple[str, ...] = ()
 
 
-def planes(stack: Stack) -> tuple[Plane, Plane]:
-    """Both planes, over the one real Keystone."""
+def managed(stack: Stack) -> Plane:
+    """The plane `cp`."""
     roles = {"allowedRoles": ["member", "reader"]}
-    managed = {
+    spec = {
         "infrastructure": {
             "database": {"clusterRef": {"name": MARIADB}, "credentialsMode": "Dynamic"},
             "publishedDatabaseEndpoint": f"127.0.0.1:{stack.ports['mariadb']}",
@@ -53,23 +53,7 @@ def planes(stack: Stack) -> tuple[Plane, Plane]:
             {"namespace": "team-a", "targetClusterRef": {"name": TARGET}, **roles},
         ],
     }
-    foreign = {
-        "services": {
-            "keystone": {
-                "mode": "External",
-                "external": {
-                    "authURL": keystone.auth_url(stack),
-                    "endpointType": "public",
-                    "caBundleSecretRef": {"name": "keystone-ca", "key": "ca.crt"},
-                },
-            }
-        },
-        "namespaceAssignments": [{"namespace": "team-ext", **roles}],
-    }
-    return (
-        Plane("cp", "openstack", managed, ("team-a", "team-b")),
-        Plane("cp-ext", "openstack-ext", foreign, ("team-ext", "team-b")),
-    )
+    return Plane("cp", "openstack", spec, ("team-a", "team-b"))
 
 
 def clouds_yaml(stack: Stack, *, password: str | None = None, auth_url: str | None = None) -> str:
@@ -186,11 +170,11 @@ class Planes(Part):
             },
         ]
         await _provide_credential(stack)
-        both = planes(stack)
-        await kube.apply(stack, "management", [*database, *(o for plane in both for o in supplied(stack, plane))])
+        plane = managed(stack)
+        await kube.apply(stack, "management", [*database, *supplied(stack, plane)])
         await asyncio.gather(
             set_conditions(stack, "MariaDB", "openstack", MARIADB, {"Ready": ("Ready", "Running")}),
-            *(self._mark_ready(stack, plane) for plane in both),
+            self._mark_ready(stack, plane),
         )
 
     async def _mark_ready(self, stack: Stack, plane: Plane) -> None:

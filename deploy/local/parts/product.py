@@ -10,7 +10,7 @@ from pathlib import Path
 
 from deploy.local import kube
 from deploy.local.part import Part, Process, Stack, external
-from deploy.local.parts import temporal
+from deploy.local.parts import external_plane, openbao, temporal
 from deploy.local.parts.operator import token_file
 
 REPOSITORY = Path(__file__).parents[3]
@@ -32,6 +32,8 @@ class Program(Part):
             "C5C3_KUBECONFIG": str(kube.kubeconfig(stack, "management", "operator")),
             **self._identity(stack),
             "C5C3_HTTP_ADDRESS": f"127.0.0.1:{stack.ports[self.name]}",
+            "C5C3_SERVE_PLANES": ",".join(external_plane.SERVED),
+            "C5C3_PLANES_OPENBAO_URL": openbao.url(stack),
             "PYTHONPATH": str(REPOSITORY),
         }
         if collector := external("OTLP"):

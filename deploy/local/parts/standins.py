@@ -19,6 +19,11 @@ ROOT = Path(__file__).parents[3]
 SOURCES = ROOT / "deploy" / "local" / "standins"
 
 
+def proxy(stack: Stack) -> str:
+    """The HTTP proxy that stands in for the Service of a Managed Keystone."""
+    return f"http://127.0.0.1:{stack.ports['standin-service']}"
+
+
 class StandIn(Part):
     """One module below `standins/`, with the rights of an admin."""
 
@@ -57,6 +62,16 @@ class StandIn(Part):
     async def ready(self, stack: Stack) -> bool:
         """Whether kopf runs."""
         return await kube.answers(f"http://127.0.0.1:{stack.ports[self.name]}/healthz")
+
+
+class RoleAssignments(StandIn):
+    """K-ORC's controller for RoleAssignments."""
+
+    def __init__(self) -> None:
+        super().__init__("roleassignment", ("crds", "keystone", "standin-service"))
+
+    def settings(self, stack: Stack) -> dict[str, str]:
+        return {"STANDIN_PROXY": proxy(stack)}
 
 
 class Databases(StandIn):
@@ -120,4 +135,4 @@ class KeystoneService(Part):
         return await kube.answers(f"http://127.0.0.1:{stack.ports[self.name]}/healthz")
 
 
-PARTS = (StandIn("roleassignment", ("crds", "keystone")), Databases(), KeystoneService())
+PARTS = (RoleAssignments(), Databases(), KeystoneService())

@@ -13,7 +13,8 @@ from deploy.local import kube
 from deploy.local.part import Part, PartError, Stack
 from deploy.local.parts import mariadb, openbao, planes
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError
-from deploy.openbao.layout import MANAGEMENT, Tenant, tenant_store
+from deploy.openbao.layout import MANAGEMENT, Tenant
+from workflows.api.tenant_store import tenant_store
 
 Object = dict[str, Any]
 ESO = "external-secrets"
@@ -25,8 +26,9 @@ AWAITED = STORES | {"Certificate": "certificates.cert-manager.io"}
 
 
 def tenants(stack: Stack) -> list[str]:
-    """The namespaces that get a tenant store: each plane's own and those that may register services."""
-    return sorted({name for plane in planes.planes(stack) for name in (plane.namespace, *plane.registrations)})
+    """The namespaces of the plane `cp` that get a tenant store. A served plane gets its own from the product."""
+    plane = planes.managed(stack)
+    return [plane.namespace, *plane.registrations]
 
 
 class Stores(Part):

@@ -6,10 +6,11 @@ Its error messages match K-ORC's, because the product classifies them by text.
 from __future__ import annotations
 
 import json
+import os
 import ssl
 from collections.abc import Mapping
 from typing import Any
-from urllib.parse import urlencode
+from urllib.parse import urlencode, urlsplit
 
 import aiohttp
 import yaml
@@ -68,7 +69,7 @@ class Cloud:
         return list(json.loads(text)[collection])
 
     async def _login(self) -> None:
-        url = str(self._entry["auth"]["auth_url"]).rstrip("/") + "/auth/tokens"
+        url = str(self._entry["auth"]["auth_url"]).rstrip("/").removesuffix("/v3") + "/v3/auth/tokens"
         try:
             status, text, headers = await self._send("POST", url, _identity(self._entry["auth"]), "")
         except Unreachable as error:
@@ -90,8 +91,9 @@ class Cloud:
 
     async def _send(self, method: str, url: str, body: object, token: str) -> tuple[int, str, Mapping[str, str]]:
         headers = {"X-Auth-Token": token} if token else {}
+        proxy = os.environ.get("STANDIN_PROXY") if str(urlsplit(url).hostname).endswith(".svc") else None
         try:
-            async with self._session.request(method, url, json=body, headers=headers) as answer:
+            async with self._session.request(method, url, json=body, headers=headers, proxy=proxy) as answer:
                 return answer.status, await answer.text(), answer.headers  # header names are case-insensitive
         except aiohttp.ClientConnectorCertificateError:
             cause = "tls: failed to verify certificate: x509: certificate signed by unknown authority"
@@ -116,6 +118,14 @@ def _identity(auth: dict[str, Any]) -> dict[str, Any]:
         credential = {"id": auth["application_credential_id"], "secret": auth["application_credential_secret"]}
         methods = {"methods": ["application_credential"], "application_credential": credential}
         return {"auth": {"identity": methods}}
-    user = {"name": auth["username"], "password": auth["password"], "domain": {"name": auth["user_domain_name"]}}
-    scope = {"project": {"name": auth["project_name"], "domain": {"name": auth["project_domain_name"]}}}
+    user = {**_named(auth, "user", "username"), "password": auth["password"]}
+    scope = {"project": _named(auth, "project", "project_name")}
     return {"auth": {"identity": {"methods": ["password"], "password": {"user": user}}, "scope": scope}}
+
+
+def _named(auth: dict[str, Any], kind: str, name: str) -> dict[str, Any]:
+    """A user or project by its id, or by its name and its domain."""
+    if f"{kind}_id" in auth:
+        return {"id": auth[f"{kind}_id"]}
+    field = "id" if f"{kind}_domain_id" in auth else "name"
+    return {"name": auth[name], "domain": {field: auth[f"{kind}_domain_{field}"]}}

@@ -30,7 +30,7 @@ class Relay(BaseHTTPRequestHandler):
             self.end_headers()
             self.wfile.write(response.read())
 
-    do_GET = do_DELETE = do_POST
+    do_GET = do_PUT = do_PATCH = do_DELETE = do_POST
 
 
 if __name__ == "__main__":

@@ -18,6 +18,8 @@ from worker.cli.errors import plain
 from worker.cli.orders import Listed
 from worker.cli.reach import Reach, cause
 from worker.runtime.temporal import TemporalUnusable
+from workflows.api.kinds import CONTROL_PLANE
+from workflows.declaration.kind import Registry
 
 
 async def examined(reach: Reach, account: str, stuck_after: float) -> Diagnosis:
@@ -53,16 +55,17 @@ async def _clusters(reach: Reach, account: str, stuck_after: float) -> tuple[Lis
         who = await rights.who(clusters.management)
     except Exception as error:
         return None, [fail("management", cause(error), "check --kubeconfig, --context and the API server")]
+    registry = Registry(*(each for each in reach.registry.workflows if each.kind.resource != CONTROL_PLANE))
+    found = await orders.listed(clusters, list(registry), None, "all")
     areas = await asyncio.gather(
-        asked("management", management.checks(clusters.management, reach.settings, reach.registry)),
-        asked("rights", rights.checks(clusters.management, reach.settings.operator_namespace, account, who)),
-        asked("targets", targets.checks(clusters, reach.registry)),
-        asked("planes", planes.checks(clusters)),
-        asked("orders", leftovers.children(clusters, reach.registry)),
+        asked("management", management.checks(clusters.management, reach.settings, registry, found.orders)),
+        asked("rights", rights.checks(clusters.management, reach.settings, account, who)),
+        asked("targets", targets.checks(clusters, registry)),
+        asked("planes", planes.checks(clusters, found.orders)),
+        asked("orders", leftovers.children(clusters, registry)),
         versions.of_kubernetes(clusters.management),
         versions.of_workloads(clusters.management),
     )
-    found = await orders.listed(clusters, list(reach.registry), None, "all")
     every = [*areas]
     with suppress(ClusterError):  # reported among the target clusters
         registered = [each.name for each in await clusters.registrations()]

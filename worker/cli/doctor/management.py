@@ -6,59 +6,66 @@ A Lease counts as live if it is renewed during the check, because clocks differ 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
-from worker.checks import REFERENCE_LEASE, renewal
+from worker.checks import renewal
 from worker.cli import FILES
+from worker.cli.doctor import systems
 from worker.cli.doctor.check import ASK, Check, asked, fail, in_batches, ok, warn
+from worker.cli.orders import Order
 from worker.cli.reach import PeopleSettings
 from workflows.api.kinds import (
     CERTIFICATE,
     CONTROL_PLANE,
+    KORC_GROUP,
     MARIADB,
     SECRET_STORE,
     Kind,
 )
 from workflows.declaration.kind import Registry
-from workflows.reconcile.naming import WATCHER_LEASE
+from workflows.reconcile.naming import REFERENCE_LEASE, WATCHER_LEASE
 
 AREA = "management"
 _INSTALL = {
-    "c5c3.io": "helm upgrade the chart (crds.install=true), or without Helm: kubectl apply --server-side -f"
-    f" {FILES}/deploy/crds/ (ControlPlane's comes with its operator)",
-    "openstack.k-orc.cloud": "install K-ORC with its CustomResourceDefinitions",
-    "external-secrets.io": "install External Secrets",
-    "generators.external-secrets.io": "install External Secrets with its generators",
-    "k8s.mariadb.com": "install mariadb-operator, which MariaDBDatabases need",
-    "cert-manager.io": "install cert-manager, which MariaDBDatabases need",
+    "c5c3.io": "helm upgrade the chart (crds.install=true; ControlPlane comes with planes.serve), or without Helm:"
+    f" kubectl apply --server-side -f {FILES}/deploy/crds/ (with -R for ControlPlane)",
+    KORC_GROUP: "install K-ORC with its CustomResourceDefinitions",
 }
 _UNUSED_NAME = "c5c3-orders-doctor"
 """A name that no object has, used to probe whether a kind is served."""
 
 
-async def checks(cluster: Cluster, settings: PeopleSettings, registry: Registry) -> list[Check]:
+async def checks(
+    cluster: Cluster, settings: PeopleSettings, registry: Registry, orders: Sequence[Order]
+) -> list[Check]:
     namespace = settings.operator_namespace
-    others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE, SECRET_STORE) if kind.group in _INSTALL]
+    others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE, SECRET_STORE) if kind.group]
     found = await asyncio.gather(
-        asked(AREA, served(AREA, cluster, (*registry.definitions(), CONTROL_PLANE, *others), namespace)),
+        asked(AREA, served(AREA, cluster, (*registry.definitions(), CONTROL_PLANE, *others), namespace, orders)),
         asked(AREA, _watcher(cluster, namespace)),
         asked(AREA, _reference(cluster, settings)),
     )
     return [check for one in found for check in one]
 
 
-async def served(area: str, cluster: Cluster, kinds: tuple[Kind, ...], namespace: str) -> list[Check]:
-    """Whether the kinds are served, at the versions that are asked for."""
+async def served(
+    area: str, cluster: Cluster, kinds: tuple[Kind, ...], namespace: str, orders: Sequence[Order] = ()
+) -> list[Check]:
+    """Whether the kinds are served, at the versions that are asked for. `orders` may need an optional system."""
     answers = await in_batches(_is_served(cluster, kind, namespace) for kind in kinds)
+    unserved = [kind for kind, answer in zip(kinds, answers, strict=True) if answer is False]
     found = [
         fail(area, f"{kind.kind} ({kind.api_version}) is not served", _INSTALL.get(kind.group, ""))
-        for kind, answer in zip(kinds, answers, strict=True)
-        if answer is False
+        for kind in unserved
+        if kind not in systems.OPTIONAL
     ]
     if hidden := [kind.plural for kind, answer in zip(kinds, answers, strict=True) if answer is None]:
         found.append(warn(area, f"you may not see whether {', '.join(hidden)} are served", ASK))
-    return found or [ok(area, f"all {len(kinds)} kinds are served at the versions that are needed")]
+    count = f"{len(kinds) - len(unserved)} other" if unserved else len(kinds)
+    found = found or [ok(area, f"all {count} kinds are served at the versions that are needed")]
+    return [*found, *systems.checks(unserved, orders)]
 
 
 async def _is_served(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:

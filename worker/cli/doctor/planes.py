@@ -7,20 +7,21 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Awaitable, Callable
+from collections.abc import Sequence
+from contextlib import suppress
 from urllib.parse import urlsplit
 
 import aiohttp
 
-from activities.clients.errors import OpenBaoError
+from activities.clients.errors import NotServed, OpenBaoError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.stores import bao_of
-from worker.cli.doctor import versions
+from worker.cli.doctor import systems, versions
 from worker.cli.doctor.check import ASK, Check, asked, fail, ok, warn
-from worker.cli.orders import conditions_of
+from worker.cli.orders import Order, conditions_of
 from worker.cli.reach import cause, forbidden
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, ControlPlane
 from workflows.api.kinds import (
     CERTIFICATE,
     CONTROL_PLANE,
@@ -38,6 +39,10 @@ from workflows.reconcile.observed import child_of
 
 AREA = "planes"
 _SECONDS = 5.0
+_NO_STORE = (
+    "a served plane creates it with the chart's planes.openBaoURL, and any other plane's operator in each namespace"
+    " that may register; or run c5c3-orders-openbao setup-eso-tenant NAMESPACE"
+)
 
 
 async def planes_of(clusters: Clusters) -> list[ControlPlane]:
@@ -45,14 +50,32 @@ async def planes_of(clusters: Clusters) -> list[ControlPlane]:
     return [ControlPlane.model_validate(each) for each in listed]
 
 
-async def checks(clusters: Clusters) -> list[Check]:
+async def checks(clusters: Clusters, orders: Sequence[Order]) -> list[Check]:
     planes = await planes_of(clusters)
     if not planes:
-        return [warn(AREA, "there is no ControlPlane", "create one: every order names the plane that serves it")]
-    parts: tuple[Callable[[Clusters, ControlPlane], Awaitable[list[Check]]], ...] = (_credential, _stores, _database)
-    every = [asked(AREA, part(clusters, plane)) for plane in planes for part in parts]
-    found = await asyncio.gather(*every, asked(AREA, _openbao(clusters.management, planes)))
+        remedy = "every order names the plane that serves it: `c5c3-orders plane init` prints one"
+        return [warn(AREA, "there is no ControlPlane", remedy)]
+    every = [asked(AREA, part(clusters, plane)) for plane in planes for part in (_credential, _database)]
+    found = await asyncio.gather(*every, asked(AREA, _delivery(clusters.management, planes, orders)))
     return [check for one in found for check in one]
+
+
+async def _delivery(management: Cluster, planes: list[ControlPlane], orders: Sequence[Order]) -> list[Check]:
+    """Checks the stores and their OpenBao. If no plane has a store, OpenBao counts as absent."""
+    needing = list(filter(systems.needs_store, orders))
+    stored = [plane for plane in planes if await _has_store(management, plane)]
+    if not stored:
+        fact = "no plane has a secret store for OpenBao"
+        return [systems.absence(AREA, fact, systems.STORE_DISABLES, needing, _NO_STORE)]
+    stores = [check for plane in planes for check in await _stores(management, plane, needing)]
+    return [*stores, *await _openbao(management, stored)]
+
+
+async def _has_store(management: Cluster, plane: ControlPlane) -> bool:
+    kind, name = STORE_KINDS.get(plane.store_ref["kind"]), plane.store_ref["name"]
+    with suppress(NotServed):
+        return bool(kind and await management.get(kind, plane.namespace if kind is SECRET_STORE else None, name))
+    return False
 
 
 async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
@@ -62,11 +85,15 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
         found.append(
             warn(AREA, f"{plane.key} is paused: nothing is written for its orders", "remove its c5c3.io/paused")
         )
+    condition = find(plane.status.conditions, ADMIN_CREDENTIAL_READY)
+    if condition is None and not plane.external and plane.db_credentials_ready:
+        return [*found, ok(AREA, f"{plane.key}: has no admin credential, and serves only databases")]
+    if condition is None:
+        remedy = f"add {plane.namespace} to the chart's planes.serve" if plane.external else "start its operator"
+        return [*found, fail(AREA, f"{plane.key}: AdminCredentialReady is not True, because nothing serves it", remedy)]
     if not plane.admin_credential_ready:
-        condition = find(plane.status.conditions, "AdminCredentialReady")
-        words = f": {condition.message or condition.reason}" if condition else ""
-        remedy = f"kubectl -n {plane.namespace} describe controlplane {plane.metadata.name}"
-        found.append(fail(AREA, f"{plane.key}: AdminCredentialReady is not True{words}", remedy))
+        text = f"{plane.key}: AdminCredentialReady is not True: {condition.message or condition.reason}"
+        return [*found, fail(AREA, text, f"c5c3-orders explain ControlPlane {plane.key}")]
     secrets = {plane.cred_ref["secretName"], plane.managed_cred_ref["secretName"]}
     for name in sorted(secrets):
         listed = await clusters.management.list(SECRET, plane.namespace, name=name, metadata_only=True)
@@ -82,7 +109,7 @@ async def _credential(clusters: Clusters, plane: ControlPlane) -> list[Check]:
     return found or [ok(AREA, f"{plane.key}: the admin credential is ready, and K-ORC has imported its domain")]
 
 
-async def _stores(clusters: Clusters, plane: ControlPlane) -> list[Check]:
+async def _stores(management: Cluster, plane: ControlPlane, needing: Sequence[Order]) -> list[Check]:
     """Checks the cluster-wide secret store, or the store in each namespace that may register services."""
     ref = plane.store_ref
     kind = STORE_KINDS.get(ref["kind"])
@@ -90,17 +117,21 @@ async def _stores(clusters: Clusters, plane: ControlPlane) -> list[Check]:
         return [fail(AREA, f"{plane.key}: its secretStoreRef names no kind of store: {ref['kind']}")]
     allowed = plane.spec.korc.service_registrations.allowed_namespaces
     where = dict.fromkeys((plane.namespace, *allowed)) if kind is SECRET_STORE else {None: None}
-    found = [await _store(clusters.management, plane, kind, namespace, ref["name"]) for namespace in where]
+    own = [each for each in needing if each.control_plane == plane.key]
+    found = [await _store(management, plane, kind, namespace, own) for namespace in where]
     bad = [each for each in found if each is not None]
     return bad or [ok(AREA, f"{plane.key}: {ref['kind']} {ref['name']} is Ready{_in(list(where))}")]
 
 
-async def _store(cluster: Cluster, plane: ControlPlane, kind: Kind, namespace: str | None, name: str) -> Check | None:
+async def _store(
+    cluster: Cluster, plane: ControlPlane, kind: Kind, namespace: str | None, needing: Sequence[Order]
+) -> Check | None:
+    name = plane.store_ref["name"]
     place = f"{kind.kind} {namespace + '/' if namespace else ''}{name}"
     raw = await cluster.get(kind, namespace, name)
     if raw is None:
-        remedy = "the plane's operator creates it in each namespace that may register"
-        return fail(AREA, f"{plane.key}: {place} does not exist", remedy)
+        here = [each for each in needing if namespace in (None, plane.namespace, each.namespace)]
+        return systems.absence(AREA, f"{plane.key}: {place} does not exist", systems.STORE_DISABLES, here, _NO_STORE)
     words = _not_ready(raw)
     remedy = "see External Secrets and OpenBao: is it unsealed, and does it know the store's login?"
     return fail(AREA, f"{plane.key}: {place} is not Ready: {words}", remedy) if words else None
@@ -123,11 +154,15 @@ async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
             text = f"{plane.key}: MariaDB {plane.keystone_namespace}/{name} is not Ready: {words}"
             found.append(fail(AREA, text, "see mariadb-operator and the server"))
     except Exception as error:
+        if isinstance(error, NotServed) and not plane.keystone_cluster:
+            return found  # the absent operator has a line of its own
         where = f"cluster {plane.keystone_cluster}" if plane.keystone_cluster else "management cluster"
         text = f"{plane.key}: the shared MariaDB could not be read on Keystone's {where}: {cause(error)}"
         remedy = "check that the cluster is registered, answers, and serves MariaDB"
         found.append(warn(AREA, text, ASK) if forbidden(error) else fail(AREA, text, remedy))
-    certificate = await clusters.management.get(CERTIFICATE, plane.namespace, CLIENT)
+    certificate = None
+    with suppress(NotServed):
+        certificate = await clusters.management.get(CERTIFICATE, plane.namespace, CLIENT)
     if certificate is not None and (words := _not_ready(certificate)):
         text = f"{plane.key}: Certificate {CLIENT}, by which OpenBao lets its orders in, is not Ready: {words}"
         found.append(fail(AREA, text, "see cert-manager and the ClusterIssuer openbao-ca-issuer"))
@@ -139,12 +174,10 @@ async def _openbao(management: Cluster, planes: list[ControlPlane]) -> list[Chec
     """Every OpenBao that a plane's store names, once."""
     servers, unusable = set(), []
     for plane in planes:
-        kind, name = STORE_KINDS.get(plane.store_ref["kind"]), plane.store_ref["name"]
-        if kind and await management.get(kind, plane.namespace if kind is SECRET_STORE else None, name):
-            try:
-                servers.add((await bao_of(management, plane.store_ref, plane.namespace)).server)
-            except OpenBaoError as error:
-                unusable += [fail(AREA, f"{plane.key}: {error}")] if plane.issues_credentials else []
+        try:
+            servers.add((await bao_of(management, plane.store_ref, plane.namespace)).server)
+        except OpenBaoError as error:
+            unusable += [fail(AREA, f"{plane.key}: {error}")] if plane.issues_credentials else []
     found = await asyncio.gather(*map(health, sorted(servers)))
     return [*unusable, *(check for one in found for check in one)]
 

@@ -18,6 +18,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import FILES
 from worker.cli.doctor.check import Check, fail, in_batches, ok, warn
+from worker.cli.reach import PeopleSettings
 from workflows.api.kinds import Kind
 
 AREA = "rights"
@@ -25,6 +26,7 @@ ACCOUNT = "c5c3-operator"
 """The default ServiceAccount of worker and watcher. OpenBao binds its role to this name."""
 _SYSTEM = "c5c3-system"
 """Our own namespace, as the manifests have it."""
+_OURS = "c5c3.io"
 _KEYSTONE = "c5c3-operator-keystone"
 """The role of deploy/rbac/target.yaml that is needed beside a Keystone alone."""
 _SELF = Kind("authorization.k8s.io", "v1", "selfsubjectaccessreviews", "SelfSubjectAccessReview")
@@ -95,11 +97,12 @@ async def who(cluster: Cluster) -> str:
     return str(answer["status"]["userInfo"]["username"])
 
 
-async def checks(cluster: Cluster, namespace: str, account: str, us: str) -> list[Check]:
+async def checks(cluster: Cluster, settings: PeopleSettings, account: str, us: str) -> list[Check]:
     """The product's rights on the management cluster.
 
-    account  its ServiceAccount in `namespace`; if empty, the caller if it is one there, else the default
+    account  its ServiceAccount; if empty, the caller if it is one there, else the default
     """
+    namespace = settings.operator_namespace
     here = f"system:serviceaccount:{namespace}:"
     account = account or (us.removeprefix(here) if us.startswith(here) else ACCOUNT)
     user = here + account
@@ -108,7 +111,13 @@ async def checks(cluster: Cluster, namespace: str, account: str, us: str) -> lis
     whose, manifest = f"ServiceAccount {namespace}/{account}", "deploy/rbac/management.yaml"
     apply = f"kubectl apply --server-side -f {FILES / manifest}"
     remedy = f"helm upgrade the chart (rbac.create=true), or without Helm: {apply}"
-    return await granted(AREA, cluster, needed_at_home(namespace), subject, whose, manifest, remedy)
+    found = await granted(AREA, cluster, needed_at_home(namespace), subject, whose, manifest, remedy)
+    if settings.serve_planes:
+        rights = [each for each in _granted(_objects("planes")) if settings.planes_openbao_url or each.group == _OURS]
+        manifest = "deploy/rbac/planes.yaml"
+        remedy = f"helm upgrade the chart with planes.serve, or without Helm: kubectl apply -f {FILES / manifest}"
+        found += await granted(AREA, cluster, rights, subject, whose, manifest, remedy)
+    return list(dict.fromkeys(found))
 
 
 async def on_target(area: str, cluster: Cluster, served: Sequence[str | None], keystones: Sequence[str]) -> list[Check]:

@@ -105,7 +105,7 @@ async def explained(reach: Reach, ref: OrderRef) -> Explained:
         unread=gaps.lines,
         suggestions=() if raw or _ORDER in gaps.failed else await lookup.similar(reach, ref),
         failed=tuple(gaps.failed),
-        unserved=closed and order is not None and (order.finalized or not order.deleting),
+        unserved=closed and order is not None and not order.foreign and (order.finalized or not order.deleting),
     )
 
 
@@ -210,7 +210,8 @@ def _head(out: Console, found: Explained) -> None:
     if order.deleting:
         state = f"being deleted for {age(order.deleting)}"
     out.print(show.said(f"{found.workflow_id} is {state}: {order.reason if order.reasons else order.message}", "bold"))
-    out.print(show.said(f"plane {order.control_plane}, ordered {age(order.created)} ago, on {order.cluster}"))
+    origin = "created" if order.kind == CONTROL_PLANE.kind else f"plane {order.control_plane}, ordered"
+    out.print(show.said(f"{origin} {age(order.created)} ago, on {order.cluster}"))
     if credential := found.credential:
         dates = {"last rotation": credential.last_rotation, "next rotation": credential.next_rotation}
         parts = [f"generation {credential.generation}"] if credential.generation else []

@@ -1,0 +1,19 @@
+"""The worker's settings that steps read."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, kw_only=True)
+class Options:
+    """`worker.settings` describes them.
+
+    backup               credentials are copied to OpenBao before they are delivered
+    reference_namespace  where the reference operator would hold its Lease
+    openbao_url          the address in the stores of served planes; empty if they get no stores
+    """
+
+    backup: bool = True
+    reference_namespace: str = "c5c3-system"
+    openbao_url: str = ""

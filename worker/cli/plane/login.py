@@ -1,0 +1,103 @@
+"""Logs in once, and takes the names and the region of a plane from the token."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from keystoneauth1 import exceptions
+from keystoneauth1.access import AccessInfoV3
+from keystoneauth1.identity import v3
+from keystoneauth1.session import Session
+
+from worker.cli.errors import NotDone
+from worker.cli.plane.config import AdminCloud
+
+_SECONDS = 20
+
+
+@dataclass(frozen=True)
+class Admin:
+    """The admin as Keystone names it. `credential_id` is empty for a password."""
+
+    user: str
+    user_id: str
+    user_domain: str
+    project: str
+    project_id: str
+    project_domain: str
+    region: str
+    credential_id: str
+
+
+def log_in(cloud: AdminCloud) -> Admin:
+    """Raises NotDone unless the login works as an administrator's in the cloud's region."""
+    token = _token(cloud)
+    if not token.project_scoped:
+        raise NotDone(f"the login of {token.username!r} has no project: add project_name, such as admin")
+    if "admin" not in map(str.lower, token.role_names or ()):
+        raise NotDone(
+            f"{token.username!r} lacks the role admin on project {token.project_name!r}, which a plane needs to create"
+            f" users and projects; its roles are {', '.join(token.role_names or ())}"
+        )
+    if not cloud.has_password and token.application_credential_access_rules:
+        raise NotDone("the application credential is limited by access rules: create one without any")
+    return Admin(
+        user=str(token.username),
+        user_id=str(token.user_id),
+        user_domain=str(token.user_domain_name),
+        project=str(token.project_name),
+        project_id=str(token.project_id),
+        project_domain=str(token.project_domain_name),
+        region=_region(cloud, token),
+        credential_id="" if cloud.has_password else str(token.application_credential_id),
+    )
+
+
+def _token(cloud: AdminCloud) -> AccessInfoV3:
+    """The certificate is verified even with `verify: false`, because K-ORC and all tenants will verify it."""
+    session, url = Session(verify=cloud.ca_file or True, timeout=_SECONDS), cloud.auth_url
+    try:
+        return _plugin(cloud).get_auth_ref(session)
+    except exceptions.SSLError as error:
+        raise NotDone(f"the certificate of {url} is not trusted ({_cause(error)}): name its CA in OS_CACERT") from None
+    except exceptions.ConnectionError as error:
+        raise NotDone(f"Keystone at {url} does not answer: {_cause(error)}") from None
+    except exceptions.MissingAuthMethods:
+        raise NotDone("Keystone requires a second factor for this user: use an application credential") from None
+    except exceptions.HttpError as error:
+        if error.http_status == 401 or "application credential" in str(error.message).lower():
+            checks = "user, password, project and domains" if cloud.has_password else "the application credential"
+            raise NotDone(f"Keystone at {url} refuses the login: check {checks}") from None
+        raise NotDone(f"{url} answers the login with {error.http_status}: is it Keystone's address?") from None
+    except (exceptions.ClientException, KeyError):
+        raise NotDone(f"{url} answers the login without a token: is it Keystone's address?") from None
+
+
+def _plugin(cloud: AdminCloud) -> v3.Auth:
+    auth: dict[str, Any] = dict(cloud.auth)
+    if cloud.has_password:
+        return v3.Password(cloud.auth_url, **auth)
+    # An application credential has its own project, and Keystone refuses a request for one.
+    unscoped = {key: value for key, value in auth.items() if not key.startswith(("project_", "password"))}
+    return v3.ApplicationCredential(cloud.auth_url, **unscoped)
+
+
+def _cause(error: BaseException) -> str:
+    """The innermost error. The outer ones repeat the URL and name Python's objects."""
+    while inner := error.__cause__ or error.__context__:
+        error = inner
+    return str(getattr(error, "verify_message", "") or getattr(error, "strerror", "") or error)
+
+
+def _region(cloud: AdminCloud, token: AccessInfoV3) -> str:
+    """K-ORC finds Keystone by its identity endpoint in the plane's region."""
+    catalog = token.service_catalog.get_endpoints_data(service_type="identity", interface=cloud.interface)
+    regions = sorted({each.region_name for each in catalog.get("identity", ()) if each.region_name})
+    where = f"{cloud.interface} identity endpoint"
+    if not regions:
+        raise NotDone(f"the catalog has no {where} in any region: set OS_INTERFACE, or add the endpoint")
+    if cloud.region in regions or (not cloud.region and len(regions) == 1):
+        return cloud.region or regions[0]
+    cause = f"the region {cloud.region!r} has no {where}" if cloud.region else "the cloud names no region"
+    raise NotDone(f"{cause}: set region_name or OS_REGION_NAME to one of {', '.join(regions)}")

@@ -1,0 +1,56 @@
+"""The objects through which a namespace reaches OpenBao. The bootstrap writes them, and so does a served plane."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from workflows.api.openbao import Bao
+
+TENANT = "eso-tenant"
+"""The role and policy of the namespaces' secret stores, which other operators use too."""
+TENANT_STORE = "openbao-tenant-store"
+
+
+def tenant_store(namespace: str, server: str, openbao_namespace: str | None = None) -> list[dict[str, Any]]:
+    """The ServiceAccount, client certificate and SecretStore through which a namespace reaches OpenBao."""
+    certificate, account = "eso-tenant-client-tls", "eso-tenant-auth"
+    name = f"{certificate}.{namespace}.svc"
+
+    def meta(name: str) -> dict[str, str]:
+        return {"namespace": namespace, "name": name}
+
+    def key(name: str) -> dict[str, str]:
+        return {"name": certificate, "key": name}
+
+    kubernetes = {"mountPath": Bao().mount, "role": TENANT, "serviceAccountRef": {"name": account}}
+    vault = {
+        "server": server,
+        **({"namespace": openbao_namespace} if openbao_namespace else {}),
+        "path": "kv-v2",
+        "version": "v2",
+        "auth": {"kubernetes": kubernetes},
+        "caProvider": {"type": "Secret", "name": certificate, "key": "ca.crt"},
+        "tls": {"certSecretRef": key("tls.crt"), "keySecretRef": key("tls.key")},
+    }
+    return [
+        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": meta(account)},
+        {
+            "apiVersion": "cert-manager.io/v1",
+            "kind": "Certificate",
+            "metadata": meta(certificate),
+            "spec": {
+                "secretName": certificate,
+                "commonName": name if len(name) <= 64 else certificate,  # cert-manager refuses a longer one
+                "duration": "8760h",
+                "renewBefore": "720h",
+                "usages": ["client auth"],
+                "issuerRef": {"kind": "ClusterIssuer", "name": "openbao-ca-issuer"},
+            },
+        },
+        {
+            "apiVersion": "external-secrets.io/v1",
+            "kind": "SecretStore",
+            "metadata": meta(TENANT_STORE),
+            "spec": {"provider": {"vault": vault}},
+        },
+    ]

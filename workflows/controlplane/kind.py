@@ -1,0 +1,44 @@
+"""ControlPlane: an External plane that no other operator serves.
+
+Its functions are in `activities/kinds/controlplane.py`.
+It has no finalizer and no teardown, and its objects have no owner references. Replacing a plane must not delete the
+logins with which K-ORC manages its orders' resources.
+"""
+
+from collections.abc import Iterator
+
+from workflows.api import kinds
+from workflows.api.controlplane import ControlPlane, ControlPlaneSpec
+from workflows.children.declared import Children
+from workflows.controlplane import logins, manifests, reasons, rivals
+from workflows.declaration.kind import Identity, OrderKind
+from workflows.declaration.plane import Location, PlaneUse
+from workflows.declaration.steps import ConditionType, Step
+from workflows.keystone.declared import DOMAINS, ROLES
+from workflows.reconcile.gates import plane_not_found
+
+_ADMIN = ConditionType(reasons.ADMIN_CREDENTIAL_READY, metric="ControlPlaneAdminCredential", error=reasons.LOGIN_ERROR)
+
+# `Ready` reports a failed step. On the condition it would stop all orders, although their login still works.
+PROVISION = Step("provision_plane", "write the logins and stores of {order}", _ADMIN, errors=())
+PROBE = Step("probe_plane", "probe the admin login of {order}", _ADMIN, after=PROVISION, errors=())
+
+
+def _secrets(plane: ControlPlane) -> Iterator[Location]:
+    """Only an External plane can be served, so the password of any other concerns no order."""
+    for name in logins.secret_names(plane) if plane.external else ():
+        yield "", plane.namespace, name
+
+
+KIND = OrderKind(
+    resource=kinds.CONTROL_PLANE,
+    spec=ControlPlaneSpec,
+    reasons=reasons,
+    on_targets=False,
+    selects=rivals.is_servable,
+    plane=PlaneUse(consent=lambda _ref, key, plane: None if plane else plane_not_found(key), secrets=_secrets),
+    steps=(PROVISION, PROBE),
+    children=(ROLES, DOMAINS, Children(kinds.SECRET)),
+    identity=Identity(marks=manifests.marks),
+    removal=None,
+)

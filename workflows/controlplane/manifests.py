@@ -1,0 +1,90 @@
+"""The objects of a served plane. They have the reference operator's names and labels, so that it can take over."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import (
+    CERTIFICATE,
+    KORC_DOMAIN,
+    KORC_ROLE,
+    LEASE,
+    SECRET,
+    SECRET_STORE,
+    SERVICE_ACCOUNT,
+)
+from workflows.api.meta import Meta
+from workflows.api.tenant_store import tenant_store
+from workflows.children.manifests import Manifests
+from workflows.keystone import answers
+from workflows.keystone.manifests import imported
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.ownership import Marks
+
+NAME_LABEL = "c5c3.io/controlplane-name"
+NAMESPACE_LABEL = "c5c3.io/controlplane-namespace"
+
+LOGIN = "c5c3.io/admin-login"
+"""Annotation of the probe and of the record of a refusal: a digest of the login."""
+REFUSAL = "c5c3.io/refusal"
+"""Annotation of the record of a refusal: K-ORC's message."""
+
+NO_ROLE = "c5c3" * 8
+"""An id that no role has. Keystone answers an administrator with 404, and any other user with 403."""
+
+_STORE_KINDS = {kind.kind: kind for kind in (SERVICE_ACCOUNT, CERTIFICATE, SECRET_STORE)}
+
+
+class _Labelled(Marks):
+    """Only the labels count. An object without them is the user's own, whatever its owners."""
+
+    def own(self, meta: Meta) -> bool:
+        return self.labels.items() <= meta.labels.items()
+
+
+def marks(plane: OrderRef, _uid: str) -> Marks:
+    """They have no uid, so a plane that is created again finds its objects."""
+    return _Labelled(labels={NAME_LABEL: plane.name, NAMESPACE_LABEL: plane.namespace}, prefix=f"{plane.name}-")
+
+
+def writing_login(children: Manifests) -> dict[str, Any]:
+    """The Secret with which K-ORC creates and deletes resources."""
+    return _secret(children, children.plane.managed_cred_ref["secretName"])
+
+
+def reading_login(children: Manifests) -> dict[str, Any]:
+    """The Secret of K-ORC's imports. A plane may name the other Secret for this too."""
+    return _secret(children, children.plane.cred_ref["secretName"])
+
+
+def domain(children: Manifests) -> dict[str, Any]:
+    return imported(children, KORC_DOMAIN, "domain-default", {"name": children.plane.admin_domain})
+
+
+def probe(children: Manifests, login: str) -> dict[str, Any]:
+    """It never gets an id, so K-ORC can delete it without asking Keystone."""
+    body = children.child(KORC_ROLE, f"admin-login{answers.PROBE}", {LOGIN: login})
+    return answers.importing(body, children.plane.managed_cred_ref, {"id": NO_ROLE})
+
+
+def refusal(children: Manifests, login: str = "", words: str = "") -> dict[str, Any]:
+    """The record that Keystone has refused this login."""
+    return children.child(LEASE, "refused-login", {LOGIN: login, REFUSAL: words})
+
+
+def stores(plane: ControlPlane, marks: Marks, openbao_url: str) -> list[dict[str, Any]]:
+    """The store of the plane's namespace and of each that may register services, unless the plane names a store."""
+    if not openbao_url or plane.spec.secret_store_ref.name:
+        return []
+    namespaces = dict.fromkeys((plane.namespace, *plane.spec.korc.service_registrations.allowed_namespaces))
+    return [
+        {**body, "kind": _STORE_KINDS[body["kind"]], "metadata": {**body["metadata"], "labels": dict(marks.labels)}}
+        for namespace in namespaces
+        for body in tenant_store(namespace, openbao_url)
+    ]
+
+
+def _secret(children: Manifests, name: str) -> dict[str, Any]:
+    meta = {"name": name, "namespace": children.plane.namespace, "labels": dict(children.marks.labels)}
+    return {"kind": SECRET, "metadata": meta}

@@ -1,0 +1,60 @@
+"""A Keystone login in the formats that `spec.secret.formats` names. Only activities call these functions."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from workflows.api.secret import CLOUD_CONF, ENV, LoginSecretSpec
+from workflows.logins.clouds import CACERT, CREDENTIAL_ID, CREDENTIAL_SECRET, DOCUMENT, Cloud
+
+CONF = "cloud.conf"
+
+_CONF_OPTIONS = {
+    "auth_url": "auth-url",
+    "username": "username",
+    "password": "password",
+    "user_domain_name": "user-domain-name",
+    "project_name": "tenant-name",
+    "project_domain_name": "tenant-domain-name",
+    CREDENTIAL_ID: "application-credential-id",
+    CREDENTIAL_SECRET: "application-credential-secret",
+    "region_name": "region",
+}
+_CONF_CA_FILE = f"/etc/config/{CACERT}"
+"""The manifests of cloud-provider-openstack mount the Secret at /etc/config."""
+_CONF_ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n", "\t": r"\t"})
+
+
+def additional(cloud: Cloud, login: Mapping[str, str], block: LoginSecretSpec | None, authority: str) -> dict[str, str]:
+    """The keys that are delivered beside the login's own: the CA certificate, if any, and those of the formats."""
+    keys = {CACERT: authority} if authority else {}
+    formats = block.formats if block else ()
+    if ENV in formats:
+        keys |= _environment(cloud, login)
+    if CLOUD_CONF in formats:
+        keys[CONF] = _cloud_conf(cloud, login, (cloud.ca_file or _CONF_CA_FILE) if authority else "")
+    return keys
+
+
+def is_format_key(key: str) -> bool:
+    return key == CONF or key.startswith("OS_")
+
+
+def _environment(cloud: Cloud, login: Mapping[str, str]) -> dict[str, str]:
+    """The values are not quoted, because `envFrom` passes them on as they are."""
+    settings = {
+        **{key: value for key, value in login.items() if key != DOCUMENT},
+        "auth_type": "v3applicationcredential" if CREDENTIAL_ID in login else "password",
+        "identity_api_version": "3",
+        "interface": cloud.interface,
+        "cacert": cloud.ca_file,
+    }
+    return {f"OS_{key.upper()}": value for key, value in settings.items() if value}
+
+
+def _cloud_conf(cloud: Cloud, login: Mapping[str, str], ca_file: str) -> str:
+    """The section Global in the syntax of gcfg, where `#` and `;` begin a comment outside double quotes."""
+    options = {option: login.get(key, "") for key, option in _CONF_OPTIONS.items()}
+    options |= {"os-endpoint-type": cloud.interface, "ca-file": ca_file}
+    lines = [f'{option} = "{value.translate(_CONF_ESCAPES)}"' for option, value in options.items() if value]
+    return "\n".join(["[Global]", *lines, ""])
