@@ -25,6 +25,7 @@ from workflows.api.kinds import (
 from workflows.api.meta import is_true
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.manifests import ServiceOrder
+from workflows.logins.clouds import Cloud
 
 
 class ServiceDesk(Desk):
@@ -76,11 +77,12 @@ class ServiceDesk(Desk):
     ) -> None:
         account = self._declared(reg).account
         assert account is not None
-        source = delivery.source(reg, account, password)
+        login = delivery.login(reg, account, Cloud.of(reg.plane), password)
+        source = with_values(delivery.source_secret(reg), login)
         marks = {**source["metadata"], "labels": dict(labels)}
         marks.pop("ownerReferences", None)
         await self.cluster.create(SECRET, {**source, "metadata": marks})
-        content = delivery.digest(delivery.password_login(reg, account, password)["clouds.yaml"].encode())
+        content = delivery.digest(login)
         pushed = await self.wrote(delivery.push_secret(reg, content), labels, sights, _ready)
         synced = pushed["status"]["syncedResourceVersion"]
         await self.wrote(delivery.external_secret(reg, content, synced), labels, sights, _ready)

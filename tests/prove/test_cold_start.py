@@ -54,7 +54,7 @@ async def test_the_watcher_stays_below_400_mib(register: Callable[..., Service],
         kind = name.partition("/")[0]
         objects.append({"kind": kind, "apiVersion": BUILT_IN.get(kind), **live})
     whole = service.stage.stack
-    await kube.apply(empty, "management", planes.supplied(whole, planes.planes(whole)[0]))
+    await kube.apply(empty, "management", planes.supplied(whole, planes.managed(whole)))
 
     async with aiohttp.ClientSession(raise_for_status=True) as http:
         await stack.kill_part(empty, "management")

@@ -25,7 +25,7 @@ from deploy.local import kube, processes, stack
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao, planes, product, temporal
 from deploy.openbao.bootstrap import Bootstrap
-from deploy.openbao.layout import Tenant, tenant_store
+from deploy.openbao.layout import Tenant
 from tests.scale.clones import Original, ref_of
 from tests.scale.simulators import Simulators
 from tests.support.audit import OPERATOR, Audit, Request
@@ -33,6 +33,7 @@ from tests.support.fakes.conditions import set_ready
 from tests.support.kinds import KINDS
 from workflows.api.kinds import CONTROL_PLANE, MARIADB, SECRET_STORE, Kind
 from workflows.api.openbao import CLIENT, ENGINE
+from workflows.api.tenant_store import tenant_store
 from workflows.mariadbdatabase import schema
 from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
@@ -191,7 +192,7 @@ class Site:
 
     async def _supply(self, namespace: str) -> None:
         """Creates a plane and everything that its operator and cert-manager would supply."""
-        here, tenant, managed = self.stack, PLANES[namespace], planes.planes(self.stack)[0]
+        here, tenant, managed = self.stack, PLANES[namespace], planes.managed(self.stack)
         plane = planes.Plane("cp", namespace, {**managed.spec, **_assignments(tenant)}, (tenant,))
         pair, authority = openbao.client_pair(here), openbao.authority_pair(here)
         files = {"tls_crt": pair.certificate, "tls_key": pair.key, "ca_crt": authority.certificate}

@@ -53,7 +53,7 @@ def everything(reg: ServiceOrder, blocks: tuple[Catalog, Account]) -> list[dict[
         *(manifests.role_import(reg, role) for role in manifests.roles(user)),
         *(manifests.assignment(reg, role) for role in manifests.roles(user)),
         delivery.password_secret(reg, 1),
-        delivery.source(reg, user, "secret"),
+        delivery.source_secret(reg),
         delivery.push_secret(reg, "0" * 64),
         delivery.external_secret(reg, "0" * 64, "1-a"),
     ]

@@ -8,10 +8,11 @@ from typing import Any
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
 from activities.registry import FUNCTIONS
+from activities.step.options import Options
 from activities.step.runner import StepRunner
 from workflows.reconcile.payloads import Remains, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome
-from workflows.registry import REGISTRY
+from workflows.registry import REGISTRY, with_planes
 
 _Step = Callable[[StepInput], Coroutine[Any, Any, Outcome]]
 _Removal = Callable[[StepInput], Coroutine[Any, Any, Remains]]
@@ -29,6 +30,8 @@ class Runner(StepRunner):
     remove_database: _Removal
     nudge_account: Callable[[RotationRequest], Coroutine[Any, Any, None]]
 
-    def __init__(self, clusters: Clusters, openbao: OpenBao | None = None) -> None:
-        super().__init__(clusters, openbao or OpenBao(), REGISTRY, FUNCTIONS)
+    def __init__(self, clusters: Clusters, openbao: OpenBao | None = None, planes: str = "", **options: Any) -> None:
+        """`planes` is the namespace whose planes are served."""
+        registry = with_planes([planes]) if planes else REGISTRY
+        super().__init__(clusters, openbao or OpenBao(), registry, FUNCTIONS, Options(**options))
         vars(self).update(self.activities)

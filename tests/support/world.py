@@ -53,10 +53,11 @@ from workflows.reconcile import conditions
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import Admitted, Remains, Report, State, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict
-from workflows.registry import REGISTRY
+from workflows.registry import REGISTRY, with_planes
 
 NAMESPACE = Kind("", "v1", "namespaces", "Namespace")
 CRD = Kind("apiextensions.k8s.io", "v1", "customresourcedefinitions", "CustomResourceDefinition")
+SERVED = with_planes(())
 REGISTRATIONS = "c5c3-clusters"
 TARGET = "edge-1"
 SUPPLIED = "tests/supplied"
@@ -259,7 +260,7 @@ class World:
     # -- observations -------------------------------------------------------------------------------------------
 
     async def find(self, ref: OrderRef) -> Object | None:
-        return await self.home(ref.cluster).get(REGISTRY.resources[ref.kind], ref.namespace, ref.name)
+        return await self.home(ref.cluster).get(SERVED.resources[ref.kind], ref.namespace, ref.name)
 
     async def live(self, ref: OrderRef) -> Object:
         found = await self.find(ref)
@@ -305,15 +306,18 @@ class World:
         assert not examined.trouble, examined.trouble
         return StepInput(ref=ref, order=examined.order, plane=examined.plane)
 
-    async def reconcile(self, ref: OrderRef, *, report: bool = True, raising: bool = True) -> Admitted:
+    async def reconcile(
+        self, ref: OrderRef, *, report: bool = True, raising: bool = True, resync: bool = False
+    ) -> Admitted:
         """One reconciliation without Temporal: `admit`, the product's sequence of steps, and the status.
 
         raising  False turns a step's error into a verdict, as the workflow does
+        resync   a person has asked for it
         """
         admitted = await run(self.orders.admit, ref)
         assert admitted.state is State.PRESENT, admitted
         assert not admitted.trouble, admitted.trouble
-        kind = REGISTRY[ref.kind]
+        kind = SERVED[ref.kind]
 
         async def execute(step: Step, inputs: StepInput) -> Outcome:
             try:
@@ -328,7 +332,7 @@ class World:
         if admitted.refused:
             outcome = Outcome(verdicts=admitted.refused, fields=kind.undeclared(admitted.order.spec).fields)
         else:
-            inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane)
+            inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane, resync=resync)
             outcome = admitted.found or await run_steps(kind, inputs, execute)
         self.verdicts[ref] = outcome.verdicts
         if report:
@@ -337,7 +341,7 @@ class World:
 
     async def report(self, ref: OrderRef, seen: Admitted, outcome: Outcome, note: str = "") -> bool | None:
         """Writes the status as the workflow would. Returns None if it is unchanged."""
-        order, types = seen.order, REGISTRY[ref.kind].condition_types
+        order, types = seen.order, SERVED[ref.kind].condition_types
         patch = conditions.changes(
             order.status, order.generation, types, outcome.verdicts, outcome.fields, note,
             datetime.now(UTC),

@@ -64,7 +64,7 @@ def everywhere(right: Right) -> Right:
 
 def granted(cluster: str) -> set[Right]:
     """The rights that the chart grants there, read from its source file."""
-    objects = load(operator.manifests(cluster)[-1])
+    objects = load(*operator.rights(cluster))
     roles = {(one["kind"], one["metadata"]["name"]): one["rules"] for one in objects if "rules" in one}
     return {
         Right(f"{resource}.{group}" if group else resource, verb, binding["metadata"].get("namespace", ""))

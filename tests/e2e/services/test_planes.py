@@ -11,10 +11,10 @@ import pytest
 
 from deploy.local import kube
 from deploy.local.parts import openbao
-from deploy.openbao.layout import tenant_store
 from tests.support.stack.external import Failing, each_failure, nowhere
 from tests.support.stack.services import RESOURCES, Service, account, catalog, whole
 from tests.support.stack.stage import Object, Plane, Stage, condition, unique, until
+from workflows.api.tenant_store import tenant_store
 
 pytestmark = pytest.mark.timeout(900)
 Register = Callable[..., Service]

@@ -56,6 +56,15 @@ create:
   - {case: a grace period of 65 bytes, set: {spec.rotation.gracePeriod: !times [65, "1"]}, refused: Too long, field: spec.rotation.gracePeriod}
   - {case: a grace period as long as the interval, set: {spec.rotation: {interval: 24h}}, refused: set gracePeriod too, field: spec.rotation}
   - {case: a grace period longer than the interval, set: {spec.rotation: {interval: 1h, gracePeriod: 61m}}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.rotation}
+  # secret
+  - {case: every format, set: {spec.secret: &secret {cloudName: "my cloud", formats: [Env, CloudConf], caFile: /etc/ca}}, admitted: true, reads: {spec.secret: *secret}}
+  - {case: a format twice, set: {spec.secret: {formats: [Env, Env]}}, refused: Duplicate value, field: "spec.secret.formats[1]"}
+  - {case: the format of a database, set: {spec.secret: {formats: [URL]}}, refused: Unsupported value, field: "spec.secret.formats[0]"}
+  - {case: an empty cloud name, set: {spec.secret: {cloudName: ""}}, refused: at least 1 chars long, field: spec.secret.cloudName}
+  - {case: a cloud name of 256 bytes, set: {spec.secret: {cloudName: !times [256, a]}}, refused: Too long, field: spec.secret.cloudName}
+  - {case: a relative path of the CA file, set: {spec.secret: {caFile: certs/ca}}, refused: should match, field: spec.secret.caFile}
+  - {case: a line break in the path of the CA file, set: {spec.secret: {caFile: "/a\nb"}}, refused: should match, field: spec.secret.caFile}
+  - {case: a path of 1025 bytes, set: {spec.secret: {caFile: !times [1024, a, /]}}, refused: Too long, field: spec.secret.caFile}
 
 update:
   - {case: a label, set: {metadata.labels: {a: b}}, admitted: true}

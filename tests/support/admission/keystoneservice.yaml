@@ -133,6 +133,16 @@ create:
   - {case: an interval above the default grace period, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, interval: 24h1s}}, admitted: true}
   - {case: a grace period as long as the default interval, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, gracePeriod: 720h}}, refused: rotation.gracePeriod must be shorter than rotation.interval, field: spec.account.rotation}
   - {case: a grace period below the default interval, set: {spec.account.credentialType: ApplicationCredential, spec.account.rotation: {mode: Scheduled, gracePeriod: 719h59m}}, admitted: true}
+  # secret
+  - {case: every format, set: {spec.secret: &secret {cloudName: "my cloud", formats: [Env, CloudConf], caFile: /etc/ca}}, admitted: true, reads: {spec.secret: *secret}}
+  - {case: a format twice, set: {spec.secret: {formats: [Env, Env]}}, refused: Duplicate value, field: "spec.secret.formats[1]"}
+  - {case: the format of a database, set: {spec.secret: {formats: [URL]}}, refused: Unsupported value, field: "spec.secret.formats[0]"}
+  - {case: an empty cloud name, set: {spec.secret: {cloudName: ""}}, refused: at least 1 chars long, field: spec.secret.cloudName}
+  - {case: a cloud name of 256 bytes, set: {spec.secret: {cloudName: !times [256, a]}}, refused: Too long, field: spec.secret.cloudName}
+  - {case: a relative path of the CA file, set: {spec.secret: {caFile: certs/ca}}, refused: should match, field: spec.secret.caFile}
+  - {case: a line break in the path of the CA file, set: {spec.secret: {caFile: "/a\nb"}}, refused: should match, field: spec.secret.caFile}
+  - {case: a path of 1025 bytes, set: {spec.secret: {caFile: !times [1024, a, /]}}, refused: Too long, field: spec.secret.caFile}
+  - {case: a Secret without an account, set: {spec.secret: {formats: [Env]}}, unset: [spec.account], refused: spec.secret needs spec.account, field: spec}
 
 update:
   - {case: nothing changed, admitted: true}

@@ -54,6 +54,18 @@ create:
   - {case: an interval in several units, set: {spec.rotation.interval: 1h30m0.5s}, admitted: true}
   - {case: an interval that overflows, set: {spec.rotation.interval: 9999999999h}, refused: rotation.interval is not a valid duration, field: spec.rotation.interval}
   - {case: an interval of 65 bytes, set: {spec.rotation.interval: !times [65, "1"]}, refused: Too long, field: spec.rotation.interval}
+  # secret
+  - {case: every format, set: {spec.secret: &secret {cloudName: "my cloud", formats: [Env, CloudConf], caFile: /etc/ca}}, admitted: true, reads: {spec.secret: *secret}}
+  - {case: a format twice, set: {spec.secret: {formats: [Env, Env]}}, refused: Duplicate value, field: "spec.secret.formats[1]"}
+  - {case: the format of a database, set: {spec.secret: {formats: [URL]}}, refused: Unsupported value, field: "spec.secret.formats[0]"}
+  - {case: an empty cloud name, set: {spec.secret: {cloudName: ""}}, refused: at least 1 chars long, field: spec.secret.cloudName}
+  - {case: a cloud name of 256 bytes, set: {spec.secret: {cloudName: !times [256, a]}}, refused: Too long, field: spec.secret.cloudName}
+  - {case: a relative path of the CA file, set: {spec.secret: {caFile: certs/ca}}, refused: should match, field: spec.secret.caFile}
+  - {case: a line break in the path of the CA file, set: {spec.secret: {caFile: "/a\nb"}}, refused: should match, field: spec.secret.caFile}
+  - {case: a path of 1025 bytes, set: {spec.secret: {caFile: !times [1024, a, /]}}, refused: Too long, field: spec.secret.caFile}
+  - {case: a login's project without a name, set: {spec.secret: {projectRef: {}}}, refused: Required value, field: spec.secret.projectRef.name}
+  - {case: an empty name of the login's project, set: {spec.secret: {projectRef: {name: ""}}}, refused: at least 1 chars long, field: spec.secret.projectRef.name}
+  - {case: a login's project of 254 bytes, set: {spec.secret: {projectRef: {name: !times [254, a]}}}, refused: Too long, field: spec.secret.projectRef.name}
 
 update:
   - {case: nothing changed, admitted: true}

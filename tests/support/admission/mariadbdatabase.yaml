@@ -41,6 +41,12 @@ create:
   - {case: a reference namespace of 64 bytes, set: {spec.controlPlaneRef.namespace: !times [64, a]}, refused: Too long, field: spec.controlPlaneRef.namespace}
   - {case: a reference without a namespace, unset: [spec.controlPlaneRef.namespace], admitted: true}
   - {case: no spec, unset: [spec], refused: Required value, field: spec}
+  # secret
+  - {case: the URL, set: {spec.secret: &secret {formats: [URL], caFile: /etc/ca}}, admitted: true, reads: {spec.secret: *secret}}
+  - {case: the format of a login, set: {spec.secret: {formats: [Env]}}, refused: Unsupported value, field: "spec.secret.formats[0]"}
+  - {case: a relative path of the CA file, set: {spec.secret: {caFile: certs/ca}}, refused: should match, field: spec.secret.caFile}
+  - {case: a line break in the path of the CA file, set: {spec.secret: {caFile: "/a\nb"}}, refused: should match, field: spec.secret.caFile}
+  - {case: a path of 1025 bytes, set: {spec.secret: {caFile: !times [1024, a, /]}}, refused: Too long, field: spec.secret.caFile}
 
 update:
   - {case: nothing changed, admitted: true}

@@ -200,7 +200,7 @@ async def installed(stage: Stage, helm: Helm, folder: Path) -> AsyncIterator[Ins
 
 
 async def _forget_rights(stage: Stage, cluster: str) -> None:
-    for one in load(operator.manifests(cluster)[-1]):
+    for one in load(*operator.rights(cluster)):
         if one["kind"] != "Namespace":
             meta = one["metadata"]
             await stage.delete(cluster, one["kind"].lower(), meta.get("namespace"), meta["name"])

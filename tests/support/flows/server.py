@@ -26,9 +26,10 @@ from tests.support.temporal import NO_TASK_DELAY, temporal_program
 from worker import assembly
 from worker.runtime.telemetry.tracing import Tracing
 from worker.settings import WorkerSettings
-from workflows.registry import REGISTRY
+from workflows.registry import with_planes
 from workflows.run.search import ALL
 
+WORKFLOWS = with_planes(()).workflows
 _DYNAMIC = (
     "frontend.WorkflowTimeSkippingEnabled=true",
     'history.timerProcessorMaxTimeShift="10ms"',  # or every skip takes a second
@@ -77,7 +78,7 @@ async def serving(
     env: WorkflowEnvironment,
     world: FakeWorld,
     gate: Gate | None = None,
-    workflows: Sequence[type] = REGISTRY.workflows,
+    workflows: Sequence[type] = WORKFLOWS,
     after: Flow | None = None,
 ) -> AsyncIterator[Flow]:
     """A worker for the world's order.

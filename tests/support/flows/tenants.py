@@ -1,4 +1,4 @@
-"""The fake worlds of users, role assignments and application credentials. The test sets the results of their steps."""
+"""The fake worlds of users, role assignments, application credentials and planes. The test sets each step's result."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ from workflows.declaration.sequence import run_steps
 from workflows.declaration.steps import Step
 from workflows.reconcile.payloads import Remains, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome, Verdict, not_ready
-from workflows.registry import REGISTRY
+from workflows.registry import with_planes
+
+SERVED = with_planes(["team-a"])
 
 
 class TenantWorld(FakeWorld):
@@ -26,7 +28,7 @@ class TenantWorld(FakeWorld):
     declaration: ClassVar[OrderKind]
 
     def __init_subclass__(cls, kind: str) -> None:
-        cls.declaration = of = REGISTRY[kind]
+        cls.declaration = of = SERVED[kind]
         cls.order_kind, cls.finalizer = of.resource, of.finalizer
         others = (each.activity for each in (of.removal, of.rotation) if each)
         cls.steps = (*(step.name for step in of.steps), *others)
@@ -62,7 +64,15 @@ class CredentialWorld(TenantWorld, kind="KeystoneApplicationCredential"):
         return {"credentialID": f"id-{self.generation}", "credentialGeneration": self.generation}
 
 
+class PlaneWorld(TenantWorld, kind="ControlPlane"):
+    """A served plane, which is its own order."""
+
+    def declared(self) -> dict[str, object]:
+        return {"services": {"keystone": {"mode": "External"}}}
+
+
 class _Steps(Dictated):
+    registry = SERVED
     _world: TenantWorld
 
     def __init__(self, world: TenantWorld) -> None:

@@ -48,7 +48,7 @@ class FakeCluster:
 
     def put(self, kind: Kind, body: Object) -> Object:
         self._version += 1
-        body = {**body, "metadata": {**body["metadata"], "resourceVersion": str(self._version)}}
+        body = {**body, "kind": kind.kind, "metadata": {**body["metadata"], "resourceVersion": str(self._version)}}
         self.objects[kind.plural, body["metadata"]["namespace"], body["metadata"]["name"]] = body
         return body
 

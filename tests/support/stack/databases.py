@@ -23,9 +23,10 @@ import pymysql
 from deploy.local import kube
 from deploy.local.parts import mariadb, openbao, planes
 from deploy.openbao.bootstrap import Bootstrap
-from deploy.openbao.layout import Tenant, tenant_store
+from deploy.openbao.layout import Tenant
 from tests.support.audit import requests
 from tests.support.stack.stage import TARGET, Object, Placed, Stage, condition, only_in_outages, until
+from workflows.api.tenant_store import tenant_store
 
 ORDERS = "mariadbdatabases.c5c3.io"
 DATABASES = "databases.k8s.mariadb.com"

@@ -33,6 +33,7 @@ PARTS = (
     "operator",
     "temporal",
     "planes",
+    "external-plane",
     "stores",
     "standin-roleassignment",
     "standin-database",

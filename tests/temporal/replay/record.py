@@ -29,7 +29,7 @@ from tests.support.flows.databases import waits as database_waits
 from tests.support.flows.flow import Flow
 from tests.support.flows.server import clock_server, serving
 from tests.support.flows.services import ServiceWorld, provisioned, waits
-from tests.support.flows.tenants import AssignmentWorld, CredentialWorld, TenantWorld, UserWorld
+from tests.support.flows.tenants import AssignmentWorld, CredentialWorld, PlaneWorld, TenantWorld, UserWorld
 from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.upgrades.releases import UnguardedTeardown
 from tests.support.waiting import until
@@ -339,10 +339,31 @@ async def orders_a_credential(flow: Flow) -> None:
     await _serves_a_tenant(flow)
 
 
+async def serves_a_plane(flow: Flow) -> None:
+    """Waits for K-ORC, becomes Ready, meets an error of the API server, is resynced, and is deleted."""
+    world = flow.world
+    assert isinstance(world, PlaneWorld)
+    world.order(finalized=False)
+    world.faults = {1: "WaitingForKORC"}
+    await flow.send_signal()
+    await flow.settled()
+    world.faults, world.date = {}, datetime.now(UTC) + timedelta(minutes=5)
+    await flow.resync_now()
+    world.faults = {0: ClusterError("reading Secret", 403, "Forbidden", "no right")}
+    await flow.resync_now()
+    world.faults = {}
+    await flow.handle.signal("resync")
+    await until(lambda: world.condition("Ready")["status"] == "True")
+    world.delete()
+    await flow.send_signal()
+    await flow.ended()
+
+
 TENANT_WAYS: dict[Callable[[Flow], Awaitable[None]], type[FakeWorld]] = {
     orders_a_user: UserWorld,
     orders_a_role: AssignmentWorld,
     orders_a_credential: CredentialWorld,
+    serves_a_plane: PlaneWorld,
 }
 
 

@@ -20,7 +20,7 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.worker import Replayer
 
 from tests.support.flows.flow import Flow
-from tests.support.flows.server import Serve
+from tests.support.flows.server import WORKFLOWS, Serve
 from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.sandbox import sandbox
 from tests.support.waiting import until
@@ -28,14 +28,13 @@ from tests.temporal.replay import record
 from tests.temporal.replay.changed import ChangedKeystoneProject
 from worker.runtime.telemetry.tracing import Tracing
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
-from workflows.registry import REGISTRY
 from workflows.run.loop import MANY_SIGNALS
 
 CHANGED = (ChangedKeystoneProject, KeystoneProjectTeardown)
 STORED = sorted(record.FOLDER.glob("*.json"))
 
 
-async def replay(history: WorkflowHistory, workflows: Sequence[type] = REGISTRY.workflows) -> None:
+async def replay(history: WorkflowHistory, workflows: Sequence[type] = WORKFLOWS) -> None:
     """Replays as the worker would, except that a mismatch does not fail the workflow.
 
     With that option the replayer hangs (temporalio 1.35).
@@ -69,7 +68,7 @@ async def test_a_stored_history_replays(path: Path) -> None:
 @pytest.mark.row("T06")
 def test_every_workflow_type_and_every_way_is_stored() -> None:
     types = {stored(path)[1]["workflowType"]["name"] for path in STORED}
-    assert types == {workflow._Definition.must_from_class(each).name for each in REGISTRY.workflows}
+    assert types == {workflow._Definition.must_from_class(each).name for each in WORKFLOWS}
     names = {re.sub(r"-\d+$", "", path.stem) for path in STORED}
     assert names >= {way.__name__.replace("_", "-") for way in record.WAYS}
     kinds = {event["eventType"] for path in STORED for event in json.loads(path.read_text())["events"]}
@@ -159,7 +158,7 @@ async def test_the_next_signal_opens_a_clean_run_where_no_retry_does(serve: Serv
 
 
 @pytest.mark.row("T06")
-@pytest.mark.parametrize("each", REGISTRY.workflows)
+@pytest.mark.parametrize("each", WORKFLOWS)
 def test_every_workflow_asks_to_be_failed_by_a_mismatch(each: type) -> None:
     """Otherwise the workflow task would be retried forever and the order would stall."""
     assert workflow._Definition.must_from_class(each).failure_exception_types == [workflow.NondeterminismError]

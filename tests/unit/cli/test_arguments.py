@@ -14,7 +14,7 @@ from click.testing import CliRunner
 
 from worker.cli import FILES, arguments, commands
 from worker.cli.__main__ import main
-from workflows.registry import REGISTRY
+from workflows.registry import with_planes
 
 VERBS = ("explain", "wait", "resync", "rotate", "refresh", "pause", "unpause")
 
@@ -58,7 +58,7 @@ def test_rotate_and_refresh_need_no_kind() -> None:
 
 
 def test_kinds_and_short_names_are_those_of_registry_and_definitions() -> None:
-    assert set(arguments.KINDS) == set(REGISTRY.resources.values())
+    assert set(arguments.KINDS) == set(with_planes(()).resources.values())
     objects = (each for file in FILES.glob("deploy/crds/*.yaml") for each in yaml.safe_load_all(file.read_text()))
     names = [each["spec"]["names"] for each in objects if each["kind"] == "CustomResourceDefinition"]
     assert {short: each["kind"] for each in names for short in each.get("shortNames", ())} == arguments.SHORT_NAMES

@@ -11,6 +11,7 @@ from deploy.openbao import layout
 from deploy.openbao.__main__ import main, parser
 from deploy.openbao.bootstrap import BootstrapError, Connection, Reviewer
 from deploy.openbao.kubernetes import Cluster, tenant
+from workflows.api.tenant_store import tenant_store
 
 OWN = "{{identity.entity.aliases.auth_kubernetes_1.metadata.service_account_namespace}}"
 TEXTS = layout.policy_texts("auth_kubernetes_1")
@@ -183,13 +184,13 @@ def test_an_absent_file_is_one_sentence(monkeypatch: pytest.MonkeyPatch, capsys:
 @pytest.mark.parametrize(("length", "long"), [(38, True), (39, False), (63, False)])
 def test_a_tenants_certificate_has_a_name_that_cert_manager_takes(length: int, long: bool) -> None:
     namespace = "n" * length
-    (certificate,) = [each for each in layout.tenant_store(namespace, "https://b") if each["kind"] == "Certificate"]
+    (certificate,) = [each for each in tenant_store(namespace, "https://b") if each["kind"] == "Certificate"]
     name = certificate["spec"]["commonName"]
     assert name == f"eso-tenant-client-tls{f'.{namespace}.svc' if long else ''}"
     assert len(name) <= 64
 
 
 def test_a_tenants_store_names_openbaos_namespace_only_if_there_is_one() -> None:
-    plain, nested = (layout.tenant_store("team-a", "https://b", each)[-1] for each in (None, "cloud"))
+    plain, nested = (tenant_store("team-a", "https://b", each)[-1] for each in (None, "cloud"))
     assert "namespace" not in plain["spec"]["provider"]["vault"]
     assert nested["spec"]["provider"]["vault"]["namespace"] == "cloud"

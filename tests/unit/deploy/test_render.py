@@ -13,7 +13,7 @@ import yaml
 
 from deploy.local.parts import operator
 from tests.support.archives import unpack
-from tests.support.deploy.helm import ACCESS, NEEDED, PRODUCT, Helm, Object, merged, named, notes, variables
+from tests.support.deploy.helm import ACCESS, DEPLOY, NEEDED, PRODUCT, Helm, Object, merged, named, notes, variables
 from watcher.settings import WatcherSettings
 from worker.settings import PREFIX, ConnectionSettings, WorkerSettings, load
 
@@ -85,12 +85,16 @@ LEAST: Object = {
     **{program: {"podDisruptionBudget": {"enabled": False}} for program in ("worker", "watcher")},
 }
 ENCRYPTED: Object = {"encryption": {"secretName": "payload-keys", "activeKey": "k2"}}
+PLANES: Object = {
+    "planes": {"serve": ["my-cloud", "other"], "openBaoURL": "https://openbao.example:8200"},
+    "backup": {"enabled": False},
+}
 NEVER = {
     "temporal_api_key": "whoever reads Deployments would read it; a Secret's file holds it",
     "kubeconfig": "the pod's ServiceAccount is what rights and OpenBao are bound to",
 }
 """Settings that no value sets."""
-SETS = {"needed": NEEDED, "everything": EVERYTHING, "least": merged(NEEDED, LEAST)}
+SETS = {"needed": NEEDED, "everything": EVERYTHING, "least": merged(NEEDED, LEAST), "planes": merged(NEEDED, PLANES)}
 SOME: Object = {"assignedNamespaces": ["team-a", "team-b"], "keystoneNamespaces": ["openstack"]}
 
 
@@ -168,8 +172,10 @@ def wanted(values: Object, program: str) -> dict[str, Any]:
         "http_address": f":{values['metrics']['port']}",
         "clusters_namespace": values["clustersNamespace"]["name"],
         "operator_namespace": "c5c3-system",
+        "serve_planes": ",".join(values["planes"]["serve"]) or None,
     }
     if program == "worker":
+        found |= {"backup": values["backup"]["enabled"], "planes_openbao_url": values["planes"]["openBaoURL"] or None}
         versioning = values["worker"]["versioning"]
         found |= {"deployment_name": versioning["deploymentName"] or None, "build_id": versioning["buildId"] or None}
         names = {
@@ -193,11 +199,12 @@ def wanted(values: Object, program: str) -> dict[str, Any]:
 
 
 def test_every_setting_can_be_set_but_those_that_must_not(helm: Helm) -> None:
-    rendered = named(helm.render(PRODUCT, merged(EVERYTHING, ENCRYPTED)))
+    """The watcher also has the worker's settings of planes and backup, so that a change restarts it."""
+    variants = [named(helm.render(PRODUCT, values)) for values in (merged(EVERYTHING, ENCRYPTED), SETS["planes"])]
     for program, settings in (("worker", WorkerSettings), ("watcher", WatcherSettings)):
-        told = variables(rendered["Deployment", f"c5c3-orders-{program}"])
+        told = [name for rendered in variants for name in variables(rendered["Deployment", f"c5c3-orders-{program}"])]
         ours = {name.removeprefix(PREFIX).lower() for name in told if name.startswith(PREFIX)}
-        assert ours == settings.model_fields.keys() - NEVER.keys()
+        assert ours == {*settings.model_fields, "backup", "planes_openbao_url"} - NEVER.keys()
 
 
 def test_a_token_for_openbao_alone_is_asked_for_by_its_audience(helm: Helm) -> None:
@@ -272,14 +279,27 @@ def test_a_worker_has_longer_to_end_than_its_steps(helm: Helm) -> None:
         assert pod["terminationGracePeriodSeconds"] > least + 10  # plus the time for a cancelled step
 
 
-def test_what_is_rendered_by_default_is_what_the_local_stack_applies(helm: Helm) -> None:
+def test_what_is_rendered_with_served_planes_is_what_the_local_stack_applies(helm: Helm) -> None:
     """Except for Helm's labels and annotations, and the namespace that Helm creates."""
-    rendered = named(helm.render(PRODUCT, NEEDED))
-    applied = named([one for file in operator.manifests("management") for one in yaml.safe_load_all(file.read_text())])
+    rendered = named(helm.render(PRODUCT, SETS["planes"]))
+    files = [*operator.manifests("management"), DEPLOY / "crds" / "upstream" / "controlplanes.yaml"]
+    applied = named([one for file in files for one in yaml.safe_load_all(file.read_text())])
     applied.pop(("Namespace", "c5c3-system"))
     assert {key: bare(rendered[key]) for key in applied} == {key: bare(one) for key, one in applied.items()}
     theirs = {kind for kind, _ in applied} - {"Namespace"}
     assert {key for key in rendered if key[0] in theirs} == applied.keys() - {("Namespace", "c5c3-clusters")}
+
+
+def test_the_definition_of_planes_and_their_rights_come_only_with_the_setting(helm: Helm) -> None:
+    def added(values: Object) -> set[tuple[str, str]]:
+        return named(helm.render(PRODUCT, merged(NEEDED, values))).keys() - named(helm.render(PRODUCT, NEEDED)).keys()
+
+    def role(name: str) -> set[tuple[str, str]]:
+        return {("ClusterRole", name), ("ClusterRoleBinding", name)}
+
+    served = {("CustomResourceDefinition", "controlplanes.c5c3.io"), *role("c5c3-orders-planes")}
+    assert added({"planes": {"serve": ["my-cloud"]}}) == served
+    assert added(PLANES) == served | role("c5c3-orders-stores")
 
 
 def test_the_same_holds_on_a_target_cluster_with_rights_in_every_namespace(helm: Helm) -> None:
@@ -376,6 +396,11 @@ WRONG = {
         {"worker": {"podLabels": {"app.kubernetes.io/name": "x"}}},
         "app.kubernetes.io~1name': 'not' failed",
     ),
+    "two operators for planes": (
+        {"planes": {"serve": ["my-cloud"]}, "worker": {"settings": {"serveBesideReference": True}}},
+        "exclude each other",
+    ),
+    "stores without planes": ({"planes": {"openBaoURL": "https://openbao:8200"}}, "set planes.serve too"),
     "half a key": ({"encryption": {"secretName": "keys"}}, "belong together: set both or neither"),
 }
 
@@ -399,14 +424,17 @@ def test_bad_values_of_a_target_cluster_are_refused_with_a_sentence(helm: Helm, 
     assert sentence in helm.refusal("template", ACCESS, values=values)
 
 
-@pytest.mark.parametrize(("chart", "values"), [(PRODUCT, EVERYTHING), (ACCESS, SOME)], ids=["product", "access"])
+@pytest.mark.parametrize(
+    ("chart", "values"),
+    [(PRODUCT, EVERYTHING), (PRODUCT, SETS["planes"]), (ACCESS, SOME)],
+    ids=["product", "planes", "access"],
+)
 def test_a_packaged_chart_is_whole(helm: Helm, chart: Path, values: Object, tmp_path: Path) -> None:
-    """No link is left in it, nothing that it does not need, and it renders the same."""
+    """No link is left in it, and it renders the same."""
     helm.run("package", chart, "--destination", tmp_path)
     (package,) = tmp_path.glob("*.tgz")
     with tarfile.open(package) as archive:
         assert not [member.name for member in archive if not member.isfile()]
-        assert not [member.name for member in archive if "upstream" in member.name]
     assert helm.render(package, values) == helm.render(chart, values)
 
 

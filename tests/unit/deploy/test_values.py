@@ -16,9 +16,12 @@ from worker.settings import ConnectionSettings, WorkerSettings
 SCHEMAS = {chart: json.loads((chart / "values.schema.json").read_text()) for chart in (PRODUCT, ACCESS)}
 OWN = {
     # Set for both programs, or by a value of its own.
-    "worker": {"operator_namespace", "deployment_name", "build_id", "service_account_token_file"},
+    "worker": {
+        "operator_namespace", "deployment_name", "build_id", "service_account_token_file", "backup",
+        "planes_openbao_url",
+    },
     "watcher": {"operator_namespace", "leader_election"},
-}
+}  # fmt: skip
 FREE = {
     "global", "imagePullSecrets", "annotations", "labels", "resources", "metricsFrom", "extraEnv", "extraVolumes",
     "extraVolumeMounts", "podAnnotations", "podLabels", "nodeSelector", "tolerations", "affinity", "priorityClassName",

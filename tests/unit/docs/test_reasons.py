@@ -23,9 +23,10 @@ from workflows.keystone import korc, membership
 from workflows.keystone.consumers import AWAIT_CONSUMERS, SECRET_IN_USE
 from workflows.logins.delivery import NOT_PUBLISHED
 from workflows.reconcile import conditions, gates, payloads
-from workflows.registry import REGISTRY
+from workflows.registry import with_planes
 from workflows.run.display import DELETING
 
+REGISTRY = with_planes(())
 KINDS = {kind.name.lower(): kind.name for kind in REGISTRY}
 NEVER = {("KeystoneService", "ClusterNameTooLong"), ("KeystoneRoleAssignment", "TransportErrorRetryFailed")}
 """Shared reasons that a kind cannot report.
@@ -91,6 +92,9 @@ def _declared(name: str) -> Iterator[tuple[str, str]]:
     """The conditions and reasons of `Ready`, the shared gates and the holds."""
     kind = REGISTRY[name]
     yield from product([conditions.READY], set(constants(conditions).values()) - {conditions.READY})
+    if kind.removal is None:  # a plane, which has no gates either
+        yield from product(kind.condition_types, kind.condition_types)
+        return
     yield from product(kind.condition_types, [DELETING])
     for gate in (gates.cluster_name, kind.plane.consent, *kind.plane.gates):
         yield from product(kind.condition_types, _gates().get(gate.__name__, ()))
@@ -110,8 +114,9 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
         "blocked": of_korc,
         "Reporting": of_korc,
         "NOT_PUBLISHED": {NOT_PUBLISHED},
+        "korc.classify_wait": {reason for _, reason in korc._CLASSES},
         "membership.refusal": set(constants(membership).values())
-        - {membership.ROTATION_REFUSED}
+        - {membership.ROTATION_REFUSED, membership.NO_ROLE}
         - {each.hold for each in REGISTRY.references},
     }
     for node in (node for tree in sources(name.lower()) for node in ast.walk(tree)):
@@ -119,6 +124,9 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
         text = ast.unparse(node) if is_read else ""
         if text in known:
             yield from product(around(node, types), known[text])
+        elif text == "scope_of":
+            of_project = (membership.PROJECT_NOT_FOUND, membership.PLANE_MISMATCH, membership.WAITING_FOR_PROJECT)
+            yield from product([backup.DELIVERY_READY], (*of_project, membership.NO_ROLE))
         elif text.startswith("gates."):
             yield from product(kind.condition_types, _gates().get(text.removeprefix("gates."), ()))
         elif isinstance(node, ast.Call) and ast.unparse(node.func) == "layout":
@@ -131,6 +139,7 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
 def _gates() -> dict[str, set[str]]:
     """The reasons that each function of the shared gates may answer with."""
     names, found = constants(gates), dict[str, set[str]]()
+    del names["ADMIN_CREDENTIAL_READY"]  # a plane's condition
     for function in ast.parse((ROOT / "workflows" / "reconcile" / "gates.py").read_text()).body:
         if not isinstance(function, ast.FunctionDef):
             continue
@@ -141,7 +150,7 @@ def _gates() -> dict[str, set[str]]:
 
 
 def documented() -> dict[tuple[str, str, str], list[str]]:
-    """The rows of docs/reasons.md. A heading that names no kind, or no condition, covers all."""
+    """The rows of docs/reasons.md. A heading that names no kind, or no condition of an order, covers all."""
     found: dict[tuple[str, str, str], list[str]] = {}
     for chapter in (ROOT / "docs" / "reasons.md").read_text().split("\n## ")[1:]:
         title = re.findall(r"\w+", chapter.partition("\n")[0])
@@ -152,7 +161,7 @@ def documented() -> dict[tuple[str, str, str], list[str]]:
                 (kind.name, each)
                 for kind in kinds
                 for each in (conditions.READY, *kind.condition_types)
-                if each in (named or kind.condition_types)
+                if each in named or (not named and kind.removal and each in kind.condition_types)
             ]
             assert named <= {each for _, each in covered}, f"{title} lacks one of {named}"
             for (name, condition), row in product(covered, list(rows(section))[2:]):
@@ -192,7 +201,7 @@ def test_every_constant_of_a_kind_is_used() -> None:
 def test_every_row_says_what_it_means_and_every_trouble_who_can_mend_it() -> None:
     true = {"AllReady", "ProjectProvisioned", "CatalogRegistered", "CatalogNotDeclared", "AccountProvisioned",
             "AccountNotDeclared", "DatabaseProvisioned", "Delivered", "UserProvisioned", "RoleAssigned",
-            "CredentialMinted"}  # fmt: skip
+            "CredentialMinted", "AdminCredentialReady"}  # fmt: skip
     for (_, _, reason), (_, meaning, who, advice, again) in documented().items():
         assert meaning
         assert meaning.startswith("True: ") == (reason in true)

@@ -13,7 +13,7 @@ from workflows.api.kinds import KORC_GROUP, Kind
 from workflows.children.declared import Beside
 from workflows.declaration.kind import OrderKind
 from workflows.keystone.removal import KORC
-from workflows.registry import REGISTRY
+from workflows.registry import REGISTRY, with_planes
 
 each_kind = pytest.mark.parametrize("kind", list(REGISTRY), ids=lambda kind: kind.name)
 
@@ -68,7 +68,7 @@ def test_it_has_its_workflows_and_every_condition_gets_a_verdict(kind: OrderKind
 
 def test_every_function_implements_a_declaration_of_a_served_kind() -> None:
     declared = set()
-    for kind in REGISTRY:
+    for kind in with_planes(()):
         stages = kind.removal.stages if kind.removal else ()
         declared |= {*kind.steps, *stages, kind.rotation, *(each.controller for each in kind.children)}
     assert set(FUNCTIONS) <= declared

@@ -18,6 +18,7 @@ from workflows.api.kinds import (
     KORC_PROJECT,
     Kind,
 )
+from workflows.declaration.kind import Registry
 from workflows.reconcile.order import OrderRef, finalizer
 from workflows.registry import REGISTRY
 
@@ -28,15 +29,15 @@ FINALIZER = "c5c3.io/keystoneproject-teardown"
 class House:
     """Event handlers of several kinds and clusters with one index, as in a running watcher."""
 
-    def __init__(self) -> None:
-        self.index = Index(REGISTRY)
+    def __init__(self, registry: Registry = REGISTRY) -> None:
+        self.index = Index(registry)
         self.signalled: list[OrderRef] = []
         self.irrelevant_when_ready: list[bool] = []
         self.cold: tuple[Sequence[OrderRef], Sequence[OrderRef]] | None = None
         self._handlers: dict[tuple[str, str], EventHandler] = {}
 
     def handler(self, kind: Kind, cluster: str = "") -> EventHandler:
-        source = next(source for source in sources_of(REGISTRY) if source.kind == kind)
+        source = next(source for source in sources_of(self.index.registry) if source.kind == kind)
         if (kind.kind, cluster) not in self._handlers:
             self._handlers[kind.kind, cluster] = EventHandler(source, cluster, self.index, self._enqueue, self._cold)
         return self._handlers[kind.kind, cluster]

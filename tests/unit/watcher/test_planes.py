@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.watcher.objects import Object, order, plane
+from tests.support.watcher.objects import Object, order, plane, ready, says
 from tests.unit.watcher.test_handler import House
 from workflows.api.kinds import (
     CONTROL_PLANE,
@@ -16,6 +16,7 @@ from workflows.api.kinds import (
     KEYSTONE_USER,
     MARIADB_DATABASE,
 )
+from workflows.registry import with_planes
 
 SERVED = "project service database far role user"
 
@@ -67,3 +68,34 @@ def test_an_edit_and_its_reversal(path: str, value: object, signalled: str) -> N
     for version in (edited, whole(3)):
         house.handler(CONTROL_PLANE).on_event("MODIFIED", version)
         assert {ref.name for ref in house.changed()} == set(signalled.split())
+
+
+def external(name: str = "cp", mode: str = "External", **meta: object) -> Object:
+    found = plane(name, **meta)
+    found["spec"]["services"] = {"keystone": {"mode": mode}}
+    return ready(found)
+
+
+def test_only_the_external_planes_of_served_namespaces_are_signalled() -> None:
+    house = House(with_planes(["openstack"]))
+    planes = house.handler(CONTROL_PLANE)
+    planes.listed([])
+    theirs = external("theirs", finalizers=["c5c3.io/orc-teardown"])
+    for found in (external(), external("managed", "Managed"), external("elsewhere", namespace="other"), theirs):
+        planes.on_event("ADDED", found)
+    assert {ref.workflow_id for ref in house.changed()} == {"ControlPlane:openstack/cp"}
+    planes.on_event("MODIFIED", external(finalizers=["c5c3.io/orc-teardown"]))
+    (taken_over,) = house.changed()
+    assert not house.index.is_ready(taken_over)
+
+
+def test_a_served_plane_is_signalled_once_when_an_order_meets_a_refused_login() -> None:
+    house = House(with_planes(["openstack"]))
+    house.handler(CONTROL_PLANE).listed([external()])
+    projects = house.handler(KEYSTONE_PROJECT)
+    projects.listed([order()])
+    for message, signalled in (("first", {"cp"}), ("second", set())):
+        refused = says(order(), "ProjectReady", "False")
+        refused["status"]["conditions"][0] |= {"reason": "AuthenticationFailed", "message": message}
+        projects.on_event("MODIFIED", refused)
+        assert {ref.name for ref in house.changed()} - {"reporting"} == signalled

@@ -73,7 +73,7 @@ def test_a_full_upstream_plane_is_read() -> None:
     assert (plane.key, plane.namespace) == ("openstack/cp", "openstack")
     assert plane.external
     assert (plane.auth_url, plane.endpoint_type) == ("https://keystone.example.com/v3", "internal")
-    assert (plane.service_auth_url, plane.service_interface) == ("https://keystone.example.com/v3", "internal")
+    assert (plane.service_auth_url, plane.interface_from("")) == ("https://keystone.example.com/v3", "internal")
     assert (plane.region, plane.admin_user) == ("west-1", "root")
     assert plane.store_ref == {"kind": "SecretStore", "name": "store"}
     assert plane.registers("a")
@@ -203,7 +203,7 @@ def test_a_lean_plane_answers_the_same_and_is_small() -> None:
     lean = plane.lean()
     for ask in ("key", "external", "auth_url", "endpoint_type", "admin_domain", "admin_project", "cred_ref",
                 "managed_cred_ref", "domain_handle", "admin_credential_ready", "paused", "region", "admin_user",
-                "service_auth_url", "service_interface", "store_ref"):  # fmt: skip
+                "service_auth_url", "store_ref"):  # fmt: skip
         assert getattr(lean, ask) == getattr(plane, ask)
     assert lean.spec == plane.spec
     assert len(lean.model_dump_json(by_alias=True)) < 1800

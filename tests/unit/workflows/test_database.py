@@ -19,6 +19,7 @@ from workflows.mariadbdatabase.kind import KIND
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.reconcile import gates as shared
 from workflows.reconcile.decision import Act, Decision
+from workflows.reconcile.naming import FIELD_MANAGER
 from workflows.reconcile.observed import Key, Seen, fingerprint
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import Verdict
@@ -653,12 +654,13 @@ def test_an_authority_is_delivered_under_tls_and_dropped_without_it() -> None:
     assert len(delivery.decide_delivery(want, TO, with_ca).do) == 1
     assert right.live is not None
     held = right.live.model_copy(update={"data": {**right.live.data, "ca.crt": "ca"}})
-    ours = right.ours | {"ca.crt"}
-    decision = delivery.decide_delivery(want, TO, with_ca.model_copy(update={"live": held, "ours": ours}))
+    applied = {"manager": FIELD_MANAGER, "operation": "Apply", "fieldsV1": {"f:data": {"f:ca.crt": {}}}}
+    ours = held.model_copy(update={"metadata": held.metadata.model_copy(update={"managed_fields": (applied,)})})
+    decision = delivery.decide_delivery(want, TO, with_ca.model_copy(update={"live": ours}))
     assert decision.fields["secretKeys"][-1] == "ca.crt"
     assert decision.verdict.requeue_after is None, "the watcher signals a renewal"
     # Switched off again: ours is removed, a foreign one stays.
-    assert len(delivery.decide_delivery(want, TO, parcel(want, live=held, ours=ours)).do) == 1
+    assert len(delivery.decide_delivery(want, TO, parcel(want, live=ours)).do) == 1
     assert delivery.decide_delivery(want, TO, parcel(want, live=held)).verdict.status
 
 

@@ -130,13 +130,13 @@ def test_defaults_are_resolved_on_reading(spec: Body) -> None:
 
 @pytest.mark.row("U02", "AC02")
 def test_documents_have_fixed_bytes() -> None:
-    login = (plane(), SERVICE_URL, "owner", "Default", "p")
+    login = (clouds.Cloud.of(plane()), "owner", "Default", "p")
     assert clouds.password_login(*login) == given.login(
         "openstack", username="owner", password="p", user_domain_name="Default"
     )
     assert clouds.password_login(*login, "shop").items() > given.scoped_login("openstack", "p").items()
     expected = given.login("openstack", application_credential_id="i", application_credential_secret="s")
-    assert clouds.credential_login(plane(), SERVICE_URL, "i", "s") == expected
+    assert clouds.credential_login(clouds.Cloud.of(plane()), "i", "s") == expected
 
 
 @pytest.mark.row("U02", "AC02")
@@ -144,10 +144,10 @@ def test_documents_have_fixed_bytes() -> None:
     "text", ['"\n    verify: false', "a\\", "no", "007", "*a #b: {", "\0\t\r\x7f\x85 \u2028 \ufeff", "é😀"]
 )
 def test_no_name_escapes_its_quoting(text: str) -> None:
-    odd = plane_with(region=text, korc={"adminCredential": {"cloudCredentialsRef": {"cloudName": text}}})
+    odd = clouds.Cloud(name=text, auth_url=text, region=text, interface="public")
     for values in (
-        clouds.password_login(odd, text, text, text, text, text),
-        clouds.credential_login(odd, text, text, text),
+        clouds.password_login(odd, text, text, text, text),
+        clouds.credential_login(odd, text, text),
     ):
         cloud = yaml.safe_load(values.pop("clouds.yaml"))["clouds"][text]
         assert {**cloud.pop("auth"), "region_name": cloud.pop("region_name")} == dict.fromkeys(values, text)

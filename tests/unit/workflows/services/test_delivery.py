@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import hashlib
 
 import pytest
@@ -14,6 +13,7 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_USER, SECRET
 from workflows.keystoneservice import delivery
+from workflows.logins.clouds import Cloud
 from workflows.logins.passwords import generation_of
 
 PASSWORD = "aZ09_-aZ09_-aZ09_-aZ09_-aZ09_-aZ09_-aZ09_-a"
@@ -36,15 +36,11 @@ clouds:
 
 
 def clouds_yaml(reg, account, password):
-    return delivery.password_login(reg, account, password)["clouds.yaml"].encode()
+    return delivery.login(reg, account, Cloud.of(reg.plane), password)["clouds.yaml"].encode()
 
 
 def over(**spec: object) -> ControlPlane:
     return ControlPlane.model_validate({"metadata": {"name": "cp", "namespace": "openstack"}, "spec": spec})
-
-
-def decoded(data: dict[str, str]) -> dict[str, str]:
-    return {key: base64.b64decode(value, validate=True).decode() for key, value in data.items()}
 
 
 @pytest.mark.row("S09")
@@ -166,7 +162,7 @@ def test_no_name_escapes_its_quotes(text: str) -> None:
     [
         ({}, "internal"),
         ({"mode": "Managed", "external": {"endpointType": "admin"}}, "internal"),
-        ({"targetClusterRef": {"name": "edge-1"}, "publicEndpoint": "https://k"}, "internal"),
+        ({"targetClusterRef": {"name": "edge-1"}, "publicEndpoint": "https://k"}, "public"),
         ({"mode": "External", "external": {"authURL": "https://k"}}, "public"),
         ({"mode": "External", "external": {"authURL": "https://k", "endpointType": ""}}, "public"),
         ({"mode": "External", "external": {"authURL": "https://k", "endpointType": "admin"}}, "admin"),
@@ -178,10 +174,9 @@ def test_which_endpoints_a_service_uses(keystone: dict[str, object], word: str) 
 
 
 def test_the_source_says_all_there_is_to_know() -> None:
-    body = delivery.source(registration(), account(), PASSWORD)
+    body = delivery.source_secret(registration())
     assert (body["kind"], body["metadata"]["name"], body["metadata"]["namespace"]) == (SECRET, f"{P}source", "team-a")
-    assert set(body) == {"kind", "metadata", "data"}, "no stringData: what is applied is what is read"
-    assert decoded(body["data"]) == {
+    assert delivery.login(registration(), account(), Cloud.of(registration().plane), PASSWORD) == {
         "password": PASSWORD,
         "username": "images",
         "project_name": "service",
@@ -194,7 +189,7 @@ def test_the_source_says_all_there_is_to_know() -> None:
 
 
 def test_the_push_carries_the_whole_source_and_the_digest() -> None:
-    content = delivery.digest(DOCUMENT.encode())
+    content = delivery.digest({"clouds.yaml": DOCUMENT, "password": PASSWORD})
     assert content == hashlib.sha256(DOCUMENT.encode()).hexdigest()
     body = delivery.push_secret(registration(), content)
     assert body["metadata"]["annotations"] == {"c5c3.io/keystoneservice-push-hash": content}

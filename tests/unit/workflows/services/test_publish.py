@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.support.kinds import KINDS
-from tests.support.registration import P, account
+from tests.support.registration import P
 from tests.support.things import NOW, condition
 from tests.unit.workflows.services.registrations import Live, does
 from workflows.api.child import Child
@@ -191,7 +191,7 @@ def test_the_authority_of_keystone_is_delivered_and_renewed() -> None:
     data = {key: private.source[key] for key in ("password", "clouds.yaml", "cacert")}
     live.put({"kind": SECRET, "metadata": {"name": "images-credentials", "namespace": "team-a"}}, data=data)
     says(decided(live, private), "AccountProvisioned")
-    assert delivery.digest(b"clouds") != delivery.digest(b"clouds", b"CA-1")
+    assert delivery.digest({"clouds.yaml": "x"}) != delivery.digest({"clouds.yaml": "x", "cacert": "CA-1"})
 
 
 @pytest.mark.row("A20")
@@ -258,7 +258,7 @@ def test_a_strangers_object_is_refused(what: str) -> None:
     live = Live()
     whole(live)
     for body in (
-        delivery.source(live.reg, account(), "x"),
+        delivery.source_secret(live.reg),
         delivery.push_secret(live.reg, ONE),
         delivery.external_secret(live.reg, ONE, "1-a"),
     ):

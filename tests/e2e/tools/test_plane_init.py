@@ -1,0 +1,125 @@
+"""`plane init` with the real Keystone: admin files as people have them give a plane, or a sentence with the cause."""
+
+from __future__ import annotations
+
+import shlex
+from base64 import b64decode
+from pathlib import Path
+
+import pytest
+import yaml
+
+from deploy.local.parts import keystone
+from tests.support.command_line import closed_port, run
+from tests.support.stack.admins import administrator, saved
+from tests.support.stack.shell import Shell
+from tests.support.stack.stage import unique
+
+pytestmark = pytest.mark.timeout(900)
+WORDS = ("plane", "init", "mine", "-n", "my-cloud", "--assign", "books=member,reader")
+
+
+@pytest.fixture(scope="module")
+async def admin(real_stack):
+    async with administrator(real_stack) as made:
+        yield made
+
+
+async def init(admin, folder, *options, **clouds):
+    variables = {"HOME": str(folder), "OS_CLIENT_CONFIG_FILE": str(folder / "clouds.yaml")}
+    variables["OS_CLIENT_SECURE_FILE"] = str(folder / "secure.yaml")
+    if clouds:
+        saved(folder, **clouds)
+    files = set(folder.rglob("*"))
+    printed = await run(admin.stage.stack, *WORDS, *options, **variables)
+    assert set(folder.rglob("*")) == files
+    assert not [secret for secret in admin.stage.secrets if secret in printed.err]
+    return printed
+
+
+@pytest.fixture(scope="module")
+async def clean(admin, tmp_path_factory):
+    return (await init(admin, tmp_path_factory.mktemp("clean"), mine=admin.cloud())).out
+
+
+def with_auth(admin, without=(), **auth):
+    kept = {key: value for key, value in admin.cloud()["auth"].items() if key not in without}
+    return admin.cloud(auth={**kept, **auth})
+
+
+async def test_names_region_and_ca_come_from_the_cloud(admin, clean, tmp_path):
+    secret, plane = yaml.safe_load_all(clean)
+    values = {key: b64decode(value).decode() for key, value in secret["data"].items()}
+    assert values == {"password": admin.password, "cacert": Path(admin.cloud()["cacert"]).read_text()}
+    credential = plane["spec"]["korc"]["adminCredential"]
+    names = (admin.user["name"], admin.project["name"], "Default")
+    assert (credential["userName"], credential["projectName"], credential["domainName"]) == names
+    assert plane["spec"]["namespaceAssignments"] == [{"namespace": "books", "allowedRoles": ["member", "reader"]}]
+    assert list(yaml.safe_load_all((await init(admin, tmp_path, "--without-secret", mine=admin.cloud())).out)) == [
+        plane
+    ]
+
+
+async def test_files_as_people_have_them_give_the_same_plane(admin, clean, tmp_path):
+    names = ("username", "project_name", "user_domain_name", "project_domain_name")
+    variants = {
+        "no-version": with_auth(admin, auth_url=admin.cloud()["auth"]["auth_url"].removesuffix("v3")),
+        "ids": with_auth(admin, names, user_id=admin.user["id"], project_id=admin.project["id"]),
+        "no-domains": with_auth(admin, names[2:]),
+        "no-region": {key: value for key, value in admin.cloud().items() if key != "region_name"},
+        "secure": with_auth(admin, ["password"]),
+    }
+    file = Path(saved(tmp_path, **variants))
+    file.write_bytes(b"\xef\xbb\xbf" + file.read_bytes().replace(b"\n", b"\r\n"))
+    saved(tmp_path, "secure.yaml", secure={"auth": {"password": admin.password}})
+    for name in variants:
+        printed = await init(admin, tmp_path, "--os-cloud", name)
+        assert (printed.out, printed.err) == (clean, ""), name
+
+
+@pytest.mark.parametrize("line_end", ["\n", "\r\n"])
+async def test_a_sourced_openrc_gives_the_same_plane(admin, clean, tmp_path, line_end):
+    cloud = admin.cloud(identity_api_version="3", interface="public")
+    variables = {**cloud.pop("auth"), **cloud}
+    lines = [f"export OS_{key.upper()}={shlex.quote(value)}{line_end}" for key, value in variables.items()]
+    (tmp_path / "openrc").write_bytes("".join(lines).encode())
+    shell = Shell(admin.stage, tmp_path, OS_CLIENT_CONFIG_FILE="")
+    assert await shell.run(f". ~/openrc; c5c3-orders {' '.join(WORDS)}") == clean
+
+
+async def test_a_login_that_the_spec_cannot_express_is_printed_as_a_whole_file(real_stack, admin, tmp_path):
+    domain = await real_stack.keystone.create("domains", name=unique("staff"))
+    try:
+        async with administrator(real_stack, domain=domain["id"]) as outsider:
+            clouds = [await admin.cloud_with_credential(), with_auth(outsider, user_domain_name=domain["name"])]
+            for cloud, owner in zip(clouds, (admin, outsider), strict=True):
+                secret, plane = yaml.safe_load_all((await init(admin, tmp_path, mine=cloud)).out)
+                assert secret["metadata"]["name"] == "mine-admin-password-cloud"
+                assert plane["spec"]["korc"]["adminCredential"]["userName"] == owner.user["name"]
+                (tmp_path / "printed.yaml").write_bytes(b64decode(secret["data"]["clouds.yaml"]))
+                shell = Shell(
+                    real_stack,
+                    tmp_path,
+                    OS_CLIENT_CONFIG_FILE=str(tmp_path / "printed.yaml"),
+                    OS_CACERT=cloud["cacert"],
+                )
+                assert owner.user["id"] in await shell.run("openstack --os-cloud admin token issue -c user_id")
+    finally:
+        await real_stack.keystone.delete("domains", domain["id"])
+
+
+async def test_a_login_that_cannot_serve_gets_one_sentence(real_stack, admin, tmp_path):
+    async with administrator(real_stack, "member") as member:
+        with closed_port() as address:
+            causes = {
+                "refuses the login": with_auth(admin, password="not the password"),
+                "lacks the role admin": member.cloud(),
+                f"the region 'West' has no public identity endpoint: set region_name or OS_REGION_NAME to one of {keystone.REGION}": admin.cloud(region_name="West"),  # noqa: E501
+                "is not trusted": admin.cloud(cacert=None, verify=False),
+                "has no project": with_auth(admin, ["project_name", "project_domain_name"]),
+                "does not answer": with_auth(admin, auth_url=f"https://{address}"),
+            }  # fmt: skip
+            for cause, cloud in causes.items():
+                printed = await init(admin, tmp_path, mine=cloud)
+                assert (printed.code, printed.out, printed.err.count("\n")) == (1, "", 1), printed
+                assert cause in printed.err
