@@ -3,7 +3,9 @@
 import activities.delivery.stores
 import activities.keystone.removal
 import activities.kinds.controlplane
+import activities.kinds.credentialrotation
 import activities.kinds.keystoneapplicationcredential
+import activities.kinds.keystonecatalogentry
 import activities.kinds.keystoneproject
 import activities.kinds.keystoneroleassignment
 import activities.kinds.keystoneservice.account
@@ -13,6 +15,8 @@ import activities.kinds.keystoneuser
 import activities.kinds.mariadbdatabase.delivery
 import activities.kinds.mariadbdatabase.provision
 import activities.kinds.mariadbdatabase.removal
+import activities.kinds.rabbitmqvhost.removal
+import activities.kinds.rabbitmqvhost.steps
 import activities.step.removal
 from activities import kinds
 from activities.step.functions import Functions
@@ -32,4 +36,8 @@ FUNCTIONS = Functions(
     kinds.mariadbdatabase.provision,
     kinds.mariadbdatabase.delivery,
     kinds.mariadbdatabase.removal,
+    kinds.keystonecatalogentry,
+    kinds.rabbitmqvhost.steps,
+    kinds.rabbitmqvhost.removal,
+    kinds.credentialrotation,
 )

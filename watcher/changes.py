@@ -112,6 +112,11 @@ def served(found: Object) -> object:
     return [_life(_meta(found)), written(found), ready]
 
 
+def followed(found: Object) -> object:
+    """A server that a plane names: identity, `written`, and its whole status."""
+    return [_life(_meta(found)), written(found), found.get("status")]
+
+
 def secret(found: Object) -> object:
     """Secrets: every write counts, because only their metadata is watched."""
     meta = _meta(found)

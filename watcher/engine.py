@@ -116,6 +116,7 @@ class Engine:
             unready=statistics.oldest_unready(),
             deletions=statistics.oldest_deletion(),
             rotations=statistics.oldest_rotation(),
+            unfinished=statistics.unfinished_rotations(),
             orphans=self._orphans(),
         )
 

@@ -45,6 +45,7 @@ class Snapshot:
     unready: dict[tuple[str, str], float] = field(default_factory=dict)
     deletions: dict[tuple[str, str], float] = field(default_factory=dict)
     rotations: dict[tuple[str, str], float] = field(default_factory=dict)
+    unfinished: dict[str, int] = field(default_factory=dict)
     orphans: dict[str, int] = field(default_factory=dict)
     pending: int = 0
     backlog: int = 0
@@ -122,6 +123,10 @@ _gauge(
 _gauge(
     "c5c3_oldest_due_rotation_age_seconds", "Longest time that a rotation has been due, by kind and reason",
     lambda s: (Observation(age, {"kind": kind, "reason": reason}) for (kind, reason), age in s.rotations.items()),
+)  # fmt: skip
+_gauge(
+    "c5c3_unfinished_rotations", "Orders whose clients still use a credential after its grace period, by kind",
+    lambda snapshot: (Observation(count, {"kind": kind}) for kind, count in snapshot.unfinished.items()),
 )  # fmt: skip
 _gauge(
     "c5c3_children_without_order", "Children whose labels or owner name an order that is gone",

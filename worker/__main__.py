@@ -19,9 +19,12 @@ def main(
     settings = start.configure(WorkerSettings, argv, prog, "Runs the workflows and activities that reconcile orders.")
     with start.importing():
         from worker.program import run
+        from workflows.api.kinds import CREDENTIAL_ROTATION
         from workflows.registry import with_planes
     # Even without a namespace, because the run of a plane that is no longer served has to end.
-    start.leave(run(settings, registry or with_planes(settings.plane_namespaces)))
+    served = with_planes(settings.plane_namespaces)
+    served = served if settings.serves_rotations else served.leaving(CREDENTIAL_ROTATION)
+    start.leave(run(settings, registry or served))
 
 
 if __name__ == "__main__":

@@ -93,11 +93,7 @@ async def _serve(
         await _unless(stop, temporal.check_search_attributes(client))
 
         openbao = OpenBao(settings.service_account_token_file)
-        options = Options(
-            backup=settings.backup,
-            reference_namespace=settings.reference_namespace,
-            openbao_url=settings.planes_openbao_url or "",
-        )
+        options = _options(settings)
         activities = assembly.activities_over(clusters, openbao, registry, options=options)
         worker = assembly.build(client, settings, registry.workflows, activities)
         polling = health.Polling(worker, identity)
@@ -184,3 +180,14 @@ class _Readiness:
 
     async def __call__(self) -> str:
         return await self._check() if self._check else self._step
+
+
+def _options(settings: WorkerSettings) -> Options:
+    limits = {"connections": settings.vhost_connection_limit, "queues": settings.vhost_queue_limit}
+    return Options(
+        backup=settings.backup,
+        reference_namespace=settings.reference_namespace,
+        openbao_url=settings.planes_openbao_url or "",
+        shared_types=frozenset(settings.shared_service_types.replace(",", " ").split()),
+        vhost_limits={name: limit for name, limit in limits.items() if limit},
+    )

@@ -117,6 +117,9 @@ class ConnectionSettings(BaseSettings):
     serve_planes: Annotated[str, AfterValidator(_namespaces)] | None = Field(
         None, description="the namespaces whose External ControlPlanes are served, separated by commas"
     )
+    serve_credential_rotations: bool | None = Field(
+        None, description="whether CredentialRotations are served; by default they are, except beside the reference"
+    )
 
     @model_validator(mode="before")
     @classmethod
@@ -155,6 +158,10 @@ class ConnectionSettings(BaseSettings):
         return frozenset(self.serve_planes.split(",") if self.serve_planes else ())
 
     @property
+    def serves_rotations(self) -> bool:
+        return self.serve_credential_rotations is not False
+
+    @property
     def http_bind(self) -> tuple[str | None, int]:
         """Host (None for every interface) and port of `http_address`."""
         host, _, port = self.http_address.rpartition(":")
@@ -185,6 +192,11 @@ class WorkerSettings(ConnectionSettings):
     planes_openbao_url: Annotated[str, AfterValidator(_http_url)] | None = Field(
         None, description="OpenBao's address for the secret stores of served planes; without it they get no stores"
     )
+    shared_service_types: str = Field(
+        "", description="the service types, separated by commas, that a KeystoneCatalogEntry may share with others"
+    )
+    vhost_connection_limit: int = Field(0, ge=0, le=2**31 - 1, description="of each new vhost; 0 sets no limit")
+    vhost_queue_limit: int = Field(0, ge=0, le=2**31 - 1, description="of each new vhost; 0 sets no limit")
     service_account_token_file: Path = Field(
         Path("/var/run/secrets/kubernetes.io/serviceaccount/token"),
         description="the file with the ServiceAccount token that logs in to OpenBao, read at each login",
@@ -214,6 +226,11 @@ class WorkerSettings(ConnectionSettings):
         if (self.deployment_name is None) != (self.build_id is None):
             raise ValueError("C5C3_DEPLOYMENT_NAME and C5C3_BUILD_ID belong together: set both or neither")
         return self
+
+    @property
+    def serves_rotations(self) -> bool:
+        """A build of the reference operator without the order kinds still has its reconciler for this kind."""
+        return super().serves_rotations and (self.serve_credential_rotations or not self.serve_beside_reference)
 
     @model_validator(mode="after")
     def _one_operator_for_planes(self) -> Self:

@@ -3,9 +3,12 @@
 from collections.abc import Collection
 
 from workflows.controlplane.workflow import ControlPlane
+from workflows.credentialrotation.workflow import CredentialRotation
 from workflows.declaration.kind import Registry
 from workflows.keystoneapplicationcredential.teardown import KeystoneApplicationCredentialTeardown
 from workflows.keystoneapplicationcredential.workflow import KeystoneApplicationCredential
+from workflows.keystonecatalogentry.teardown import KeystoneCatalogEntryTeardown
+from workflows.keystonecatalogentry.workflow import KeystoneCatalogEntry
 from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.keystoneroleassignment.teardown import KeystoneRoleAssignmentTeardown
@@ -16,6 +19,8 @@ from workflows.keystoneuser.teardown import KeystoneUserTeardown
 from workflows.keystoneuser.workflow import KeystoneUser
 from workflows.mariadbdatabase.teardown import MariaDBDatabaseTeardown
 from workflows.mariadbdatabase.workflow import MariaDBDatabase
+from workflows.rabbitmqvhost.teardown import RabbitMQVhostTeardown
+from workflows.rabbitmqvhost.workflow import RabbitMQVhost
 
 REGISTRY = Registry(
     KeystoneProject,
@@ -30,6 +35,11 @@ REGISTRY = Registry(
     KeystoneRoleAssignmentTeardown,
     KeystoneApplicationCredential,
     KeystoneApplicationCredentialTeardown,
+    KeystoneCatalogEntry,
+    KeystoneCatalogEntryTeardown,
+    RabbitMQVhost,
+    RabbitMQVhostTeardown,
+    CredentialRotation,
 )
 """The kinds of orders."""
 

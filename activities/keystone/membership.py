@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from activities.clients.kube.cluster import Object
-from activities.projection import claims
 from activities.step.context import StepContext
-from workflows.api.keystoneproject import KeystoneProjectStatus
-from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.kinds import LEASE
+from workflows.api.orders.keystoneproject import KeystoneProjectStatus
+from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.children.manifests import Manifests
 from workflows.declaration.kind import OrderKind
-from workflows.keystone.membership import Membership, own_claim
+from workflows.keystone.membership import Membership
 from workflows.keystoneproject.kind import KIND as PROJECT
 from workflows.keystoneuser.kind import KIND as USER
 from workflows.reconcile.naming import order_named
@@ -30,14 +29,6 @@ async def read(ctx: StepContext, references: Mapping[str, Sequence[Object]]) -> 
         project=KeystoneProjectStatus.model_validate(project.get("status") or {}),
         project_children=await _children(ctx, PROJECT, project),
     )
-
-
-async def record_cluster(ctx: StepContext) -> None:
-    """Claims the Lease that keeps the name of the order's target cluster. Call it before the first child is made."""
-    ref, name = ctx.inputs.ref, own_claim(ctx.inputs.order)
-    if ref.cluster and ctx.guard and await claims.holder_of(ctx.management, ctx.plane.namespace, name) is None:
-        await ctx.guard.check()
-        await claims.claim(ctx.management, ctx.plane.namespace, name, ref.workflow_id, ctx.marks.labels)
 
 
 async def _children(ctx: StepContext, kind: OrderKind, raw: Object) -> Manifests:

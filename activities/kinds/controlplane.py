@@ -14,9 +14,10 @@ from activities.keystone.logins import authority_of
 from activities.projection import claims
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.api.controlplane import ControlPlane, ControlPlaneSpec
+from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, LEASE, SECRET
 from workflows.api.meta import Meta
+from workflows.api.plane_spec import ControlPlaneSpec
 from workflows.children.removal import Removing
 from workflows.children.state import decide_declared, writes
 from workflows.controlplane import kind, logins, manifests, probe, rivals

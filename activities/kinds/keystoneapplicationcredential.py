@@ -15,8 +15,8 @@ from activities.keystone.logins import consumer_of
 from activities.step import references
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.kinds import KORC_USER
+from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import Removing
 from workflows.delivery import backup
@@ -43,7 +43,7 @@ async def provision_credential(ctx: StepContext) -> Decision:
     series = decide.series(ctx.inputs, ctx.children, member, found["role"])
     if isinstance(access := await _access(ctx, series, member, found), Verdict):
         return await credentials.suspend(ctx, access)
-    await membership.record_cluster(ctx)
+    await ctx.record_cluster()
     status = CredentialStatus.model_validate(ctx.inputs.order.status)
     return await credentials.provision(ctx, series, status, access, decide.REPORTING)
 

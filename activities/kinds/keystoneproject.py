@@ -6,7 +6,7 @@ from functools import partial
 
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.api.keystoneproject import KeystoneProjectSpec
+from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.keystoneproject import kind, manifests
 from workflows.keystoneproject.decide import decide
 from workflows.reconcile.decision import Decision

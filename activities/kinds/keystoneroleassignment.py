@@ -29,7 +29,7 @@ async def assign_role(ctx: StepContext) -> Decision:
     if refused := decide.refusal(ctx.inputs, found):
         return Decision(verdict=refused)
     member, children = await membership.read(ctx, found), ctx.children
-    await membership.record_cluster(ctx)
+    await ctx.record_cluster()
     async with await ctx.projection() as projection:
         await projection.list(ctx.plane.namespace, (KORC_ROLE_ASSIGNMENT, KORC_ROLE))
         await projection.get_missing(

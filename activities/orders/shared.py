@@ -22,7 +22,7 @@ from activities.step.instrument import observe
 from activities.step.runner import CheckResult, StepRunner
 from workflows.api.controlplane import PAUSED, ControlPlane, without_other_namespaces
 from workflows.api.kinds import CONTROL_PLANE
-from workflows.api.mariadbdatabase import REFRESH
+from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.declaration.kind import OrderKind
 from workflows.reconcile import conditions, gates, pace
 from workflows.reconcile.inherited import Inherited

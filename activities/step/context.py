@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import dataclass, field, fields
-from typing import Self
+from typing import Protocol, Self
 
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
+from activities.projection import claims
 from activities.projection.cache import Cache
 from activities.projection.guard import WriteGuard
 from activities.projection.projection import Projection
@@ -19,10 +20,20 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
 from workflows.children.declared import Beside, Children
 from workflows.children.manifests import Manifests
-from workflows.declaration.kind import OrderKind
+from workflows.declaration.kind import OrderKind, Registry, own_claim
 from workflows.reconcile.observed import Seen
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.payloads import StepInput
+
+
+class Kinds(Protocol):
+    """All served kinds, for a step that acts on an order of another kind."""
+
+    @property
+    def registry(self) -> Registry: ...
+
+    async def request_rotation(self, ctx: StepContext, inputs: StepInput, generation: int) -> None:
+        """Does for the order of `inputs` what its update `rotate` does, under the write guard of `ctx`."""
 
 
 @dataclass(frozen=True)
@@ -39,6 +50,7 @@ class StepContext:
     clusters: Clusters
     home: Cluster
     openbao: OpenBao
+    kinds: Kinds
     guard: WriteGuard | None = None
     earlier: list[Seen] = field(default_factory=list)
     options: Options = field(default_factory=Options)
@@ -80,6 +92,14 @@ class StepContext:
         if children.beside is Beside.KEYSTONE and self.inputs.plane is not None:
             return self.inputs.plane.keystone_namespace
         return self.inputs.order.plane_namespace
+
+    async def record_cluster(self) -> None:
+        """Claims the Lease that keeps the name of the order's target cluster. Call it before making a child."""
+        ref, namespace = self.inputs.ref, self.plane.namespace
+        name = own_claim(ref, self.inputs.order)
+        if ref.cluster and self.guard and await claims.holder_of(self.management, namespace, name) is None:
+            await self.guard.check()
+            await claims.claim(self.management, namespace, name, ref.workflow_id, self.marks.labels)
 
     async def projection(self, *, fill: Fill = lambda body: body, may_lack: Collection[Kind] = ()) -> Projection:
         """An empty view that reaches each declared child on its own cluster.

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -12,8 +13,12 @@ class Options:
     backup               credentials are copied to OpenBao before they are delivered
     reference_namespace  where the reference operator would hold its Lease
     openbao_url          the address in the stores of served planes; empty if they get no stores
+    shared_types         the service types of which the catalog may have several
+    vhost_limits         `spec.limits` of new Vhosts
     """
 
     backup: bool = True
     reference_namespace: str = "c5c3-system"
     openbao_url: str = ""
+    shared_types: frozenset[str] = frozenset()
+    vhost_limits: Mapping[str, int] = field(default_factory=dict)

@@ -76,6 +76,12 @@ class StepRunner:
         """Checks a deleted order without writing."""
         return await removal.remove(await self._context(inputs), self.registry, self._functions)
 
+    async def request_rotation(self, ctx: StepContext, inputs: StepInput, generation: int) -> None:
+        kind = self.registry[inputs.ref.kind]
+        if kind.rotation is None:
+            raise ValueError(f"{kind.name} declares no rotation")
+        await self._functions[kind.rotation](replace(ctx, kind=kind, inputs=inputs), generation)
+
     def _define(self, kind: OrderKind) -> None:
         stages = kind.removal.stages if kind.removal else ()
         for declaration in (*kind.steps, *stages, kind.rotation):
@@ -118,7 +124,7 @@ class StepRunner:
     async def _context(self, inputs: StepInput) -> StepContext:
         home = await self._clusters.get(inputs.ref.cluster)
         return StepContext(
-            self.registry[inputs.ref.kind], inputs, self._clusters, home, self._openbao, options=self._options
+            self.registry[inputs.ref.kind], inputs, self._clusters, home, self._openbao, self, options=self._options
         )
 
     async def _writing(self, inputs: StepInput, *, deleting: bool = False) -> StepContext:

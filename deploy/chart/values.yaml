@@ -49,6 +49,9 @@ planes:
 backup:
   enabled: true
 
+# Whether CredentialRotations are served. With null they are, unless worker.settings.serveBesideReference is set.
+serveCredentialRotations: null
+
 # The namespace of the Secrets that register target clusters. It stays when the chart is uninstalled.
 clustersNamespace:
   create: true
@@ -169,6 +172,8 @@ networkPolicy:
   # Of the management cluster and of every target cluster.
   apiServerPorts: [443, 6443]
   openBaoPorts: [8200]
+  # AMQP and the management API, without and with TLS.
+  rabbitMQPorts: [5672, 15672, 5671, 15671]
   # Further ports that extraEnv requires, such as a proxy's.
   extraEgressPorts: []
   # NetworkPolicyPeers that may read /metrics; empty: everybody in the cluster.

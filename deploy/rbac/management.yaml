@@ -18,7 +18,14 @@ rules:
   # Watcher: list and watch. Worker: get in admit, report and settle; update sets and releases the teardown finalizer.
   # References: get reads the order that another one names; list finds duplicates and the orders that hold a deletion.
   - apiGroups: [c5c3.io]
-    resources: [keystoneprojects, keystoneusers, keystoneroleassignments, keystoneapplicationcredentials, mariadbdatabases]
+    resources:
+      - keystoneprojects
+      - keystoneusers
+      - keystoneroleassignments
+      - keystoneapplicationcredentials
+      - mariadbdatabases
+      - keystonecatalogentries
+      - rabbitmqvhosts
     verbs: [get, list, watch, update]
   # Report: status is a JSON merge patch that carries the resourceVersion it was computed from.
   - apiGroups: [c5c3.io]
@@ -28,6 +35,8 @@ rules:
       - keystoneroleassignments/status
       - keystoneapplicationcredentials/status
       - mariadbdatabases/status
+      - keystonecatalogentries/status
+      - rabbitmqvhosts/status
     verbs: [patch]
   # Clusters that run OwnerReferencesPermissionEnforcement ask for this before an owner reference to an order may block its deletion.
   - apiGroups: [c5c3.io]
@@ -37,6 +46,8 @@ rules:
       - keystoneroleassignments/finalizers
       - keystoneapplicationcredentials/finalizers
       - mariadbdatabases/finalizers
+      - keystonecatalogentries/finalizers
+      - rabbitmqvhosts/finalizers
     verbs: [update]
   # Registrations: as above. The product never creates or deletes one.
   - apiGroups: [c5c3.io]
@@ -50,6 +61,26 @@ rules:
   - apiGroups: [c5c3.io]
     resources: [keystoneservices/finalizers]
     verbs: [update]
+  # Rotations have no finalizer, so they are only read.
+  - apiGroups: [c5c3.io]
+    resources: [credentialrotations]
+    verbs: [get, list, watch]
+  # Rotations: report, and the record of what is being replaced.
+  - apiGroups: [c5c3.io]
+    resources: [credentialrotations/status]
+    verbs: [patch]
+  # Rotations: RotationNudged and ScheduledRotationDeferred.
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create]
+  # Vhosts, beside the plane: created, repaired by a patch, listed by label and deleted. Watcher: list and watch.
+  - apiGroups: [rabbitmq.com]
+    resources: [vhosts, users, permissions]
+    verbs: [get, list, watch, create, patch, delete]
+  # Vhosts: the broker's state, and the name of its default user's Secret. Watcher: list and watch.
+  - apiGroups: [rabbitmq.com]
+    resources: [rabbitmqclusters]
+    verbs: [get, list, watch]
   # Admit: an order's namespace co-owns the objects delivered there. Teardown: checks whether that namespace is being deleted.
   - apiGroups: [""]
     resources: [namespaces]
@@ -65,7 +96,7 @@ rules:
     verbs: [get, list, watch, create, patch, delete]
   # The same for the children of registrations, users, role assignments and application credentials.
   - apiGroups: [openstack.k-orc.cloud]
-    resources: [services, endpoints, users, domains, roles, roleassignments, applicationcredentials]
+    resources: [services, endpoints, regions, users, domains, roles, roleassignments, applicationcredentials]
     verbs: [get, list, watch, create, patch, delete]
   # Unlatch: a latched Progressing condition is taken off K-ORC's status.
   - apiGroups: [openstack.k-orc.cloud]
@@ -73,6 +104,7 @@ rules:
       - projects/status
       - services/status
       - endpoints/status
+      - regions/status
       - users/status
       - domains/status
       - roles/status

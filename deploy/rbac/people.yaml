@@ -13,7 +13,14 @@ metadata:
 rules:
   # An order holds no secret.
   - apiGroups: [c5c3.io]
-    resources: [keystoneprojects, keystoneusers, keystoneroleassignments, keystoneapplicationcredentials, mariadbdatabases]
+    resources:
+      - keystoneprojects
+      - keystoneusers
+      - keystoneroleassignments
+      - keystoneapplicationcredentials
+      - mariadbdatabases
+      - keystonecatalogentries
+      - rabbitmqvhosts
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -26,7 +33,14 @@ metadata:
 rules:
   # Without the status subresource, because the operator trusts the ids in it.
   - apiGroups: [c5c3.io]
-    resources: [keystoneprojects, keystoneusers, keystoneroleassignments, keystoneapplicationcredentials, mariadbdatabases]
+    resources:
+      - keystoneprojects
+      - keystoneusers
+      - keystoneroleassignments
+      - keystoneapplicationcredentials
+      - mariadbdatabases
+      - keystonecatalogentries
+      - rabbitmqvhosts
     verbs: [get, list, watch, create, update, patch, delete, deletecollection]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -35,7 +49,7 @@ metadata:
   name: c5c3-orders-services-view
 rules:
   - apiGroups: [c5c3.io]
-    resources: [keystoneservices]
+    resources: [keystoneservices, credentialrotations]
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -44,5 +58,5 @@ metadata:
   name: c5c3-orders-services-edit
 rules:
   - apiGroups: [c5c3.io]
-    resources: [keystoneservices]
+    resources: [keystoneservices, credentialrotations]
     verbs: [get, list, watch, create, update, patch, delete, deletecollection]

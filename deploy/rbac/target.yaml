@@ -21,7 +21,14 @@ rules:
   # Watcher: list and watch. Worker: get in admit, report and settle; update sets and releases the teardown finalizer.
   # References: get reads the order that another one names; list finds duplicates and the orders that hold a deletion.
   - apiGroups: [c5c3.io]
-    resources: [keystoneprojects, keystoneusers, keystoneroleassignments, keystoneapplicationcredentials, mariadbdatabases]
+    resources:
+      - keystoneprojects
+      - keystoneusers
+      - keystoneroleassignments
+      - keystoneapplicationcredentials
+      - mariadbdatabases
+      - keystonecatalogentries
+      - rabbitmqvhosts
     verbs: [get, list, watch, update]
   # Report: status is a JSON merge patch that carries the resourceVersion it was computed from.
   - apiGroups: [c5c3.io]
@@ -31,6 +38,8 @@ rules:
       - keystoneroleassignments/status
       - keystoneapplicationcredentials/status
       - mariadbdatabases/status
+      - keystonecatalogentries/status
+      - rabbitmqvhosts/status
     verbs: [patch]
   # Clusters that run OwnerReferencesPermissionEnforcement ask for this before an owner reference to an order may block its deletion.
   - apiGroups: [c5c3.io]
@@ -40,6 +49,8 @@ rules:
       - keystoneroleassignments/finalizers
       - keystoneapplicationcredentials/finalizers
       - mariadbdatabases/finalizers
+      - keystonecatalogentries/finalizers
+      - rabbitmqvhosts/finalizers
     verbs: [update]
   # Admit: the namespace of an order owns the delivered Secret, beside the order.
   - apiGroups: [""]

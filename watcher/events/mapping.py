@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from activities.clients.kube.cluster import Object
@@ -201,14 +201,20 @@ def by_reference(kind: Kind) -> Lookup:
     return orders
 
 
+def of_kinds(names: Collection[str], lookup: Lookup) -> Lookup:
+    """Limits a lookup to the orders of these kinds."""
+    return lambda cluster, found, index: (ref for ref in lookup(cluster, found, index) if ref.kind in names)
+
+
 def references_of(found: Object, registry: Registry) -> frozenset[Dependency]:
-    """The objects that a plane names and its orders depend on: the store, and the Secrets that the kinds read."""
+    """The objects that a plane names and its orders depend on: the store, and what the kinds read or follow."""
     plane = ControlPlane.model_validate(found)
     named: set[Dependency] = set()
     if store := STORE_KINDS.get(plane.store_ref["kind"]):
         named.add((store, "", plane.namespace if store == SECRET_STORE else "", plane.store_ref["name"]))
     for kind in registry:
-        named.update((SECRET, *location) for location in (kind.plane.secrets(plane) if kind.plane else ()))
+        for resource, locate in ({SECRET: kind.plane.secrets, **kind.plane.follows} if kind.plane else {}).items():
+            named.update((resource, *location) for location in locate(plane))
     return frozenset(named)
 
 

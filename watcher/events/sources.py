@@ -29,7 +29,7 @@ _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]
 
 
 def sources_of(registry: Registry) -> tuple[Source, ...]:
-    """Orders, planes, secret stores and children."""
+    """Orders, planes, the objects that planes name, and children."""
     return (
         *(_orders(registry, kind) for kind in registry),
         Source(kinds.CONTROL_PLANE, changes.plane, looked_up=mapping.by_plane, kept=lambda _: True),
@@ -43,6 +43,7 @@ def sources_of(registry: Registry) -> tuple[Source, ...]:
             )
             for store in kinds.STORE_KINDS.values()
         ),
+        *(_followed(registry, resource) for resource in registry.followed_kinds),
         *(_children(registry, resource) for resource in registry.child_kinds),
     )
 
@@ -50,6 +51,12 @@ def sources_of(registry: Registry) -> tuple[Source, ...]:
 def _orders(registry: Registry, kind: OrderKind) -> Source:
     names, keeps = mapping.itself(kind.resource, partial(registry.serves, kind.name)), partial(_keeps, kind)
     return Source(kind.resource, changes.order, names, on_targets=kind.on_targets, is_order=True, keeps=keeps)
+
+
+def _followed(registry: Registry, resource: Kind) -> Source:
+    following = [kind.name for kind in registry if kind.plane and resource in kind.plane.follows]
+    lookup = mapping.of_kinds(following, mapping.by_reference(resource))
+    return Source(resource, changes.followed, looked_up=lookup, kept=lambda _: True)
 
 
 def _keeps(kind: OrderKind, ref: OrderRef, found: Object) -> Keeps | None:

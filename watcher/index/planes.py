@@ -12,7 +12,8 @@ from typing import Any
 
 from activities.clients.kube.cluster import Object
 from watcher import changes
-from workflows.api.controlplane import ControlPlane, NamespaceAssignment, narrowed
+from workflows.api.controlplane import ControlPlane, narrowed
+from workflows.api.plane_spec import NamespaceAssignment
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.reconcile.order import OrderRef
 

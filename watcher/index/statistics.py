@@ -67,6 +67,7 @@ class OrderStatistics:
         self._states: dict[OrderRef, OrderState] = {}
         self._begun: dict[OrderRef, float] = {}
         self._rotations: dict[OrderRef, float] = {}
+        self._unfinished: set[OrderRef] = set()
 
     def put(self, ref: OrderRef, found: Object) -> None:
         before = self._states.get(ref)
@@ -85,6 +86,7 @@ class OrderStatistics:
         self._states.pop(ref, None)
         self._begun.pop(ref, None)
         self._rotations.pop(ref, None)
+        self._unfinished.discard(ref)
 
     def counts(self) -> Counter[tuple[str, bool, str]]:
         """Counts orders by kind, readiness and reason. A kind without orders reports zero."""
@@ -107,12 +109,19 @@ class OrderStatistics:
             (ref, self._states[ref]._replace(since=due)) for ref, due in self._rotations.items() if due <= now
         )
 
+    def unfinished_rotations(self) -> dict[str, int]:
+        """Counts the orders whose clients still use a replaced credential, by kind."""
+        return Counter(ref.kind for ref in self._unfinished)
+
     def _note_rotation(self, ref: OrderRef, found: Object) -> None:
         """Records when the next rotation is due. A raised generation is due from the first event that shows it."""
         before = self._rotations.pop(ref, None)
         if (rotation := self._registry[ref.kind].rotation) is None:
             return
         upcoming = rotation.upcoming(found.get("spec") or {}, found.get("status") or {})
+        self._unfinished.discard(ref)
+        if upcoming.unfinished:
+            self._unfinished.add(ref)
         dates = [_seconds(date) for date in upcoming.dates if date]
         if upcoming.requested:
             dates += [time.time(), before or time.time()]

@@ -28,8 +28,8 @@ from worker.cli.orders import age
 from worker.cli.reach import Reach, cause
 from workflows.api.controlplane import PAUSED
 from workflows.api.kinds import CONTROL_PLANE
-from workflows.api.mariadbdatabase import REFRESH
 from workflows.api.meta import Model
+from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.client import Rotated
 from workflows.reconcile.order import RESYNC, OrderRef, plane_of
 from workflows.run.state import Described

@@ -25,6 +25,8 @@ SHORT_NAMES = {
     "ksrole": "KeystoneRoleAssignment",
     "ksappcred": "KeystoneApplicationCredential",
     "mdbdb": "MariaDBDatabase",
+    "kscatalog": "KeystoneCatalogEntry",
+    "rmqvhost": "RabbitMQVhost",
 }
 """The short names of the CustomResourceDefinitions."""
 
@@ -134,6 +136,8 @@ def assignment(text: str) -> Assignment:
     name, _, cluster = place.strip().partition("@")
     if cluster and not re.fullmatch("[a-z0-9]([-a-z0-9.]*[a-z0-9])?", cluster):
         raise click.BadParameter(f"{cluster!r} is not the name of a cluster.")
+    if not re.fullmatch("[-a-z0-9]+", name):
+        raise click.BadParameter(f"{text!r} is not NAMESPACE or NAMESPACE=ROLE,ROLE, as in books=member,reader.")
     named = tuple(filter(None, map(str.strip, roles.split(","))))
     return Assignment(object_name(name), "" if cluster == MANAGEMENT else cluster, named)
 

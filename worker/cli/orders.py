@@ -36,6 +36,7 @@ class Order(Model):
     """One order. `cluster` is `management` or a target cluster's name; `reason` and `message` explain its state.
 
     foreign  a ControlPlane that the product has not reported on
+    raw      its spec and its status
     """
 
     kind: str
@@ -52,7 +53,15 @@ class Order(Model):
     reasons: tuple[str, ...] = Field((), exclude=True)
     finalized: bool = Field(False, exclude=True)
     foreign: bool = Field(False, exclude=True)
-    spec: dict[str, Any] = Field(default_factory=dict, exclude=True)
+    raw: dict[str, Any] = Field(default_factory=dict, exclude=True)
+
+    @property
+    def spec(self) -> dict[str, Any]:
+        return self.raw.get("spec") or {}
+
+    @property
+    def status(self) -> dict[str, Any]:
+        return self.raw.get("status") or {}
 
     @property
     def ref(self) -> OrderRef:
@@ -208,7 +217,7 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
         reasons=tuple(each.reason for each in conditions),
         finalized=finalizer(kind.kind) in meta.finalizers,
         foreign=is_plane and (ready is None or not is_servable(raw)),
-        spec=raw.get("spec") or {},
+        raw={part: raw.get(part) for part in ("spec", "status")},
     )
 
 

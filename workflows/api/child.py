@@ -17,12 +17,14 @@ class ChildStatus(Model):
     resource                 the external resource as the controller has read it
     synced_resource_version  the version of the object that External Secrets processed last
     refresh_time             an ExternalSecret's last fetch, unparsed
+    observed_generation      for a controller whose conditions do not have it
     """
 
     id: str = ""
     resource: dict[str, Any] = Field(default_factory=dict)
     synced_resource_version: str = ""
     refresh_time: str = ""
+    observed_generation: int = 0
     conditions: tuple[Condition, ...] = ()
 
     @model_validator(mode="before")

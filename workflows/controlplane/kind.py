@@ -8,7 +8,8 @@ logins with which K-ORC manages its orders' resources.
 from collections.abc import Iterator
 
 from workflows.api import kinds
-from workflows.api.controlplane import ControlPlane, ControlPlaneSpec
+from workflows.api.controlplane import ControlPlane
+from workflows.api.plane_spec import ControlPlaneSpec
 from workflows.children.declared import Children
 from workflows.controlplane import logins, manifests, reasons, rivals
 from workflows.declaration.kind import Identity, OrderKind

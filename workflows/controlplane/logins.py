@@ -21,7 +21,7 @@ from workflows.logins import clouds
 from workflows.logins.delivery import no_authority
 from workflows.reconcile.decision import Act, Decision, write
 from workflows.reconcile.naming import keystone_name_key
-from workflows.reconcile.observed import Seen, mention
+from workflows.reconcile.observed import Body, Seen, mention
 from workflows.reconcile.ownership import includes
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
@@ -74,6 +74,8 @@ def decide_logins(children: Manifests, content: Mapping[str, str], seen: Seen) -
     do = {}
     for body in (manifests.writing_login(children), manifests.reading_login(children)):
         live = seen.of(body)
+        if live is not None and live.deleting:
+            return Decision(verdict=_wrong(_held(body)))
         current = live is not None and includes(live.data, content)
         if live is not None and not children.marks.own(live.metadata):
             if current:
@@ -89,6 +91,17 @@ def decide_logins(children: Manifests, content: Mapping[str, str], seen: Seen) -
     condition = reasons.ADMIN_CREDENTIAL_READY
     verdict = Verdict(type=condition, status=True, reason=condition, message="The admin Secrets are written.")
     return Decision(verdict=verdict, do=tuple(do.values()))
+
+
+def _held(secret: Body) -> str:
+    meta = secret["metadata"]
+    release = (
+        f"""kubectl -n {meta["namespace"]} patch secret {meta["name"]} -p '{{"metadata":{{"finalizers":null}}}}'"""
+    )
+    return (
+        f"{mention(secret)} is being deleted. K-ORC holds it for the plane's orders, and cannot use it for new ones."
+        f" Release it: {release}. It is then rendered from the admin's password, or you apply your own again."
+    )
 
 
 def _disagreement(plane: ControlPlane, document: str) -> str:

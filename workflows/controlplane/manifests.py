@@ -28,7 +28,7 @@ NAMESPACE_LABEL = "c5c3.io/controlplane-namespace"
 LOGIN = "c5c3.io/admin-login"
 """Annotation of the probe and of the record of a refusal: a digest of the login."""
 REFUSAL = "c5c3.io/refusal"
-"""Annotation of the record of a refusal: K-ORC's message."""
+"""Annotation of the record of a refusal: K-ORC's message, for people."""
 
 NO_ROLE = "c5c3" * 8
 """An id that no role has. Keystone answers an administrator with 404, and any other user with 403."""

@@ -22,7 +22,7 @@ from workflows.children.manifests import Manifests
 from workflows.children.removal import Removing
 from workflows.children.state import decide_declared, foreign_or_deleting
 from workflows.controlplane import manifests, reasons
-from workflows.controlplane.manifests import LOGIN, REFUSAL
+from workflows.controlplane.manifests import LOGIN
 from workflows.keystone import korc
 from workflows.logins.clouds import CACERT, DOCUMENT
 from workflows.reconcile.decision import Act, Decision, Write, write
@@ -60,7 +60,7 @@ def decide_probe(children: Manifests, status: Mapping[str, Any], seen: Seen) -> 
     body = manifests.probe(children, login)
     probe, record = seen.of(body), seen.of(manifests.refusal(children))
     if record is not None and not is_outdated(record, children, seen):
-        verdict = _refused(children, record.metadata.annotations.get(REFUSAL, ""))
+        verdict = _refused(children)
         return Decision(verdict=verdict, do=remove_probe(children, seen).do)
     if probe is None:
         return _unanswered(children, before, f"{mention(body)} is about to be made.", write(Act.CREATE, body))
@@ -70,7 +70,7 @@ def decide_probe(children: Manifests, status: Mapping[str, Any], seen: Seen) -> 
         return _unanswered(children, before, "The login has changed.", write(Act.DELETE, body))
     if _TOKEN_REFUSED.search(words := korc.words(probe)) or korc.classify(words) == korc.AUTHENTICATION_FAILED:
         recording = write(Act.APPLY, manifests.refusal(children, login, words), log="Keystone has refused the admin")
-        return Decision(verdict=_refused(children, words), do=(recording,))
+        return Decision(verdict=_refused(children), do=(recording,))
     if korc.retries(probe):
         return _failing(children, before, probe, seen.now)
     if not is_answered(probe):
@@ -89,12 +89,12 @@ def remove_probe(children: Manifests, seen: Seen) -> Removing:
     return Removing(do=(write(Act.DELETE, reference_to(probe)),))
 
 
-def _refused(children: Manifests, words: str) -> Verdict:
+def _refused(children: Manifests) -> Verdict:
     plane = children.plane
     message = (
         f"Keystone refuses the login of {plane.admin_user!r}. It is not tried again, because that could lock the admin"
-        f" out. Correct the Secret that it comes from, or run `c5c3-orders resync ControlPlane {plane.key}` once"
-        f" Keystone accepts it again. K-ORC: {words}"
+        f" out. Correct the Secret that it comes from, or run `c5c3-orders resync ControlPlane:{plane.key}` once"
+        " Keystone accepts it again."
     )
     return not_ready(_TYPE, korc.AUTHENTICATION_FAILED, message, None)
 

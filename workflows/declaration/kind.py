@@ -20,7 +20,7 @@ from workflows.declaration.plane import PlaneUse
 from workflows.declaration.references import Reference, Spec
 from workflows.declaration.steps import ConditionType, Removal, Rotation, Step
 from workflows.reconcile.gates import Gate
-from workflows.reconcile.naming import child_prefix, ownership_labels
+from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
 from workflows.reconcile.observed import Body
 from workflows.reconcile.order import OrderRef, finalizer
 from workflows.reconcile.ownership import Marks
@@ -30,6 +30,11 @@ from workflows.reconcile.verdict import Outcome, Verdict
 
 def _default_marks(order: OrderRef, _uid: str) -> Marks:
     return Marks(labels=ownership_labels(order), prefix=child_prefix(order, order.kind.lower()))
+
+
+def own_claim(_ref: OrderRef, order: OrderSeen, _plane: ControlPlane | None = None) -> str:
+    """`Identity.claim` of a kind that claims no name. Its step calls `ctx.record_cluster()`."""
+    return claim_name(order.plane_key, "Order", "", order.uid)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -155,6 +160,10 @@ class Registry:
     def __getitem__(self, name: str) -> OrderKind:
         return self._kinds[name]
 
+    def leaving(self, kind: Kind) -> Registry:
+        """The registry in which another operator serves this kind. Its open runs end at their next reconciliation."""
+        return Registry(*self.workflows, only_in={**self._only_in, kind.kind: ()})
+
     def serves(self, kind: str, found: Body) -> bool:
         """True if the object is an order of this program."""
         namespaces = self._only_in.get(kind)
@@ -169,6 +178,10 @@ class Registry:
     @property
     def child_kinds(self) -> tuple[Kind, ...]:
         return tuple(dict.fromkeys(children.resource for kind in self for children in kind.children))
+
+    @property
+    def followed_kinds(self) -> tuple[Kind, ...]:
+        return tuple(dict.fromkeys(resource for kind in self if kind.plane for resource in kind.plane.follows))
 
     def definitions(self, *, on_target: bool = False) -> tuple[Kind, ...]:
         """The resources that the management cluster, or a target cluster, has to serve."""

@@ -42,6 +42,7 @@ class PlaneUse:
     remote_only  paths that only the orders outside Keystone's cluster read
     reads_roles  the kind reads `allowedRoles` of its namespace's entry
     secrets      the Secrets that the plane names and the kind reads
+    follows      other objects that the plane names, by kind. A change of their status reconciles the kind's orders
     awaits       the reasons with which an order waits for each dependency. The watcher ends these waits
     """
 
@@ -51,4 +52,5 @@ class PlaneUse:
     remote_only: tuple[str, ...] = ()
     reads_roles: bool = False
     secrets: Callable[[ControlPlane], Iterable[Location]] = lambda _plane: ()
+    follows: Mapping[Kind, Callable[[ControlPlane], Iterable[Location]]] = field(default_factory=dict)
     awaits: Mapping[Awaited | Server, tuple[str, ...]] = field(default_factory=dict)

@@ -90,12 +90,14 @@ class Removal:
 class NextRotation:
     """An order's next rotation, as far as spec and status show it.
 
-    dates      the scheduled times, as the status has them
-    requested  the spec declares a later generation than the live one
+    dates       the scheduled times, as the status has them
+    requested   the spec declares a later generation than the live one
+    unfinished  clients still use a credential whose grace period is over
     """
 
     dates: tuple[str | None, ...] = ()
     requested: bool = False
+    unfinished: bool = False
 
 
 @dataclass(frozen=True, eq=False)

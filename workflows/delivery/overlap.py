@@ -46,11 +46,13 @@ class Overlap:
     """An order's generations, from its status and its observed children. Generation 0 means that there is none.
 
     kind       of the children
+    stems      of the names of the children and of their Secrets, if they differ from the usual ones
     id_key     the key of the delivered Secret that has the id of its credential
     value_key  the key of a generation's Secret that has its value
     """
 
     kind: ClassVar[Kind]
+    stems: ClassVar[tuple[str, str]] = (CREDENTIAL, VALUE)
     id_key: ClassVar[str]
     value_key: ClassVar[str]
 
@@ -89,7 +91,7 @@ class Overlap:
 
     @cached_property
     def credentials(self) -> dict[int, Child]:
-        return self.terms.children.generations(self.kind, CREDENTIAL, self.seen)
+        return self.terms.children.generations(self.kind, self.stems[0], self.seen)
 
     @property
     def live(self) -> int:
@@ -163,7 +165,7 @@ class Overlap:
         return kept - {number for number, child in self.credentials.items() if child.deleting}
 
     def has_secret(self, number: int) -> bool:
-        secret = self.terms.children.own(SECRET, f"{VALUE}{number}", self.seen)
+        secret = self.terms.children.own(SECRET, f"{self.stems[1]}{number}", self.seen)
         return secret is not None and bool(secret.data.get(self.value_key))
 
     def is_delivered(self, number: int) -> bool:

@@ -6,6 +6,7 @@ Keystone answers, and a search that finds nothing counts only if such an import 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
@@ -52,26 +53,26 @@ def decide_answer(probe: Body, message: str, marks: Marks, seen: Seen) -> ChildS
     return found
 
 
-def decide_absent(search: Body, answer: Body, message: str, seen: Seen, *, empty: bool) -> ChildState:
-    """READY once the search has found nothing, and the import by id that follows it has succeeded.
+def decide_absent(searches: Sequence[Body], answer: Body, message: str, seen: Seen, *, empty: bool) -> ChildState:
+    """READY once the searches have found nothing, and the import by id that follows them has succeeded.
 
-    empty  the search has reported that it finds nothing
+    empty  each search has reported that it finds nothing
     """
-    searched, answered = seen.of(search), seen.of(answer)
-    if searched is None or searched.deleting:
-        # The next search begins once Keystone answers again, and needs an import that follows it.
+    searched, answered = [seen.of(search) for search in searches], seen.of(answer)
+    if any(each is None or each.deleting for each in searched):
+        # The next searches begin once Keystone answers again, and need an import that follows them.
         if answered is not None:
             over = _answered(answered) and not answered.deleting
             return waiting(message, answered, *([write(Act.DELETE, answer)] if over else []))
-        return waiting(message, searched, *([] if searched else [write(Act.CREATE, search)]))
+        return waiting(message, searched[0], *(write(Act.CREATE, each) for each in searches if not seen.of(each)))
     if not empty:
-        return waiting(message, searched)
+        return waiting(message, searched[0])
     if answered is None:
         return waiting(message, None, write(Act.CREATE, answer))
     if _answered_at_once(answered):
         return ChildState(phase=Phase.READY)
     failed = _answered(answered) or korc.retries(answered)
-    return waiting(message, answered, *([write(Act.DELETE, search)] if failed else []))
+    return waiting(message, answered, *(write(Act.DELETE, search) for search in searches if failed))
 
 
 def waiting(message: str, child: Child | None, *do: Write) -> ChildState:

@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from workflows.api.keystoneproject import KeystoneProjectStatus
-from workflows.api.keystoneuser import KeystoneUserStatus
 from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_USER
+from workflows.api.orders.keystoneproject import KeystoneProjectStatus
+from workflows.api.orders.keystoneuser import KeystoneUserStatus
 from workflows.children.manifests import Manifests
-from workflows.reconcile.naming import claim_name
 from workflows.reconcile.observed import Body
 from workflows.reconcile.order import plane_of
-from workflows.reconcile.payloads import OrderSeen, StepInput
+from workflows.reconcile.payloads import StepInput
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
 USER_NOT_FOUND = "UserNotFound"
@@ -72,11 +71,6 @@ def unusable(type_: str, inputs: StepInput, noun: str, name: str, orders: Sequen
     if cause := _unready(found, condition):
         return not_ready(type_, waiting, f"{named} is not ready: {cause}.", REFRESH_SECONDS)
     return None
-
-
-def own_claim(order: OrderSeen) -> str:
-    """The Lease of an order that claims no name in Keystone. It finds the children after the cluster is renamed."""
-    return claim_name(order.plane_key, "Order", "", order.uid)
 
 
 def bound(assignments: Sequence[Body]) -> list[Body]:

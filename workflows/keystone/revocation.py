@@ -155,7 +155,7 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Chil
         begun = bool(adopting.status.conditions) and not adopting.deleting
         return waiting(message, adopting, *([write(Act.DELETE, adopter)] if begun else []))
     empty = searched is not None and _found_nothing(searched, revocation, seen)
-    return decide_absent(search, answer, message, seen, empty=empty)
+    return decide_absent([search], answer, message, seen, empty=empty)
 
 
 def _found_nothing(search: Child, revocation: Revocation, seen: Seen) -> bool:

@@ -48,7 +48,7 @@ def decide_unshared(service: Child, marks: Marks, plane: ControlPlane, seen: See
     if searched is not None and korc.read_probe(searched) is korc.Probe.RESOLVED:
         return _detached(service, "it has endpoints that the order did not make")
     return answers.decide_absent(
-        search, answer, _MESSAGE, seen, empty=bool(searched and korc.pending_external(searched))
+        [search], answer, _MESSAGE, seen, empty=bool(searched and korc.pending_external(searched))
     )
 
 

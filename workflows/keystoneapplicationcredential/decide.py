@@ -8,8 +8,8 @@ from functools import partial
 from typing import Any
 
 from workflows.api.child import Child
-from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
-from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
+from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.rotation import CredentialStatus
 from workflows.children.controller import Keeps
 from workflows.children.manifests import Manifests, requested

@@ -6,8 +6,8 @@ Its functions are in `activities/kinds/keystoneapplicationcredential.py`.
 from dataclasses import replace
 
 from workflows.api import kinds
-from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
-from workflows.declaration.kind import Identity, OrderKind
+from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
+from workflows.declaration.kind import Identity, OrderKind, own_claim
 from workflows.declaration.references import Reference
 from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Rotation, Stage, Step
 from workflows.delivery import backup
@@ -16,7 +16,7 @@ from workflows.delivery.secret import DELIVERED_SECRET
 from workflows.keystone.consumers import AWAIT_CONSUMERS
 from workflows.keystone.declared import FOR_LOGINS
 from workflows.keystone.membership import REFERENCED_BY_CREDENTIALS as HOLD
-from workflows.keystone.membership import is_last_role, own_claim
+from workflows.keystone.membership import is_last_role
 from workflows.keystoneapplicationcredential import decide, reasons
 from workflows.logins import credentials
 
@@ -65,7 +65,7 @@ KIND = OrderKind(
     ),
     steps=(PROVISION, DELIVER),
     children=(*_BESIDE_THE_PLANE, DELIVERED_SECRET),
-    identity=Identity(marks=decide.marks, keeps=decide.keeps, claim=lambda _ref, order, _plane: own_claim(order)),
+    identity=Identity(marks=decide.marks, keeps=decide.keeps, claim=own_claim),
     removal=Removal(
         "remove_credential",
         (AWAIT_CONSUMERS, RENEW_LOGIN, Delete(_BESIDE_THE_PLANE), Delete((DELIVERED_SECRET,)), RELEASE_CLAIMS),

@@ -8,8 +8,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from workflows.api.controlplane import BUILT_IN_SERVICES, ControlPlane
-from workflows.api.keystoneproject import KeystoneProjectStatus
 from workflows.api.kinds import KORC_PROJECT
+from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.children.manifests import Manifests
 from workflows.children.state import Phase
 from workflows.keystone import probing, provisioning

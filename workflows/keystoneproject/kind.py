@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from workflows.api.keystoneproject import KeystoneProjectSpec
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
+from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.declaration.kind import Identity, OrderKind
 from workflows.declaration.plane import Awaited
 from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Step

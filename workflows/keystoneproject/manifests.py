@@ -6,8 +6,8 @@ A manifest is complete and deterministic, so applying it twice changes nothing.
 from __future__ import annotations
 
 from workflows.api.controlplane import ControlPlane
-from workflows.api.keystoneproject import KeystoneProjectStatus
 from workflows.api.kinds import KORC_PROJECT
+from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.children.manifests import Manifests
 from workflows.keystone.manifests import imported, managed
 from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels

@@ -3,13 +3,12 @@
 from dataclasses import replace
 
 from workflows.api import kinds
-from workflows.api.keystoneroleassignment import KeystoneRoleAssignmentSpec
-from workflows.declaration.kind import Identity, OrderKind
+from workflows.api.orders.keystoneroleassignment import KeystoneRoleAssignmentSpec
+from workflows.declaration.kind import Identity, OrderKind, own_claim
 from workflows.declaration.references import Reference
 from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Stage, Step
 from workflows.keystone.declared import FOR_RESOURCES
 from workflows.keystone.membership import REFERENCED_BY_ASSIGNMENTS as HOLD
-from workflows.keystone.membership import own_claim
 from workflows.keystoneroleassignment import decide, manifests, reasons
 
 _RESOURCE = kinds.KEYSTONE_ROLE_ASSIGNMENT
@@ -31,6 +30,6 @@ KIND = OrderKind(
     ),
     steps=(ASSIGN,),
     children=decide.CHILDREN,
-    identity=Identity(marks=manifests.marks, claim=lambda _ref, order, _plane: own_claim(order)),
+    identity=Identity(marks=manifests.marks, claim=own_claim),
     removal=Removal("remove_assignment", (SPARE_SHARED_ROLE, Delete(decide.CHILDREN), RELEASE_CLAIMS)),
 )

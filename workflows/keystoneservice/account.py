@@ -10,9 +10,9 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from workflows.api.child import Child
-from workflows.api.keystoneservice import Account, AccountStatus
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_USER, SECRET
 from workflows.api.meta import Model
+from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase, applies, blocking, writes

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from workflows.api.keystoneservice import Catalog, CatalogStatus, EndpointStatus
+from workflows.api.orders.keystoneservice import Catalog, CatalogStatus, EndpointStatus
 from workflows.children.removal import Removing
 from workflows.children.state import ChildState, Phase, blocking, writes
-from workflows.keystone import adoption, probing, provisioning
+from workflows.keystone import adoption, provisioning
 from workflows.keystone.child import blocked, decide_child
 from workflows.keystoneservice import manifests, reasons
 from workflows.keystoneservice.blocks import held, left_out, replaced
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Body, Seen
+from workflows.reconcile.observed import Seen
 from workflows.reconcile.verdict import Verdict
 
 _REASONS = {
@@ -40,13 +40,13 @@ def decide_catalog(
         fields = {"catalog": _status(order, catalog, seen, ours=False)}
         return replaced(swept, was, reasons.CATALOG_READY, reasons.WAITING_FOR_CATALOG, fields)
     service = _decide_service(order, catalog, seen)
-    live, marks = seen.of(manifests.service(order, catalog)), order.marks
+    live, marks = seen.of(manifests.entry(order, catalog).service), order.marks
     ours = live is not None and service.phase is not Phase.REFUSED
     # Clients find a service by its type, so it gets endpoints only after its name has proved free.
     named = live is not None and not adoption.is_interim(live)
     wanted = catalog.endpoints if named and service.phase not in (Phase.REFUSED, Phase.COLLISION) else ()
-    joins = {"serviceID": manifests.service(order, catalog)}
-    endpoints = [decide_child(manifests.endpoint(order, each), marks, seen, joins) for each in wanted]
+    joins = {"serviceID": manifests.entry(order, catalog).service}
+    endpoints = [decide_child(manifests.entry(order, catalog).endpoint(each), marks, seen, joins) for each in wanted]
     do = (*writes([service, *endpoints]), *swept.do)
     fields = {"catalog": _status(order, catalog, seen, ours=ours)}
     blocker = blocking([service, *endpoints])
@@ -63,36 +63,21 @@ def decide_catalog(
 
 
 def _decide_service(order: ServiceOrder, catalog: Catalog, seen: Seen) -> ChildState:
-    name = catalog.effective_name(order.ref.name)
-
-    def same(other: str, fields: Body) -> bool:
-        return fields.get("type") == catalog.service_type and other == name
-
-    probed = probing.Probed(
-        child=manifests.service(order, catalog),
-        probe=manifests.service_probe(order, catalog),
-        claim=manifests.service_claim(order, catalog),
-        folded_claim=manifests.folded_service_claim(order, catalog),
-        marks=order.marks,
-        wording=probing.Wording(
-            named=f"service {name!r} of type {catalog.service_type!r}",
-            where="the catalog",
-            remedy="It is not taken over silently: set spec.catalog.adopt to true to take it over, or order under"
-            " another serviceName. An adopted service is deleted with the order, and so are all its endpoints.",
-            recreate="Take spec.catalog out of the order, wait until it reads CatalogNotDeclared, and put it back.",
-        ),
+    probed = manifests.entry(order, catalog).probed(
+        remedy="It is not taken over silently: set spec.catalog.adopt to true to take it over, or order under"
+        " another serviceName. An adopted service is deleted with the order, and so are all its endpoints.",
+        recreate="Take spec.catalog out of the order, wait until it reads CatalogNotDeclared, and put it back.",
         adopt=catalog.adopt,
-        same=same,
     )
     return provisioning.decide_probed(order.ref, probed, seen)
 
 
 def _status(order: ServiceOrder, catalog: Catalog, seen: Seen, *, ours: bool) -> dict[str, object]:
     """Builds `status.catalog`, with one row per declared interface. Unknown ids are empty."""
-    service = seen.of(manifests.service(order, catalog)) if ours else None
+    service = seen.of(manifests.entry(order, catalog).service) if ours else None
     rows = []
     for declared in catalog.endpoints:
-        live = seen.of(manifests.endpoint(order, declared)) if ours else None
+        live = seen.of(manifests.entry(order, catalog).endpoint(declared)) if ours else None
         rows.append(EndpointStatus(interface=declared.interface, id=live.status.id if live else ""))
     status = CatalogStatus(service_id=adoption.reported_id(service, seen.ids), endpoints=tuple(rows))
     return status.model_dump(mode="json", by_alias=True)

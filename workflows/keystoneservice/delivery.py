@@ -9,8 +9,8 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Collection, Mapping, Sequence
 
-from workflows.api.keystoneservice import Account
 from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET
+from workflows.api.orders.keystoneservice import Account
 from workflows.delivery.external_secrets import push_spec
 from workflows.keystoneservice.manifests import Body, ServiceOrder, metadata, password_prefix, prefix
 from workflows.logins import clouds, formats, passwords

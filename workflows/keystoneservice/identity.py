@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from workflows.api.child import Child
-from workflows.api.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus, KeystoneServiceSpec
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
 from workflows.api.meta import Model
+from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus, KeystoneServiceSpec
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone.adoption import is_interim
 from workflows.keystone.revocation import LOGIN
@@ -69,7 +69,7 @@ def reported_ids(status: Mapping[str, Any]) -> dict[Kind, str]:
 
 def _replaced_catalog(order: ServiceOrder, catalog: Catalog, seen: Seen, claims: Claims) -> Replaced:
     """The service under another name or type, with its endpoints."""
-    wanted = manifests.service(order, catalog)
+    wanted = manifests.entry(order, catalog).service
     live, declared = _resource(_own(order, wanted, seen)), wanted["spec"]["resource"]
     if live is None or all(live.get(field) == declared[field] for field in ("type", "name")):
         return Replaced()
@@ -141,7 +141,7 @@ def _claimed(order: ServiceOrder, account: Account) -> tuple[str, str]:
 
 def _former_service_claim(order: ServiceOrder, catalog: Catalog, seen: Seen) -> tuple[str, ...]:
     """The claim names of the live service."""
-    live = _resource(_own(order, manifests.service(order, catalog), seen))
+    live = _resource(_own(order, manifests.entry(order, catalog).service, seen))
     if live is None:
         return ()
     former = catalog.model_copy(update={"service_type": str(live.get("type")), "service_name": str(live.get("name"))})
@@ -150,7 +150,7 @@ def _former_service_claim(order: ServiceOrder, catalog: Catalog, seen: Seen) -> 
 
 def _service_claims(order: ServiceOrder, catalog: Catalog) -> tuple[str, ...]:
     """The service's claim name in this release and in earlier ones."""
-    return manifests.service_claim(order, catalog), manifests.folded_service_claim(order, catalog)
+    return manifests.entry(order, catalog).claim, manifests.entry(order, catalog).folded_claim
 
 
 def _former_claims(order: ServiceOrder, account: Account, seen: Seen) -> tuple[str, ...]:

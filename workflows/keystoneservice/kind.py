@@ -4,7 +4,7 @@ from dataclasses import replace
 from functools import partial
 
 from workflows.api import kinds
-from workflows.api.keystoneservice import KeystoneServiceSpec
+from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 from workflows.declaration.kind import Identity, OrderKind
 from workflows.declaration.plane import Awaited
 from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Rotation, Step

@@ -11,19 +11,18 @@ import re
 from typing import Any
 
 from workflows.api.controlplane import ControlPlane
-from workflows.api.keystoneservice import Account, Catalog, Endpoint
 from workflows.api.kinds import (
     EXTERNAL_SECRET,
     KORC_DOMAIN,
-    KORC_ENDPOINT,
     KORC_PROJECT,
     KORC_ROLE,
     KORC_ROLE_ASSIGNMENT,
-    KORC_SERVICE,
     KORC_USER,
 )
 from workflows.api.meta import Model
+from workflows.api.orders.keystoneservice import Account, Catalog
 from workflows.children.manifests import Manifests
+from workflows.keystone.catalog import Entry
 from workflows.keystone.manifests import imported, managed
 from workflows.logins.passwords import GENERATION, STEM
 from workflows.reconcile.inherited import Inherited
@@ -103,31 +102,8 @@ def _owners(order: ServiceOrder, namespace: str) -> list[Body]:
     return owners("KeystoneService", namespace, order.ref.name, order.uid, order.namespace_uid) if beside else []
 
 
-def service_probe(order: ServiceOrder, catalog: Catalog) -> Body:
-    filter_ = {"type": catalog.service_type, "name": catalog.effective_name(order.ref.name)}
-    return imported(order.children, KORC_SERVICE, "service-probe", filter_)
-
-
-def service(order: ServiceOrder, catalog: Catalog) -> Body:
-    resource = {"type": catalog.service_type, "name": catalog.effective_name(order.ref.name), "enabled": True}
-    return managed(order.children, KORC_SERVICE, "service", resource)
-
-
-def endpoint(order: ServiceOrder, declared: Endpoint) -> Body:
-    service_ref = f"{prefix(order.ref)}service"
-    resource = {"interface": declared.interface, "url": declared.url, "serviceRef": service_ref, "enabled": True}
-    return managed(order.children, KORC_ENDPOINT, f"endpoint-{declared.interface}", resource)
-
-
-def service_claim(order: ServiceOrder, catalog: Catalog) -> str:
-    """The Lease that claims this entry of the plane's catalog."""
-    name = catalog.effective_name(order.ref.name)
-    return claim_name(order.plane.key, "Service", catalog.service_type, name, exact=True)
-
-
-def folded_service_claim(order: ServiceOrder, catalog: Catalog) -> str:
-    """The Lease by which earlier releases claimed all spellings of the name."""
-    return claim_name(order.plane.key, "Service", catalog.service_type, catalog.effective_name(order.ref.name))
+def entry(order: ServiceOrder, catalog: Catalog) -> Entry:
+    return Entry(order.children, catalog.service_type, catalog.effective_name(order.ref.name))
 
 
 def domain(order: ServiceOrder, account: Account) -> Body | None:

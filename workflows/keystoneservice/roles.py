@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from workflows.api.keystoneservice import Account
 from workflows.api.kinds import KORC_ROLE, KORC_ROLE_ASSIGNMENT
+from workflows.api.orders.keystoneservice import Account
 from workflows.children.state import ChildState, Phase
 from workflows.keystone.binding import UNSERVED, decide_binding
 from workflows.keystone.child import decide_child

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any
 
 from workflows.api.child import Child
-from workflows.api.keystoneservice import Account, AccountStatus
+from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.children.state import Phase
 from workflows.declaration.references import Spec
 from workflows.declaration.steps import NextRotation

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from workflows.api.keystoneservice import Catalog, KeystoneServiceSpec
 from workflows.api.kinds import EXTERNAL_SECRET, KORC_ENDPOINT, PUSH_SECRET
+from workflows.api.orders.keystoneservice import Catalog, KeystoneServiceSpec
 from workflows.children.declared import Beside, Children
 from workflows.children.manifests import Manifests
 from workflows.delivery.overlap import CREDENTIAL, VALUE

@@ -8,8 +8,8 @@ from functools import cached_property
 
 from workflows.api.child import Child
 from workflows.api.controlplane import BUILT_IN_SERVICES
-from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.kinds import KORC_USER
+from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, applies, blocking
 from workflows.keystone import adoption, korc, probing, provisioning

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from workflows.api import kinds
-from workflows.api.keystoneuser import KeystoneUserSpec
+from workflows.api.orders.keystoneuser import KeystoneUserSpec
 from workflows.declaration.kind import Identity, OrderKind
 from workflows.declaration.plane import Awaited
 from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Rotation, Step

@@ -6,8 +6,8 @@ from functools import partial
 from typing import Any
 
 from workflows.api.controlplane import ControlPlane
-from workflows.api.keystoneuser import KeystoneUserSpec
 from workflows.api.kinds import KORC_USER
+from workflows.api.orders.keystoneuser import KeystoneUserSpec
 from workflows.children.manifests import Manifests
 from workflows.delivery.secret import delivering_marks
 from workflows.keystone.manifests import imported, managed

@@ -12,8 +12,8 @@ from datetime import datetime
 from typing import Any
 
 from workflows.api.child import Child
-from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.kinds import KORC_USER
+from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.children.manifests import Manifests, requested
 from workflows.declaration.references import Spec
 from workflows.declaration.steps import NextRotation

@@ -14,10 +14,11 @@ from pydantic import Field
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.mariadbdatabase import MariaDBDatabaseSpec, MariaDBDatabaseStatus
 from workflows.api.meta import Model
+from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec, MariaDBDatabaseStatus
 from workflows.api.secret import URL
 from workflows.children.state import as_declared
+from workflows.delivery.address import Address
 from workflows.delivery.secret import applied_keys
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import DatabaseOrder
@@ -32,13 +33,6 @@ PORT = 3306
 CA = "ca.crt"
 KEYS = ("host", "port", "database", "username", "password")
 URL_KEY = "url"
-
-
-class Address(Model):
-    """Where the order's cluster reaches the database."""
-
-    host: str
-    port: int
 
 
 class Ca(Model):
@@ -93,7 +87,7 @@ def address(order: DatabaseOrder, server: Child | None = None) -> Address | Deci
             f"The order is on {where}, where {inside.host}:{inside.port} is not reached: set spec.infrastructure"
             f".publishedDatabaseEndpoint of ControlPlane {plane.key} to an address that is.",
         )
-    found = split(endpoint)
+    found = Address.parse(endpoint)
     if found is None:
         return _refuse(
             reasons.DELIVERY_ERROR,
@@ -101,18 +95,6 @@ def address(order: DatabaseOrder, server: Child | None = None) -> Address | Deci
             " HOST:PORT with a port from 1 to 65535 ([HOST]:PORT for IPv6).",
         )
     return found
-
-
-def split(endpoint: str) -> Address | None:
-    """Parses `host:port`, or `[host]:port` for IPv6. None if it is malformed."""
-    host, _, port = endpoint.rpartition(":")
-    bracketed = host.startswith("[") and host.endswith("]")
-    host = host[1:-1] if bracketed else host
-    if not host or (":" in host) != bracketed or any(char in host for char in "[]/ "):
-        return None
-    if not (port.isascii() and port.isdigit() and 0 < int(port) < 65536):
-        return None
-    return Address(host=host, port=int(port))
 
 
 def ca_secret(plane: ControlPlane) -> str | None:
@@ -132,12 +114,11 @@ def wants_url(spec: MariaDBDatabaseSpec) -> bool:
 
 def url(order: DatabaseOrder, to: Address, user: bytes, password: bytes, *, tls: bool) -> str:
     """The URL for SQLAlchemy and oslo.db. Only activities call this function."""
-    host = f"[{to.host}]" if ":" in to.host else to.host
     query = {"charset": CHARACTER_SET}
     if tls and order.spec.secret is not None and order.spec.secret.ca_file:
         query["ssl_ca"] = order.spec.secret.ca_file
     login = f"{quote(user, safe='')}:{quote(password, safe='')}"
-    return f"mysql+pymysql://{login}@{host}:{to.port}/{order.schema_name}?{urlencode(query, safe='/')}"
+    return f"mysql+pymysql://{login}@{to}/{order.schema_name}?{urlencode(query, safe='/')}"
 
 
 def decide_delivery(order: DatabaseOrder, to: Address, state: DeliveryState) -> Decision:

@@ -4,7 +4,7 @@ Its functions are in `activities/kinds/mariadbdatabase/`.
 """
 
 from workflows.api import kinds
-from workflows.api.mariadbdatabase import MariaDBDatabaseSpec
+from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.children.declared import Children
 from workflows.declaration.kind import Identity, OrderKind
 from workflows.declaration.steps import ConditionType, Removal, Stage, Step

@@ -20,9 +20,9 @@ from workflows.api.kinds import (
     SERVICE_ACCOUNT,
     VAULT_DYNAMIC_SECRET,
 )
-from workflows.api.mariadbdatabase import DELETE, MariaDBDatabaseSpec
 from workflows.api.meta import Model
 from workflows.api.openbao import CLIENT, Bao, creds_path
+from workflows.api.orders.mariadbdatabase import DELETE, MariaDBDatabaseSpec
 from workflows.delivery.secret import delivered_secret, delivering_marks
 from workflows.mariadbdatabase import schema
 from workflows.mariadbdatabase.schema import Role

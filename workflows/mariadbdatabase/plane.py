@@ -21,7 +21,14 @@ def _secrets(plane: ControlPlane) -> Iterator[Location]:
 
 PLANE_USE = PlaneUse(
     gates=(gates.dynamic,),
-    ignores=("region", "korc", "services.keystone.public_endpoint", "services.keystone.gateway"),
+    ignores=(
+        "region",
+        "korc",
+        "services.keystone.public_endpoint",
+        "services.keystone.gateway",
+        "infrastructure.messaging",
+        "infrastructure.published_messaging_endpoint",
+    ),
     remote_only=("infrastructure.published_database_endpoint",),
     secrets=_secrets,
     awaits={

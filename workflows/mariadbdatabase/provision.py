@@ -11,9 +11,9 @@ from datetime import datetime, timedelta
 
 from workflows.api.child import Child
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, LEASE, VAULT_DYNAMIC_SECRET, Kind
-from workflows.api.mariadbdatabase import REFRESH
 from workflows.api.meta import find, is_true
 from workflows.api.openbao import CLIENT, CLIENT_KEYS, ONBOARDING, creds_path
+from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.children.state import ChildState, Phase, decide_declared
 from workflows.mariadbdatabase import manifests, reasons, schema
 from workflows.mariadbdatabase.manifests import SCHEMA_KEY, Body, DatabaseOrder

@@ -14,8 +14,8 @@ from enum import Enum
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
-from workflows.api.mariadbdatabase import RETAIN, MariaDBDatabaseSpec
 from workflows.api.meta import Model, find
+from workflows.api.orders.mariadbdatabase import RETAIN, MariaDBDatabaseSpec
 from workflows.children.controller import Controller
 from workflows.children.declared import Beside, Children
 from workflows.children.removal import Removing, decide_removal

@@ -43,3 +43,11 @@ def nearest(now: datetime, *dates: datetime | None) -> datetime | None:
 def rfc3339(moment: datetime) -> str:
     """The time as Kubernetes writes it, in UTC and whole seconds."""
     return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def parsed(text: str) -> datetime | None:
+    """The time in an annotation that `rfc3339` has written; None for any other text."""
+    try:
+        return datetime.strptime(text, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
+    except ValueError:
+        return None

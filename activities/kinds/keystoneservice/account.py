@@ -22,13 +22,13 @@ from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.child import Child
-from workflows.api.keystoneservice import Account
 from workflows.api.kinds import (
     KORC_DOMAIN,
     KORC_USER,
     SECRET,
     STORE_KINDS,
 )
+from workflows.api.orders.keystoneservice import Account
 from workflows.api.rotation import CredentialStatus
 from workflows.keystone.revocation import LOGIN
 from workflows.keystoneservice import delivery, kind, manifests, preflight, reasons, rotation, sweep

@@ -20,8 +20,8 @@ async def provision_catalog(shared: StepContext) -> Decision:
         if catalog is None:
             found = await ctx.read(projection, CATALOG)
         else:
-            service = manifests.service(order, catalog), manifests.service_probe(order, catalog)
-            endpoints = [manifests.endpoint(order, endpoint) for endpoint in catalog.endpoints]
+            service = manifests.entry(order, catalog).service, manifests.entry(order, catalog).probe
+            endpoints = [manifests.entry(order, catalog).endpoint(endpoint) for endpoint in catalog.endpoints]
             found = await ctx.read(projection, CATALOG, [service], endpoints)
 
         def decide(seen: Seen) -> Decision:

@@ -10,8 +10,8 @@ from activities.clients.errors import Failure
 from activities.projection import claims
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
-from workflows.api.keystoneservice import Account, AccountStatus, KeystoneServiceSpec
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
+from workflows.api.orders.keystoneservice import Account, AccountStatus, KeystoneServiceSpec
 from workflows.children.declared import Children
 from workflows.children.removal import Removing, decide_removal
 from workflows.keystone.declared import SECRETS

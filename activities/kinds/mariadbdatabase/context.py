@@ -20,8 +20,8 @@ from activities.step.context import StepContext
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import LEASE, SECRET, VAULT_DYNAMIC_SECRET, Kind
-from workflows.api.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.api.openbao import CLIENT, CLIENT_KEYS, Bao, Vault
+from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.mariadbdatabase.removal import Claim

@@ -18,6 +18,7 @@ from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.child import Child
 from workflows.api.kinds import EXTERNAL_SECRET, MARIADB, SECRET
+from workflows.delivery.address import Address
 from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import delivery, kind, manifests, reasons
 from workflows.reconcile.decision import Decision
@@ -49,7 +50,7 @@ async def deliver_database(shared: StepContext) -> Decision:
 
 
 async def _read(
-    ctx: DatabaseContext, to: delivery.Address, known: Seen | None
+    ctx: DatabaseContext, to: Address, known: Seen | None
 ) -> tuple[delivery.DeliveryState, dict[str, bytes]]:
     """The fingerprints for the decision, and the values for the write."""
     ca_raw, where = await _ca(ctx)

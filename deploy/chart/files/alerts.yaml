@@ -68,7 +68,7 @@ groups:
 
       - alert: C5C3OrderStuck
         expr: >-
-          max by (kind, reason) (c5c3_oldest_unready_order_age_seconds{reason!~"(Project|Service|ServiceAccount|Database)Collision|Namespace.*|ClusterNameTooLong|(ControlPlane|User|Project)NotFound|ControlPlaneMismatch|RoleNotAllowed|DuplicateRoleAssignment|NoRoleOnProject|WaitingForUser|DatabaseName.*|(Database|Keystone)NotPublished|DeliveryRefused|DynamicCredentialsUnavailable"})
+          max by (kind, reason) (c5c3_oldest_unready_order_age_seconds{reason!~"(Project|Service|ServiceAccount|Database|Vhost)Collision|CatalogNotAllowed|MessagingNot.*|(No|Ambiguous)ControlPlane|MissingKeystoneService|KeystoneServiceNotFound|NoAccountDeclared|Namespace.*|ClusterNameTooLong|(ControlPlane|User|Project)NotFound|ControlPlaneMismatch|RoleNotAllowed|DuplicateRoleAssignment|NoRoleOnProject|WaitingForUser|DatabaseName.*|(Database|Keystone)NotPublished|DeliveryRefused|DynamicCredentialsUnavailable"})
           > 1800
         for: 5m
         labels: {severity: warning}
@@ -78,6 +78,15 @@ groups:
             The first order of this kind and reason has waited for longer than half an hour, for something that its owner
             cannot change.
           runbook_url: docs/runbook.md#c5c3orderstuck
+
+      - alert: C5C3ReplacedUserInUse
+        expr: max by (kind) (c5c3_unfinished_rotations) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Clients of {{ $value }} {{ $labels.kind }} orders still use a replaced password.
+          description: The old user is kept after its grace period, because deleting it would cut these clients off.
+          runbook_url: docs/runbook.md#c5c3replaceduserinuse
 
       - alert: C5C3CredentialRefreshOverdue
         expr: max(c5c3_orders{reason="CredentialRefreshOverdue"}) > 0

@@ -89,6 +89,11 @@ capabilities: {drop: [ALL]}
 {{- with $v.planes.openBaoURL }}
 {{ include "c5c3.variable" (list "C5C3_PLANES_OPENBAO_URL" .) }}
 {{- end }}
+{{- if kindIs "bool" $v.serveCredentialRotations }}
+{{ include "c5c3.variable" (list "C5C3_SERVE_CREDENTIAL_ROTATIONS" (toString $v.serveCredentialRotations)) }}
+{{- else if $v.worker.settings.serveBesideReference }}
+{{ include "c5c3.variable" (list "C5C3_SERVE_CREDENTIAL_ROTATIONS" "false") }}
+{{- end }}
 {{- if not $v.backup.enabled }}
 {{ include "c5c3.variable" (list "C5C3_BACKUP" "false") }}
 {{- end }}

@@ -3,7 +3,7 @@
 {{- $collector := urlParse .Values.otlp.endpoint }}
 {{- $ports := list }}
 {{- /* Numbers from values are floats and literals are integers. Without `int`, `uniq` would keep both. */}}
-{{- range concat $policy.apiServerPorts $policy.openBaoPorts $policy.extraEgressPorts }}
+{{- range concat $policy.apiServerPorts $policy.openBaoPorts $policy.rabbitMQPorts $policy.extraEgressPorts }}
 {{- $ports = append $ports (int .) }}
 {{- end }}
 {{- range list .Values.temporal.address $collector.host }}
@@ -41,7 +41,7 @@ spec:
         - {port: {{ int . }}, protocol: UDP}
         - {port: {{ int . }}, protocol: TCP}
         {{- end }}
-    # API servers, Temporal, OpenBao and the collector. Selected by port, because they may run anywhere.
+    # API servers, Temporal, OpenBao, RabbitMQ and the collector. Selected by port, because they may run anywhere.
     - ports:
         {{- range $ports | uniq }}
         - {port: {{ . }}, protocol: TCP}

@@ -176,6 +176,22 @@ spec:
                       type: string
                       maxLength: 512
                       pattern: ^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?):([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$
+                    messaging:
+                      description: The message bus. Vhosts can be ordered only with a clusterRef.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      properties:
+                        clusterRef:
+                          description: A RabbitmqCluster in the plane's namespace.
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                          properties:
+                            name:
+                              description: Its metadata.name.
+                              type: string
+                    publishedMessagingEndpoint:
+                      description: Address (host:port, IPv6 hosts in brackets) that reaches the message bus from other clusters.
+                      type: string
                 services:
                   description: The OpenStack services of the plane. The namespace of every entry, listed here or not, may register KeystoneServices.
                   type: object

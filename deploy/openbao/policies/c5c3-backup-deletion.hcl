@@ -3,3 +3,12 @@
 path "kv-v2/metadata/openstack/keystone/{{identity.entity.aliases.KUBERNETES_MANAGEMENT_ACCESSOR.metadata.service_account_namespace}}/+/service-accounts/+" {
   capabilities = ["create", "read", "update", "delete"]
 }
+
+# The backups of vhosts, which that installer's policy may lack.
+path "kv-v2/data/openstack/rabbitmq/{{identity.entity.aliases.KUBERNETES_MANAGEMENT_ACCESSOR.metadata.service_account_namespace}}/+/credentials" {
+  capabilities = ["create", "read", "update", "delete"]
+}
+
+path "kv-v2/metadata/openstack/rabbitmq/{{identity.entity.aliases.KUBERNETES_MANAGEMENT_ACCESSOR.metadata.service_account_namespace}}/+/credentials" {
+  capabilities = ["create", "read", "update", "delete"]
+}

@@ -63,3 +63,12 @@ path "kv-v2/data/bootstrap/{{identity.entity.aliases.KUBERNETES_MANAGEMENT_ACCES
 path "kv-v2/metadata/bootstrap/{{identity.entity.aliases.KUBERNETES_MANAGEMENT_ACCESSOR.metadata.service_account_namespace}}/+/admin" {
   capabilities = ["create", "read", "update", "delete"]
 }
+
+# The backups of vhosts, with the same rights.
+path "kv-v2/data/openstack/rabbitmq/{{identity.entity.aliases.KUBERNETES_MANAGEMENT_ACCESSOR.metadata.service_account_namespace}}/+/credentials" {
+  capabilities = ["create", "read", "update", "delete"]
+}
+
+path "kv-v2/metadata/openstack/rabbitmq/{{identity.entity.aliases.KUBERNETES_MANAGEMENT_ACCESSOR.metadata.service_account_namespace}}/+/credentials" {
+  capabilities = ["create", "read", "update", "delete"]
+}

@@ -12,7 +12,7 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.checks import renewal
 from worker.cli import FILES
-from worker.cli.doctor import systems
+from worker.cli.doctor import catalog, systems
 from worker.cli.doctor.check import ASK, Check, asked, fail, in_batches, ok, warn
 from worker.cli.orders import Order
 from worker.cli.reach import PeopleSettings
@@ -20,6 +20,7 @@ from workflows.api.kinds import (
     CERTIFICATE,
     CONTROL_PLANE,
     KORC_GROUP,
+    KORC_REGION,
     MARIADB,
     SECRET_STORE,
     Kind,
@@ -41,7 +42,11 @@ async def checks(
     cluster: Cluster, settings: PeopleSettings, registry: Registry, orders: Sequence[Order]
 ) -> list[Check]:
     namespace = settings.operator_namespace
-    others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE, SECRET_STORE) if kind.group]
+    others = [
+        kind
+        for kind in (*registry.child_kinds, *registry.followed_kinds, MARIADB, CERTIFICATE, SECRET_STORE)
+        if kind.group
+    ]
     found = await asyncio.gather(
         asked(AREA, served(AREA, cluster, (*registry.definitions(), CONTROL_PLANE, *others), namespace, orders)),
         asked(AREA, _watcher(cluster, namespace)),
@@ -65,7 +70,7 @@ async def served(
         found.append(warn(area, f"you may not see whether {', '.join(hidden)} are served", ASK))
     count = f"{len(kinds) - len(unserved)} other" if unserved else len(kinds)
     found = found or [ok(area, f"all {count} kinds are served at the versions that are needed")]
-    return [*found, *systems.checks(unserved, orders)]
+    return [*found, *systems.checks(unserved, orders), *catalog.checks(orders, regions=KORC_REGION not in unserved)]
 
 
 async def _is_served(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:
@@ -104,5 +109,10 @@ async def _reference(cluster: Cluster, settings: PeopleSettings) -> list[Check]:
     lease = f"{settings.reference_namespace}/{REFERENCE_LEASE}"
     text = f"the reference operator {holder} is running: it renews the Lease {lease}"
     if settings.serve_beside_reference:
-        return [warn(AREA, f"{text}, which C5C3_SERVE_BESIDE_REFERENCE allows", "see that it serves other kinds only")]
+        rotations = "also serves" if settings.serve_credential_rotations else "leaves it the"
+        remedy = (
+            f"see that it serves other kinds only. c5c3-orders {rotations} CredentialRotations;"
+            " C5C3_SERVE_CREDENTIAL_ROTATIONS decides that"
+        )
+        return [warn(AREA, f"{text}, which C5C3_SERVE_BESIDE_REFERENCE allows", remedy)]
     return [fail(AREA, text, "scale it to zero: two writers would fight over every status")]

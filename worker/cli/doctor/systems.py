@@ -13,8 +13,8 @@ from workflows.api.kinds import Kind
 AREA = "management"
 
 STORE_DISABLES = (
-    "MariaDBDatabase, KeystoneService with an account, and with backup.enabled also KeystoneUser and"
-    " KeystoneApplicationCredential"
+    "MariaDBDatabase, KeystoneService with an account, and with backup.enabled also KeystoneUser,"
+    " KeystoneApplicationCredential and RabbitMQVhost"
 )
 
 
@@ -61,9 +61,16 @@ SYSTEMS = (
     System(
         "mariadb-operator", (kinds.MARIADB, kinds.DATABASE), "MariaDBDatabase", _is_database, "install mariadb-operator"
     ),
+    System(
+        "RabbitMQ",
+        (kinds.RABBITMQ_CLUSTER, kinds.BROKER_VHOST, kinds.BROKER_USER, kinds.BROKER_PERMISSION),
+        "RabbitMQVhost",
+        lambda order: order.kind == kinds.RABBITMQ_VHOST.kind,
+        "install RabbitMQ's cluster operator and its Messaging Topology Operator",
+    ),
 )
 
-OPTIONAL = frozenset(resource for system in SYSTEMS for resource in system.resources)
+OPTIONAL = frozenset({kinds.KORC_REGION, *(resource for system in SYSTEMS for resource in system.resources)})
 
 
 def checks(unserved: Collection[Kind], orders: Sequence[Order]) -> list[Check]:

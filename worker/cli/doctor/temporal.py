@@ -22,6 +22,7 @@ from worker.cli.reach import PeopleSettings
 from worker.encryption import CannotOpen
 from worker.runtime import temporal
 from worker.runtime.temporal import TemporalUnusable
+from workflows.api.kinds import CONTROL_PLANE
 from workflows.reconcile.order import OrderRef
 
 AREA = "temporal"
@@ -104,6 +105,7 @@ async def runs_of(client: Client, task_queue: str, listed: Listed) -> list[Check
     if any(each.what == TARGETS for each in listed.unread):
         unread |= {id_.partition("@")[2] for id_ in running}
     there = {each.ref.workflow_id for each in listed.orders}
+    running = {id_ for id_ in running if not id_.startswith(f"{CONTROL_PLANE.kind}:")}  # planes have their own checks
     gone = [id_ for id_ in running - there if _ours(id_, unread) and await _is_open(client, id_)]
     found += [
         warn(AREA, f"the run {id_} is open, and its order is not there", _END.format(id_)) for id_ in sorted(gone)

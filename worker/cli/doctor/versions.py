@@ -65,6 +65,7 @@ SYSTEMS = (
     OPENBAO,
     System("cert-manager", "1.21", "1.21", ("cert-manager-controller",)),
     System("mariadb-operator", "26.6", "26.6", ("mariadb-operator",)),
+    System("RabbitMQ topology operator", "1.20", "1.20", ("messaging-topology-operator",)),
 )
 
 

@@ -14,6 +14,7 @@ from worker.cli.errors import NotDone
 from worker.cli.plane.config import AdminCloud
 
 _SECONDS = 20
+_NAME_CA = "name its CA in OS_CACERT, because a plane verifies it even with verify: false"
 
 
 @dataclass(frozen=True)
@@ -60,7 +61,7 @@ def _token(cloud: AdminCloud) -> AccessInfoV3:
     try:
         return _plugin(cloud).get_auth_ref(session)
     except exceptions.SSLError as error:
-        raise NotDone(f"the certificate of {url} is not trusted ({_cause(error)}): name its CA in OS_CACERT") from None
+        raise NotDone(f"the certificate of {url} is not trusted ({_cause(error)}): {_NAME_CA}") from None
     except exceptions.ConnectionError as error:
         raise NotDone(f"Keystone at {url} does not answer: {_cause(error)}") from None
     except exceptions.MissingAuthMethods:

@@ -1,0 +1,159 @@
+"""The step of a CredentialRotation. `workflows.credentialrotation` makes its decisions."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime
+from functools import partial
+from typing import NamedTuple
+
+from activities.clients.errors import ClusterError, Conflict, doing
+from activities.step.context import StepContext
+from activities.step.functions import implements
+from workflows.api.child import Child
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import (
+    CONTROL_PLANE,
+    CREDENTIAL_ROTATION,
+    EVENT,
+    KEYSTONE_SERVICE,
+    KORC_APPLICATION_CREDENTIAL,
+    KORC_USER,
+    Kind,
+)
+from workflows.api.orders.credentialrotation import ACCOUNT, ADMIN, CredentialRotationSpec, CredentialRotationStatus
+from workflows.credentialrotation import kind, reasons, targets
+from workflows.credentialrotation.decide import decide
+from workflows.credentialrotation.targets import Target, refusal
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.observed import child_of
+from workflows.reconcile.order import OrderRef, plane_of
+from workflows.reconcile.payloads import OrderSeen, StepInput
+from workflows.reconcile.times import rfc3339
+from workflows.reconcile.verdict import Verdict
+
+_log = logging.getLogger(__name__)
+
+
+class _Found(NamedTuple):
+    """`request` asks for the credential that follows the target's current one. Calling it again changes nothing."""
+
+    target: Target
+    request: Callable[[], Awaitable[None]]
+
+
+@implements(kind.ROTATE)
+async def rotate_credential(ctx: StepContext) -> Decision:
+    """Records what is to be replaced, requests that, and reports when it is done."""
+    ref, order = ctx.inputs.ref, ctx.inputs.order
+    spec = CredentialRotationSpec.model_validate(order.spec)
+    if spec.target not in (ADMIN, ACCOUNT):
+        message = f"The target {spec.target!r} is neither {ADMIN} nor {ACCOUNT}."
+        return Decision(verdict=refusal(reasons.UNSUPPORTED, message, final=True))
+    # An earlier attempt of this step may have written the status.
+    live = await ctx.home.get(CREDENTIAL_ROTATION, ref.namespace, ref.name) or {}
+    status = CredentialRotationStatus.model_validate(live.get("status") or {})
+    days = (spec.interval_days, spec.pre_rotation_days, spec.grace_period_days)
+    if any(each is not None for each in days) and status.observed_generation != order.generation:
+        await _event(
+            ctx, "ScheduledRotationDeferred", "intervalDays, preRotationDays and gracePeriodDays have no effect."
+        )
+    found = await (_admin_credential(ctx) if spec.target == ADMIN else _account(ctx, spec.keystone_service))
+    if isinstance(found, Verdict):
+        return Decision(verdict=found)
+    progress = decide(spec, order.generation, status, found.target)
+    if progress.request and ctx.guard is not None:
+        await ctx.guard.check()
+        if status.last_triggered_generation != order.generation:
+            meta = {"uid": order.uid, "resourceVersion": live["metadata"]["resourceVersion"]}
+            record = {"lastTriggeredGeneration": order.generation, "replaces": progress.replaces}
+            await ctx.home.patch(
+                CREDENTIAL_ROTATION, ref.namespace, ref.name, {"metadata": meta, "status": record}, sub="status"
+            )
+        await _event(ctx, "RotationNudged", f"{found.target.title} is to be replaced.")
+        await found.request()
+    return Decision(verdict=progress.verdict, fields={} if progress.replaces else {"replaces": None})
+
+
+async def _admin_credential(ctx: StepContext) -> _Found | Verdict:
+    namespace = ctx.inputs.ref.namespace
+    try:
+        listed = (await ctx.management.list(CONTROL_PLANE, namespace))["items"]
+    except ClusterError as error:
+        if error.passing:
+            raise
+        return refusal(reasons.PLANE_LIST_ERROR, str(error))
+    plane = targets.only_plane(namespace, [ControlPlane.model_validate(each) for each in listed])
+    if isinstance(plane, Verdict):
+        return plane
+    registry = ctx.kinds.registry
+    served = CONTROL_PLANE.kind in registry.resources and registry.serves(CONTROL_PLANE.kind, listed[0])
+    live = await _read(ctx, KORC_APPLICATION_CREDENTIAL, namespace, targets.admin_credential_name(plane))
+    return _Found(targets.admin_credential(plane, live, served=served), partial(_empty_marks, ctx, live))
+
+
+async def _empty_marks(ctx: StepContext, live: Child | None) -> None:
+    marks = {key: "" for key in targets.ADMIN_MARKS if live and live.metadata.annotations.get(key)}
+    if live is not None and marks:
+        meta = live.metadata
+        change = {"metadata": {"resourceVersion": meta.resource_version, "annotations": marks}}
+        await ctx.management.patch(KORC_APPLICATION_CREDENTIAL, meta.namespace, meta.name, change)
+
+
+async def _account(ctx: StepContext, name: str) -> _Found | Verdict:
+    if not name:
+        message = "spec.keystoneService is missing. Delete this rotation and create it again with that field."
+        return refusal(reasons.MISSING_SERVICE, message, final=True)
+    ref = OrderRef(kind=KEYSTONE_SERVICE.kind, cluster="", namespace=ctx.inputs.ref.namespace, name=name)
+    with doing("fetching KeystoneService"):
+        service = await ctx.management.get(KEYSTONE_SERVICE, ref.namespace, name)
+    if service is None:
+        return refusal(reasons.SERVICE_NOT_FOUND, f"KeystoneService {ref.key} does not exist.")
+    if not service["spec"].get("account"):
+        return refusal(reasons.NO_ACCOUNT, f"KeystoneService {ref.key} declares no account.")
+    with doing("fetching ControlPlane"):
+        raw = await ctx.management.get(CONTROL_PLANE, *plane_of(service))
+    services, plane_key = ctx.kinds.registry[ref.kind], "/".join(plane_of(service))
+    order = OrderSeen(
+        uid=service["metadata"]["uid"], plane_key=plane_key, spec=service["spec"], status=service.get("status") or {}
+    )
+    inputs = StepInput(ref=ref, order=order, plane=ControlPlane.model_validate(raw) if raw else None)
+    if gate := services.consent(ref, plane_key, inputs.plane):
+        return refusal(gate.reason, gate.message)
+    plane, marks = inputs.admitted_plane, services.marks(ref, order.uid)
+    target = targets.account(service, plane, marks, await _read(ctx, KORC_USER, plane.namespace, f"{marks.prefix}user"))
+    if isinstance(target, Verdict):
+        return target
+    return _Found(target, partial(ctx.kinds.request_rotation, ctx, inputs, int(target.current or 0)))
+
+
+async def _read(ctx: StepContext, resource: Kind, namespace: str, name: str) -> Child | None:
+    raw = await ctx.management.get(resource, namespace, name)
+    return child_of(resource, raw) if raw else None
+
+
+async def _event(ctx: StepContext, reason: str, message: str) -> None:
+    """Records an Event. Its name makes it the only one with this reason for the generation."""
+    if ctx.guard is None:
+        return
+    ref, order, now = ctx.inputs.ref, ctx.inputs.order, rfc3339(datetime.now(UTC))
+    about = {"apiVersion": CREDENTIAL_ROTATION.api_version, "kind": ref.kind, "uid": order.uid}
+    body = {
+        "metadata": {"name": f"{order.uid}.{order.generation}.{reason.lower()}", "namespace": ref.namespace},
+        "involvedObject": {**about, "namespace": ref.namespace, "name": ref.name},
+        "type": "Normal",
+        "reason": reason,
+        "message": message,
+        "source": {"component": "c5c3-orders"},
+        "count": 1,
+        "firstTimestamp": now,
+        "lastTimestamp": now,
+    }
+    try:
+        await ctx.management.create(EVENT, body)
+    except Conflict:
+        return
+    except ClusterError as error:  # a quota on events must not stop a rotation
+        _log.warning("the event %s was not recorded: %s", reason, error, extra=ctx.log)
+    _log.info("%s: %s", reason, message, extra=ctx.log)

@@ -1,0 +1,37 @@
+"""The step of a KeystoneCatalogEntry. `workflows.keystonecatalogentry.decide` makes its decisions."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from os_service_types import ServiceTypes
+
+from activities.step.context import StepContext
+from activities.step.functions import implements
+from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
+from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
+from workflows.keystone.catalog import Entry
+from workflows.keystonecatalogentry import kind
+from workflows.keystonecatalogentry.decide import EntryOrder, decide
+from workflows.keystonecatalogentry.service_type import ServiceType
+from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.decision import Decision
+
+_TYPES = ServiceTypes()
+"""The table of aliases that keystoneauth uses. It is part of the package."""
+
+
+@implements(kind.PROVISION)
+async def provision_catalog_entry(ctx: StepContext) -> Decision:
+    """Probes for the type and the name, claims them, and creates the service and its endpoints."""
+    ref, spec = ctx.inputs.ref, KeystoneCatalogEntrySpec.model_validate(ctx.inputs.order.spec)
+    names = tuple(_TYPES.get_all_types(spec.service_type))
+    exclusive = ServiceType(ctx.children, spec.service_type, names)
+    entry = Entry(ctx.children, spec.service_type, spec.service_name or ref.name)
+    order = EntryOrder(ref, entry, spec.endpoints, exclusive if ctx.options.shared_types.isdisjoint(names) else None)
+    async with await ctx.projection() as projection:
+        await side_by_side(
+            projection.list(ctx.plane.namespace, (KORC_SERVICE, KORC_ENDPOINT)), projection.get(order.region)
+        )
+        await projection.get_missing(entry.service, *(order.endpoint(each, projection.seen) for each in spec.endpoints))
+        return await projection.drive(partial(decide, order))

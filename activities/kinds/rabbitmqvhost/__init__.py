@@ -1,0 +1,1 @@
+"""The functions of a RabbitMQVhost. `workflows.rabbitmqvhost` makes their decisions."""

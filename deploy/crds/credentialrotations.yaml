@@ -1,0 +1,139 @@
+# A request for one rotation of a credential that a ControlPlane or a KeystoneService has.
+# Every rule is here, in CEL, because there is no webhook. The descriptions are the reference documentation of the kind.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: credentialrotations.c5c3.io
+spec:
+  group: c5c3.io
+  scope: Namespaced
+  names:
+    kind: CredentialRotation
+    listKind: CredentialRotationList
+    plural: credentialrotations
+    singular: credentialrotation
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - {name: Target, type: string, jsonPath: .spec.target}
+        - {name: Ready, type: string, jsonPath: ".status.conditions[?(@.type=='Ready')].status"}
+        - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
+      schema:
+        openAPIV3Schema:
+          description: >-
+            Requests one rotation of a KeystoneService's credential, or of the admin application credential of the ControlPlane
+            in this namespace. It is Ready once the new credential is in use. Delete it then, because a restored copy would rotate again.
+          type: object
+          required: [spec]
+          properties:
+            apiVersion:
+              description: Version of this API, c5c3.io/v1alpha1.
+              type: string
+            kind:
+              description: Kind of this object, CredentialRotation.
+              type: string
+            metadata:
+              type: object
+            spec:
+              description: The desired state.
+              type: object
+              required: [target]
+              properties:
+                target:
+                  description: The plane's admin application credential, or the credential that a KeystoneService delivers.
+                  type: string
+                  enum: [adminApplicationCredential, serviceAccountPassword]
+                keystoneService:
+                  description: The KeystoneService in this namespace, for the target serviceAccountPassword.
+                  type: string
+                  minLength: 1
+                  maxLength: 253
+                  pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                bootstrap:
+                  description: Only waits until the credential exists. It takes precedence over reMint.
+                  type: boolean
+                reMint:
+                  description: Replaces the credential, once for each generation of the spec.
+                  type: boolean
+                intervalDays:
+                  description: Accepted, and without effect.
+                  type: integer
+                  format: int32
+                  minimum: 1
+                preRotationDays:
+                  description: Accepted, and without effect.
+                  type: integer
+                  format: int32
+                  minimum: 0
+                gracePeriodDays:
+                  description: Accepted, and without effect.
+                  type: integer
+                  format: int32
+                  minimum: 0
+              x-kubernetes-validations:
+                - rule: self.target != 'serviceAccountPassword' || has(self.keystoneService)
+                  message: keystoneService is required when target is serviceAccountPassword
+                - rule: self.target == 'serviceAccountPassword' || !has(self.keystoneService)
+                  message: keystoneService may only be set when target is serviceAccountPassword
+            status:
+              description: The observed state. Written by the operator alone.
+              type: object
+              # Flux and other users of kstatus take an object without a status for healthy.
+              default: {observedGeneration: -1}
+              properties:
+                conditions:
+                  description: >-
+                    The conditions, one entry per type. Ready is the only one.
+                  type: array
+                  x-kubernetes-list-type: map
+                  x-kubernetes-list-map-keys: [type]
+                  items:
+                    description: One condition of the order.
+                    type: object
+                    required: [type, status, reason, message, lastTransitionTime]
+                    properties:
+                      type:
+                        description: The type of the condition.
+                        type: string
+                        maxLength: 316
+                        pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
+                      status:
+                        description: True or False. Unknown is valid but never written, because errors are reported as False.
+                        type: string
+                        enum: ["True", "False", Unknown]
+                      reason:
+                        description: Why, as one word that programs can compare.
+                        type: string
+                        minLength: 1
+                        maxLength: 1024
+                        pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
+                      message:
+                        description: Why, for a person to read, with the remedy where there is one.
+                        type: string
+                        maxLength: 32768
+                      observedGeneration:
+                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        type: integer
+                        format: int64
+                        minimum: 0
+                      lastTransitionTime:
+                        description: When status last changed.
+                        type: string
+                        format: date-time
+                observedGeneration:
+                  description: The metadata.generation that the operator last reconciled.
+                  type: integer
+                  format: int64
+                lastTriggeredGeneration:
+                  description: The metadata.generation whose reMint has been used.
+                  type: integer
+                  format: int64
+                replaces:
+                  description: While a rotation is under way, the generation or the uid of the credential that it replaces.
+                  type: string
+                  maxLength: 64

@@ -1,0 +1,218 @@
+# An order for one service in Keystone's catalog.
+# Every rule is here, in CEL, because there is no webhook. The descriptions are the reference documentation of the kind.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: keystonecatalogentries.c5c3.io
+spec:
+  group: c5c3.io
+  scope: Namespaced
+  names:
+    kind: KeystoneCatalogEntry
+    listKind: KeystoneCatalogEntryList
+    plural: keystonecatalogentries
+    singular: keystonecatalogentry
+    shortNames: [kscatalog]
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - {name: Ready, type: string, jsonPath: ".status.conditions[?(@.type=='Ready')].status"}
+        - {name: ControlPlane, type: string, jsonPath: .spec.controlPlaneRef.name}
+        - {name: Type, type: string, jsonPath: .spec.serviceType}
+        - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        # The first False condition names the cause. Ready's own reason would only be NotAllReady.
+        - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
+      schema:
+        openAPIV3Schema:
+          description: >-
+            Orders one service with its endpoints in the catalog of a ControlPlane that assigns this namespace with
+            allowCatalogEntries (spec.namespaceAssignments). Deleting the order removes both.
+          type: object
+          required: [spec]
+          properties:
+            apiVersion:
+              description: Version of this API, c5c3.io/v1alpha1.
+              type: string
+            kind:
+              description: Kind of this object, KeystoneCatalogEntry.
+              type: string
+            metadata:
+              type: object
+            spec:
+              description: The desired state.
+              type: object
+              required: [controlPlaneRef, serviceType]
+              properties:
+                controlPlaneRef:
+                  description: >-
+                    The ControlPlane that serves the order. It need not exist yet: an order that names an absent one waits and reports it.
+                    Neither half can change after creation; delete and re-create the order to move it.
+                  type: object
+                  required: [name]
+                  properties:
+                    name:
+                      description: The ControlPlane's metadata.name.
+                      type: string
+                      minLength: 1
+                      maxLength: 253
+                    namespace:
+                      description: The ControlPlane's namespace. Without it, the order's own namespace.
+                      type: string
+                      minLength: 1
+                      maxLength: 63
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                  x-kubernetes-validations:
+                    - rule: self.name == oldSelf.name
+                      message: controlPlaneRef.name is immutable; delete and re-create the KeystoneCatalogEntry to move it to another ControlPlane
+                    # The declared values are compared, so adding or removing the field is a change as well. `namespace` is a
+                    # reserved word in CEL, hence the underscores.
+                    - rule: >-
+                        has(self.__namespace__) == has(oldSelf.__namespace__) &&
+                        (!has(self.__namespace__) || self.__namespace__ == oldSelf.__namespace__)
+                      message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneCatalogEntry to move it to another ControlPlane
+                serviceType:
+                  description: >-
+                    Type of the service, dns for example. Cannot change. The catalog must have no service of this type or of an
+                    alias, and the types of the plane's own services are reserved.
+                  type: string
+                  minLength: 1
+                  maxLength: 63
+                  pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                  x-kubernetes-validations:
+                    - rule: self != 'identity'
+                      message: the identity catalog entry is ControlPlane-owned and cannot be registered through a KeystoneCatalogEntry
+                    - rule: self == oldSelf
+                      message: serviceType is immutable; delete and re-create the KeystoneCatalogEntry to register a different service type
+                serviceName:
+                  description: >-
+                    Name of the service in the catalog. Without it, metadata.name; the stored object keeps the field
+                    empty. The name that results cannot change.
+                  type: string
+                  minLength: 1
+                  maxLength: 255
+                  pattern: ^[^,]+$
+                endpoints:
+                  description: The service's addresses, one per interface. An entry without any is complete, too.
+                  type: array
+                  maxItems: 3
+                  x-kubernetes-list-type: map
+                  x-kubernetes-list-map-keys: [interface]
+                  items:
+                    description: One address.
+                    type: object
+                    required: [interface, url]
+                    properties:
+                      interface:
+                        description: Who the address is for.
+                        type: string
+                        enum: [public, internal, admin]
+                      url:
+                        description: >-
+                          The address, https://image.example.com/v2 for example. Keystone expands the placeholder
+                          $(project_id)s in it, and does not support escapes such as %20.
+                        type: string
+                        maxLength: 225 # Keystone's own limit
+                        pattern: ^https?://[^\s/]+
+                        x-kubernetes-validations:
+                          - rule: isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != ''
+                            message: url must be an absolute http or https URL with a host; write a placeholder as $(project_id)s, not %(project_id)s
+                          # Keystone uses the URL as a Python format string, so it refuses or garbles an escape such as %20. A stored URL stays valid.
+                          - rule: >-
+                              (oldSelf.hasValue() && oldSelf.value() == self) || self.replace('$(', '%(').matches(
+                              '^([^%]|%%|%[(](project_id|tenant_id|user_id|compute_host|public_endpoint)[)]s)*$')
+                            optionalOldSelf: true
+                            message: >-
+                              url has a percent sign or a placeholder that Keystone cannot expand; remove escapes such as %20, and use only
+                              $(project_id)s, $(tenant_id)s, $(user_id)s, $(compute_host)s or $(public_endpoint)s
+            status:
+              description: The observed state. Written by the operator alone.
+              type: object
+              # Flux and other users of kstatus take an object without a status for healthy.
+              default: {observedGeneration: -1}
+              properties:
+                conditions:
+                  description: >-
+                    The conditions, one entry per type. CatalogReady has the cause; Ready sums up.
+                  type: array
+                  x-kubernetes-list-type: map
+                  x-kubernetes-list-map-keys: [type]
+                  items:
+                    description: One condition of the order.
+                    type: object
+                    required: [type, status, reason, message, lastTransitionTime]
+                    properties:
+                      type:
+                        description: The type of the condition.
+                        type: string
+                        maxLength: 316
+                        pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
+                      status:
+                        description: True or False. Unknown is valid but never written, because errors are reported as False.
+                        type: string
+                        enum: ["True", "False", Unknown]
+                      reason:
+                        description: Why, as one word that programs can compare.
+                        type: string
+                        minLength: 1
+                        maxLength: 1024
+                        pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
+                      message:
+                        description: Why, for a person to read, with the remedy where there is one.
+                        type: string
+                        maxLength: 32768
+                      observedGeneration:
+                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        type: integer
+                        format: int64
+                        minimum: 0
+                      lastTransitionTime:
+                        description: When status last changed.
+                        type: string
+                        format: date-time
+                observedGeneration:
+                  description: The metadata.generation that the operator last reconciled.
+                  type: integer
+                  format: int64
+                serviceID:
+                  description: The service's id in Keystone, once it exists.
+                  type: string
+                  maxLength: 1024
+                endpoints:
+                  description: One row per declared endpoint.
+                  type: array
+                  x-kubernetes-list-type: map
+                  x-kubernetes-list-map-keys: [interface]
+                  items:
+                    description: One endpoint.
+                    type: object
+                    required: [interface]
+                    properties:
+                      interface:
+                        description: Which of the declared endpoints it is.
+                        type: string
+                        enum: [public, internal, admin]
+                      id:
+                        description: The endpoint's id in Keystone, once it exists.
+                        type: string
+                        maxLength: 1024
+                serviceName:
+                  description: The service's name in the catalog, once everything is registered.
+                  type: string
+                  maxLength: 255
+          x-kubernetes-validations:
+            # Children carry the name as a label value, which is limited to 63 bytes. The rule applies only on creation: names never change,
+            # and an object older than the rule must still be able to lose its finalizer. CEL counts code points, which equal bytes here
+            # because metadata.name is ASCII.
+            - rule: oldSelf.hasValue() || self.metadata.name.size() <= 63
+              optionalOldSelf: true
+              message: metadata.name must be at most 63 bytes
+            # The effective name is compared, so writing out the default is admitted and everything else is a rename.
+            - rule: >-
+                (has(self.spec.serviceName) ? self.spec.serviceName : self.metadata.name) ==
+                (has(oldSelf.spec.serviceName) ? oldSelf.spec.serviceName : oldSelf.metadata.name)
+              message: serviceName is immutable; delete and re-create the KeystoneCatalogEntry to rename its catalog entry
+              fieldPath: .spec.serviceName

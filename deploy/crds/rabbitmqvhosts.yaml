@@ -1,0 +1,255 @@
+# An order for one vhost on a ControlPlane's message bus.
+# Every rule is here, in CEL, because there is no webhook. The descriptions are the reference documentation of the kind.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: rabbitmqvhosts.c5c3.io
+spec:
+  group: c5c3.io
+  scope: Namespaced
+  names:
+    kind: RabbitMQVhost
+    listKind: RabbitMQVhostList
+    plural: rabbitmqvhosts
+    singular: rabbitmqvhost
+    shortNames: [rmqvhost]
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - {name: Ready, type: string, jsonPath: ".status.conditions[?(@.type=='Ready')].status"}
+        - {name: ControlPlane, type: string, jsonPath: .spec.controlPlaneRef.name}
+        - {name: Vhost, type: string, jsonPath: .status.vhost}
+        - {name: Generation, type: integer, jsonPath: .status.passwordGeneration}
+        - {name: NextRotation, type: string, jsonPath: .status.nextRotation}
+        - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        # The first False condition names the cause. Ready's own reason would only be NotAllReady.
+        - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
+      schema:
+        openAPIV3Schema:
+          description: >-
+            Orders one vhost on the managed RabbitMQ of a ControlPlane that assigns this namespace (spec.namespaceAssignments),
+            and a user for that vhost alone. Its transport URL is delivered as the Secret <name>-credentials, and the user is
+            replaced on a schedule, with an overlap. Restart the workload when the Secret changes.
+          type: object
+          required: [spec]
+          properties:
+            apiVersion:
+              description: Version of this API, c5c3.io/v1alpha1.
+              type: string
+            kind:
+              description: Kind of this object, RabbitMQVhost.
+              type: string
+            metadata:
+              type: object
+            spec:
+              description: The desired state.
+              type: object
+              required: [controlPlaneRef]
+              properties:
+                controlPlaneRef:
+                  description: >-
+                    The ControlPlane that serves the order. It need not exist yet: an order that names an absent one waits and reports it.
+                    Neither half can change after creation; delete and re-create the order to move it.
+                  type: object
+                  required: [name]
+                  properties:
+                    name:
+                      description: The ControlPlane's metadata.name.
+                      type: string
+                      minLength: 1
+                      maxLength: 253
+                    namespace:
+                      description: The ControlPlane's namespace. Without it, the order's own namespace.
+                      type: string
+                      minLength: 1
+                      maxLength: 63
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                  x-kubernetes-validations:
+                    - rule: self.name == oldSelf.name
+                      message: controlPlaneRef.name is immutable; delete and re-create the RabbitMQVhost to move it to another ControlPlane
+                    # The declared values are compared, so adding or removing the field is a change as well. `namespace` is a
+                    # reserved word in CEL, hence the underscores.
+                    - rule: >-
+                        has(self.__namespace__) == has(oldSelf.__namespace__) &&
+                        (!has(self.__namespace__) || self.__namespace__ == oldSelf.__namespace__)
+                      message: controlPlaneRef.namespace is immutable; delete and re-create the RabbitMQVhost to move it to another ControlPlane
+                passwordGeneration:
+                  description: >-
+                    The lowest generation that the delivered user may have. Setting it above status.passwordGeneration rotates
+                    at once. Users below it end with the grace period, even if they have connections. Lowering or removing it
+                    leaves the live generation as it is. At most 1000000000.
+                  type: integer
+                  format: int64
+                  minimum: 1
+                  default: 1
+                  x-kubernetes-validations:
+                    # Not `maximum`, whose message reads 1e+09. A stored value stays valid until it changes.
+                    - rule: self <= 1000000000 || (oldSelf.hasValue() && self == oldSelf.value())
+                      optionalOldSelf: true
+                      message: passwordGeneration is at most 1000000000
+                rotation:
+                  description: When the user is replaced. Durations are written as in Go, 720h or 1h30m.
+                  type: object
+                  default: {}
+                  properties:
+                    interval:
+                      description: Time between two users, from 1m to 87600h. 0s turns the schedule off.
+                      type: string
+                      maxLength: 64
+                      default: 720h
+                      x-kubernetes-validations:
+                        # A rule instead of `pattern`, for its message. The other rules skip a value that this one refuses.
+                        - rule: >-
+                            self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$')
+                          message: "rotation.interval is not a valid duration; use hours: 720h"
+                        - rule: >-
+                            !self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                            duration(self) == duration('0s') || duration(self) >= duration('1m')
+                          message: rotation.interval is 0s or at least 1m
+                        - rule: >-
+                            !self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                            duration(self) <= duration('87600h')
+                          message: rotation.interval is at most 87600h
+                    gracePeriod:
+                      description: >-
+                        How long a replaced user works at least. Shorter than the interval, unless the
+                        schedule is off.
+                      type: string
+                      maxLength: 64
+                      default: 24h
+                      x-kubernetes-validations:
+                        # A rule instead of `pattern`, for its message. The other rules skip a value that this one refuses.
+                        - rule: >-
+                            self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$')
+                          message: "rotation.gracePeriod is not a valid duration; use hours: 24h"
+                        - rule: >-
+                            !self.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                            duration(self) >= duration('0s')
+                          message: rotation.gracePeriod is not negative
+                  x-kubernetes-validations:
+                    # Both fields have defaults by the time this runs on an order; the guards are for the check of `default: {}` itself.
+                    - rule: >-
+                        !has(self.interval) || !has(self.gracePeriod) ||
+                        !self.interval.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                        !self.gracePeriod.matches('^[-+]?(0|(([0-9]{1,6}([.][0-9]*)?|[.][0-9]+)h|([0-9]+([.][0-9]*)?|[.][0-9]+)(ns|us|µs|μs|ms|s|m))+)$') ||
+                        duration(self.interval) < duration('1m') ||
+                        duration(self.gracePeriod) < duration(self.interval)
+                      message: rotation.gracePeriod must be shorter than rotation.interval; it is 24h by default, so for 24h or less set gracePeriod too
+                deletionPolicy:
+                  description: What becomes of the vhost with its queues and messages when the order is deleted. Its users always go.
+                  type: string
+                  enum: [Retain, Delete]
+                  default: Retain
+            status:
+              description: The observed state. Written by the operator alone.
+              type: object
+              # Flux and other users of kstatus take an object without a status for healthy.
+              default: {observedGeneration: -1}
+              properties:
+                conditions:
+                  description: >-
+                    The conditions, one entry per type. VhostReady and DeliveryReady have the cause; Ready sums up.
+                  type: array
+                  x-kubernetes-list-type: map
+                  x-kubernetes-list-map-keys: [type]
+                  items:
+                    description: One condition of the order.
+                    type: object
+                    required: [type, status, reason, message, lastTransitionTime]
+                    properties:
+                      type:
+                        description: The type of the condition.
+                        type: string
+                        maxLength: 316
+                        pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
+                      status:
+                        description: True or False. Unknown is valid but never written, because errors are reported as False.
+                        type: string
+                        enum: ["True", "False", Unknown]
+                      reason:
+                        description: Why, as one word that programs can compare.
+                        type: string
+                        minLength: 1
+                        maxLength: 1024
+                        pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
+                      message:
+                        description: Why, for a person to read, with the remedy where there is one.
+                        type: string
+                        maxLength: 32768
+                      observedGeneration:
+                        description: The metadata.generation that the condition describes. A lower value than the current one means that it is stale.
+                        type: integer
+                        format: int64
+                        minimum: 0
+                      lastTransitionTime:
+                        description: When status last changed.
+                        type: string
+                        format: date-time
+                observedGeneration:
+                  description: The metadata.generation that the operator last reconciled.
+                  type: integer
+                  format: int64
+                vhost:
+                  description: The vhost's name, which is the order's with a hash.
+                  type: string
+                  maxLength: 255
+                username:
+                  description: The live user.
+                  type: string
+                  maxLength: 255
+                host:
+                  description: The host in the delivered Secret.
+                  type: string
+                  maxLength: 262
+                port:
+                  description: The port in the delivered Secret.
+                  type: integer
+                  format: int32
+                passwordGeneration:
+                  description: Generation of the live user, which is delivered or about to be.
+                  type: integer
+                  format: int64
+                lastRotation:
+                  description: When that user became the live one.
+                  type: string
+                  format: date-time
+                nextRotation:
+                  description: When the schedule replaces the user next. Absent with the schedule off.
+                  type: string
+                  format: date-time
+                previousPasswordGeneration:
+                  description: Generation of the replaced user, during its grace period.
+                  type: integer
+                  format: int64
+                previousPasswordDeleteAt:
+                  description: When the grace period ends.
+                  type: string
+                  format: date-time
+                connectedUsers:
+                  description: Replaced users that are kept after their grace period, because clients are connected with them.
+                  type: array
+                  x-kubernetes-list-type: atomic
+                  items:
+                    description: One user.
+                    type: string
+                secretName:
+                  description: Name of the delivered Secret, beside the order.
+                  type: string
+                secretKeys:
+                  description: Keys of the delivered Secret.
+                  type: array
+                  x-kubernetes-list-type: atomic
+                  items:
+                    description: One key.
+                    type: string
+          x-kubernetes-validations:
+            # Children carry the name as a label value, which is limited to 63 bytes. The rule applies only on creation: names never change,
+            # and an object older than the rule must still be able to lose its finalizer. CEL counts code points, which equal bytes here
+            # because metadata.name is ASCII.
+            - rule: oldSelf.hasValue() || self.metadata.name.size() <= 63
+              optionalOldSelf: true
+              message: metadata.name must be at most 63 bytes

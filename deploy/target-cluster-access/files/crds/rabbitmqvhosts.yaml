@@ -1,0 +1,1 @@
+../../../crds/rabbitmqvhosts.yaml

@@ -1,0 +1,33 @@
+"""Catalog entries that are Ready, and that an administrator should still look at."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from os_service_types import ServiceTypes
+
+from worker.cli.doctor.check import Check, warn
+from worker.cli.orders import Order
+from workflows.api.controlplane import PLANE_TYPES
+from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY
+
+AREA = "orders"
+
+
+def checks(orders: Sequence[Order], *, regions: bool) -> list[Check]:
+    """`regions` is False if K-ORC lacks the kind Region."""
+    found, types = [], ServiceTypes()
+    for order in orders:
+        if order.kind != KEYSTONE_CATALOG_ENTRY.kind or not order.status.get("serviceID"):
+            continue
+        type_, name = order.spec["serviceType"], order.ref.workflow_id
+        if types.get_all_types(type_)[0] in PLANE_TYPES:
+            text = f"{name} has a service of the plane's own type {type_!r}, and may receive other users' tokens"
+            found.append(warn(AREA, text, "delete the order, unless that is intended"))
+        ids = [each["id"] for each in order.status.get("endpoints") or () if each.get("id")]
+        if ids and not regions:
+            commands = "; ".join(f"openstack endpoint set --region REGION {id_}" for id_ in ids)
+            found.append(
+                warn(AREA, f"K-ORC cannot give the endpoints of {name} a region", f"unless done already: {commands}")
+            )
+    return found

@@ -1,0 +1,29 @@
+"""CredentialRotation: one rotation of a credential that a plane or a KeystoneService has."""
+
+from __future__ import annotations
+
+from workflows.api.meta import Condition, Model
+
+ADMIN = "adminApplicationCredential"
+ACCOUNT = "serviceAccountPassword"
+
+
+class CredentialRotationSpec(Model):
+    """`spec`. The fields with days have no effect."""
+
+    target: str = ""
+    keystone_service: str = ""
+    bootstrap: bool = False
+    re_mint: bool = False
+    interval_days: int | None = None
+    pre_rotation_days: int | None = None
+    grace_period_days: int | None = None
+
+
+class CredentialRotationStatus(Model):
+    """`replaces` identifies the credential that is being replaced: an account's generation, or an object's uid."""
+
+    observed_generation: int = 0
+    last_triggered_generation: int = 0
+    replaces: str = ""
+    conditions: tuple[Condition, ...] = ()

@@ -1,0 +1,41 @@
+"""RabbitMQVhost: a vhost on the plane's message bus, and a user for it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from workflows.api.controlplane import ControlPlaneRef
+from workflows.api.meta import Model
+from workflows.api.rotation import CredentialStatus, Generation, Schedule
+
+_FIELDS = {
+    "username": "id",
+    "passwordGeneration": "generation",
+    "lastRotation": "last_rotation",
+    "nextRotation": "next_rotation",
+    "previousPasswordGeneration": "previous_generation",
+    "previousPasswordDeleteAt": "previous_delete_at",
+}
+"""The fields of `CredentialStatus`, by their names in this kind's status."""
+
+CONNECTED_USERS = "connectedUsers"
+"""The field of the status that names the replaced users that are kept for their connections."""
+
+
+class RabbitMQVhostSpec(Model):
+    """`spec`. `passwordGeneration` is the lowest generation to hold."""
+
+    control_plane_ref: ControlPlaneRef
+    password_generation: Generation = 1
+    rotation: Schedule = Schedule()
+    deletion_policy: str = "Retain"
+
+
+def users_in(status: Mapping[str, Any]) -> CredentialStatus:
+    return CredentialStatus.model_validate({field: status.get(name) for name, field in _FIELDS.items()})
+
+
+def as_fields(users: CredentialStatus) -> dict[str, Any]:
+    values = users.model_dump(mode="json")
+    return {name: values[field] for name, field in _FIELDS.items()}

@@ -1,0 +1,188 @@
+"""The subset of a ControlPlane's spec that orders read. `controlplane` applies the defaults."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pydantic import ConfigDict, Field, model_validator
+
+from workflows.api.meta import Model
+
+
+class ClusterRef(Model):
+    """Names a registered target cluster."""
+
+    name: str = ""
+
+
+class NamespaceRef(Model):
+    """Names a service's own namespace; empty is the plane's."""
+
+    name: str = ""
+
+
+class Gateway(Model):
+    """Keystone's route from outside."""
+
+    hostname: str = ""
+
+
+class SecretRef(Model):
+    """Names a Secret. The caller chooses the key."""
+
+    name: str = ""
+
+
+class SecretKeyRef(SecretRef):
+    """Names a key of a Secret."""
+
+    key: str = ""
+
+
+class DatabaseTls(Model):
+    """TLS settings for connections to a database."""
+
+    mode: str = ""
+    ca_bundle_secret_ref: SecretRef = SecretRef()
+
+    @property
+    def enabled(self) -> bool:
+        return self.mode not in ("", "disabled")
+
+
+class Database(Model):
+    """A MariaDB that the plane runs (`clusterRef`), or an external one (`host`)."""
+
+    cluster_ref: ClusterRef = ClusterRef()
+    host: str = ""
+    database: str = ""
+    credentials_mode: str = ""
+    tls: DatabaseTls = DatabaseTls()
+
+
+class Messaging(Model):
+    """The message bus. Without `clusterRef` it is a foreign broker, whose administrator the plane does not know."""
+
+    cluster_ref: ClusterRef = ClusterRef()
+
+
+class Infrastructure(Model):
+    """Backing services that the plane's services share."""
+
+    database: Database | None = None
+    published_database_endpoint: str = ""
+    messaging: Messaging | None = None
+    published_messaging_endpoint: str = ""
+
+
+class DedicatedServices(Model):
+    """Backing services that only Keystone uses."""
+
+    database: Database | None = None
+
+
+class ExternalKeystone(Model):
+    """The address of a Keystone that the plane does not run."""
+
+    auth_url: str = Field("", alias="authURL")
+    endpoint_type: str = "public"
+    ca_bundle_secret_ref: SecretKeyRef = SecretKeyRef()
+
+
+class KeystoneSpec(Model):
+    """The plane's Keystone. `mode` is Managed or External."""
+
+    mode: str = "Managed"
+    external: ExternalKeystone = ExternalKeystone()
+    namespace: NamespaceRef = NamespaceRef()
+    target_cluster_ref: ClusterRef = ClusterRef()
+    public_endpoint: str = ""
+    gateway: Gateway = Gateway()
+    ca_bundle_secret_ref: SecretKeyRef = SecretKeyRef()
+    database_credentials_mode: str = ""
+    dedicated_backing_services: DedicatedServices = DedicatedServices()
+
+
+class Services(Model):
+    """The plane's services. Of any other than Keystone only the namespace is kept."""
+
+    model_config = ConfigDict(extra="allow")
+
+    keystone: KeystoneSpec = KeystoneSpec()
+
+    @model_validator(mode="before")
+    @classmethod
+    def _only_namespaces(cls, raw: Any) -> Any:
+        if not isinstance(raw, dict):
+            return raw
+        kept = {}
+        for service, spec in raw.items():
+            match service, spec:
+                case "keystone", _:
+                    kept[service] = spec
+                case _, {"namespace": {"name": str(name)}} if name:
+                    kept[service] = {"namespace": {"name": name}}
+        return kept
+
+    @property
+    def namespaces(self) -> set[str]:
+        """The namespaces that services have to themselves."""
+        others = (spec["namespace"]["name"] for spec in (self.model_extra or {}).values())
+        return {self.keystone.namespace.name, *others} - {""}
+
+
+class CloudCredentialsRef(Model):
+    """The plane's admin credential as K-ORC reads it."""
+
+    secret_name: str = ""
+    cloud_name: str = ""
+
+
+class AdminCredential(Model):
+    """The plane's own identity in Keystone."""
+
+    cloud_credentials_ref: CloudCredentialsRef = CloudCredentialsRef()
+    password_secret_ref: SecretKeyRef = SecretKeyRef()
+    user_name: str = ""
+    project_name: str = ""
+    domain_name: str = ""
+
+
+class ServiceRegistrations(Model):
+    """Further namespaces that may register services. An absent block equals an empty list."""
+
+    allowed_namespaces: tuple[str, ...] = ()
+
+
+class Korc(Model):
+    """`spec.korc`."""
+
+    admin_credential: AdminCredential = AdminCredential()
+    service_registrations: ServiceRegistrations = ServiceRegistrations()
+
+
+class SecretStoreRef(Model):
+    """The External Secrets store that Secrets are delivered through."""
+
+    kind: str = ""
+    name: str = ""
+
+
+class NamespaceAssignment(Model):
+    """The consent: orders from this namespace, on this cluster, are served."""
+
+    namespace: str
+    target_cluster_ref: ClusterRef = ClusterRef()
+    allowed_roles: tuple[str, ...] = ()
+    allow_catalog_entries: bool = False
+
+
+class ControlPlaneSpec(Model):
+    """`spec`, our subset."""
+
+    region: str = "RegionOne"
+    infrastructure: Infrastructure = Infrastructure()
+    secret_store_ref: SecretStoreRef = SecretStoreRef()
+    services: Services = Services()
+    korc: Korc = Korc()
+    namespace_assignments: tuple[NamespaceAssignment, ...] = ()

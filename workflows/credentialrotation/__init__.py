@@ -1,0 +1,1 @@
+"""CredentialRotation. `kind.py` has the declaration."""

@@ -1,0 +1,24 @@
+"""CredentialRotation's only condition and its reasons."""
+
+from __future__ import annotations
+
+READY = "Ready"
+
+TRIGGERED = "RotationTriggered"
+NOT_NEEDED = "NoRotationNeeded"
+BOOTSTRAPPED = "BootstrapComplete"
+WAITING = "WaitingForRotation"
+WAITING_FOR_BOOTSTRAP = "WaitingForBootstrap"
+UNSUPPORTED = "UnsupportedTarget"
+ERROR = "RotationError"
+
+PLANE_LIST_ERROR = "ControlPlaneListError"
+NO_PLANE = "NoControlPlane"
+AMBIGUOUS_PLANE = "AmbiguousControlPlane"
+WAITING_FOR_CREDENTIAL = "WaitingForApplicationCredential"
+
+MISSING_SERVICE = "MissingKeystoneService"
+SERVICE_NOT_FOUND = "KeystoneServiceNotFound"
+NO_ACCOUNT = "NoAccountDeclared"
+FOREIGN_ACCOUNT = "ForeignServiceAccount"
+WAITING_FOR_ACCOUNT = "WaitingForServiceAccount"

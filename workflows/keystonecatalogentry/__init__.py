@@ -1,0 +1,1 @@
+"""KeystoneCatalogEntry. `kind.py` has the declaration."""

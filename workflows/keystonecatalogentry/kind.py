@@ -1,0 +1,30 @@
+"""KeystoneCatalogEntry: a service in the catalog. Its step is in `activities/kinds/keystonecatalogentry.py`."""
+
+from dataclasses import replace
+
+from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY, KORC_SERVICE
+from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
+from workflows.declaration.kind import Identity, OrderKind
+from workflows.declaration.plane import Awaited
+from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Step
+from workflows.keystone.declared import FOR_RESOURCES
+from workflows.keystonecatalogentry import decide, reasons
+
+_READY = ConditionType(reasons.CATALOG_READY, metric="KeystoneCatalogEntryProvision", error=reasons.ERROR)
+PROVISION = Step("provision_catalog_entry", "register the service of {order}", _READY)
+
+KIND = OrderKind(
+    resource=KEYSTONE_CATALOG_ENTRY,
+    spec=KeystoneCatalogEntrySpec,
+    reasons=reasons,
+    plane=replace(FOR_RESOURCES, consent=decide.consent, awaits={Awaited.NAME: (reasons.COLLISION,)}),
+    steps=(PROVISION,),
+    children=decide.CHILDREN,
+    identity=Identity(
+        marks=decide.marks,
+        keeps=decide.keeps,
+        ids=lambda status: {KORC_SERVICE: status.get("serviceID") or ""},
+        claim=decide.reported_claim,
+    ),
+    removal=Removal("remove_catalog_entry", (Delete(decide.CHILDREN), RELEASE_CLAIMS)),
+)

@@ -1,0 +1,20 @@
+"""The workflow that tears down a deleted KeystoneCatalogEntry. Its stages are declared in `kind.py`."""
+
+from __future__ import annotations
+
+from temporalio import workflow
+
+from workflows.run.phases import Teardown
+
+with workflow.unsafe.imports_passed_through():
+    from workflows.keystonecatalogentry.kind import KIND
+    from workflows.run.state import RunState
+
+
+@workflow.defn(failure_exception_types=[workflow.NondeterminismError])
+class KeystoneCatalogEntryTeardown(Teardown):
+    kind = KIND
+
+    @workflow.run
+    async def run(self, run_state: RunState | None = None) -> None:
+        await self.reconcile_loop()

@@ -1,0 +1,1 @@
+"""RabbitMQVhost. `kind.py` has the declaration."""

@@ -1,0 +1,47 @@
+"""The content of the Secret beside a RabbitMQVhost."""
+
+from __future__ import annotations
+
+from urllib.parse import quote
+
+from workflows.api.controlplane import ControlPlane
+from workflows.delivery import backup
+from workflows.delivery.address import Address
+from workflows.rabbitmqvhost import reasons
+from workflows.rabbitmqvhost.bus import Bus
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
+
+CA = "ca.crt"
+LAYOUT = backup.Layout(
+    keys=("transport_url", "host", "port", "username", "password", "vhost"),
+    digest_key="transport_url",
+    path="openstack/rabbitmq/{namespace}/{order}/credentials",
+    waiting=reasons.WAITING_FOR_PASSWORD,
+)
+
+
+def skipped(blocker: Verdict) -> Verdict:
+    """A wait for the bus reads the same on both conditions."""
+    if blocker.reason in (reasons.WAITING_FOR_ADMIN, reasons.WAITING_FOR_BROKER):
+        return blocker.model_copy(update={"type": backup.DELIVERY_READY})
+    return LAYOUT.skipped(blocker)
+
+
+def address(order: OrderRef, plane: ControlPlane, bus: Bus) -> Address | Verdict:
+    """The broker's Service on the management cluster, and elsewhere the published endpoint."""
+    if not order.cluster:
+        return bus.address
+    endpoint = plane.spec.infrastructure.published_messaging_endpoint
+    field = f"spec.infrastructure.publishedMessagingEndpoint of ControlPlane {plane.key}"
+    if not endpoint:
+        message = f"The order is on {order.location}, which does not reach {bus.address}. Set {field}."
+        return not_ready(backup.DELIVERY_READY, reasons.NOT_PUBLISHED, message, REFRESH_SECONDS)
+    message = f"{field} is {endpoint!r}, which is not HOST:PORT with a port from 1 to 65535 ([HOST]:PORT for IPv6)."
+    return Address.parse(endpoint) or not_ready(backup.DELIVERY_READY, backup.DELIVERY_ERROR, message, REFRESH_SECONDS)
+
+
+def values(to: Address, vhost: str, user: str, password: str, *, tls: bool) -> dict[str, str]:
+    """Only activities call this function."""
+    url = f"rabbit://{user}:{quote(password, safe='')}@{to}/{vhost}{'?ssl=true' if tls else ''}"
+    return dict(zip(LAYOUT.keys, (url, to.host, str(to.port), user, password, vhost), strict=True))

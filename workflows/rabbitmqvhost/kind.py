@@ -1,0 +1,72 @@
+"""RabbitMQVhost: a vhost and its user. Its functions are in `activities/kinds/rabbitmqvhost/`."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from workflows.api.kinds import RABBITMQ_VHOST
+from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, RabbitMQVhostSpec, users_in
+from workflows.children.controller import Keeps
+from workflows.children.manifests import generation
+from workflows.declaration.kind import Identity, OrderKind, own_claim
+from workflows.declaration.references import Spec
+from workflows.declaration.steps import (
+    RELEASE_CLAIMS,
+    ConditionType,
+    Delete,
+    NextRotation,
+    Removal,
+    Rotation,
+    Stage,
+    Step,
+)
+from workflows.delivery import backup
+from workflows.delivery.removal import BACKUPS
+from workflows.delivery.secret import DELIVERED_SECRET
+from workflows.rabbitmqvhost import bus, delivery, reasons, topology
+from workflows.rabbitmqvhost.topology import PERMISSIONS, SECRETS, USERS, VHOSTS
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.payloads import OrderSeen
+
+
+def _upcoming(spec: Spec, status: Mapping[str, Any]) -> NextRotation:
+    live = status.get("passwordGeneration") or 0
+    requested = 0 < live < spec.get("passwordGeneration", 1)
+    return NextRotation((status.get("nextRotation"),), requested, unfinished=bool(status.get(CONNECTED_USERS)))
+
+
+def _keeps(ref: OrderRef, order: OrderSeen) -> Keeps:
+    """The generations in the status. Every change of another one is then a reason to reconcile."""
+    users, prefix = users_in(order.status), topology.marks(ref, "").prefix
+    kept = (0, users.generation, users.previous_generation)
+    return lambda name: not users.generation or generation(name.removeprefix(prefix).rpartition("-v")[2]) in kept
+
+
+_VHOST = ConditionType(reasons.VHOST_READY, metric="RabbitMQVhostProvision", error=reasons.ERROR)
+_DELIVERY = ConditionType(backup.DELIVERY_READY, metric="RabbitMQVhostDelivery", error=backup.DELIVERY_ERROR)
+PROVISION = Step("provision_vhost", "provision the vhost of {order}", _VHOST)
+DELIVER = Step(
+    "deliver_vhost",
+    "deliver the transport URL of {order}",
+    _DELIVERY,
+    after=PROVISION,
+    skipped=delivery.skipped,
+    despite=lambda inputs: bool(inputs.order.status.get("passwordGeneration")),
+)
+REMOVE_USERS = Stage("remove all users from the broker")
+REMOVE_VHOST = Stage("give the Vhost the order's policy, and delete it")
+ROTATION = Rotation("request_vhost_user", upcoming=_upcoming)
+
+KIND = OrderKind(
+    resource=RABBITMQ_VHOST,
+    spec=RabbitMQVhostSpec,
+    reasons=reasons,
+    plane=bus.PLANE_USE,
+    steps=(PROVISION, DELIVER),
+    children=(BACKUPS, USERS, PERMISSIONS, VHOSTS, SECRETS, DELIVERED_SECRET),
+    identity=Identity(marks=topology.marks, keeps=_keeps, claim=own_claim),
+    removal=Removal(
+        "remove_vhost",
+        (REMOVE_USERS, Delete((BACKUPS,)), Delete((SECRETS, DELIVERED_SECRET)), REMOVE_VHOST, RELEASE_CLAIMS),
+    ),
+    rotation=ROTATION,
+)

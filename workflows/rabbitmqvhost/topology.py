@@ -1,0 +1,122 @@
+"""The children of a RabbitMQVhost, and what the Messaging Topology Operator reports on them.
+
+The operator overwrites whatever has a child's name in the broker. So the names contain the order's hash, and no field
+chooses them. Its webhooks refuse every write while it is down, so a child is written only if it differs.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+from workflows.api.child import Child
+from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET, Kind
+from workflows.api.meta import find
+from workflows.children.controller import Controller
+from workflows.children.declared import Children
+from workflows.children.manifests import Manifests, generation
+from workflows.children.state import ChildState, Phase, decide_declared
+from workflows.delivery.secret import delivering_marks
+from workflows.reconcile.decision import Act, write
+from workflows.reconcile.observed import Body, Seen, mention, reference_to
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.ownership import Marks
+
+_OPERATOR = Controller("the topology operator", outlasts_plane=True)
+VHOSTS = Children(BROKER_VHOST, controller=_OPERATOR, optional=True)
+USERS = Children(BROKER_USER, controller=_OPERATOR, optional=True)
+PERMISSIONS = Children(BROKER_PERMISSION, controller=_OPERATOR, optional=True)
+SECRETS = Children(SECRET)
+KINDS = (BROKER_VHOST, BROKER_USER, BROKER_PERMISSION)
+
+USER, PASSWORD, PERMISSION = "user-v", "password-v", "permission-v"
+STRAY = "stray-v"
+"""The stem of a User and its Secret that exist only to be deleted, together with the broker's user."""
+
+TAG = "c5c3-orders"
+"""Tag of a vhost that an order has made. It stays with a retained vhost."""
+
+MADE_FOR = "c5c3.io/order-uid"
+"""Annotation of a User. Another uid than the order's shows that it has come out of a backup."""
+
+_REFUSAL = re.compile(r"(?:Error|status code) 4(?!01)[0-9]{2}\b(?!.*vhost_or_user_not_found)")
+
+
+def marks(order: OrderRef, uid: str) -> Marks:
+    return delivering_marks("vhost", order, uid)
+
+
+@dataclass(frozen=True)
+class Topology:
+    """Builds the children on the RabbitmqCluster with the name `cluster`."""
+
+    children: Manifests
+    cluster: str
+
+    @property
+    def vhost_name(self) -> str:
+        return self.children.marks.prefix.removesuffix("-vhost-")
+
+    def user_name(self, number: int) -> str:
+        return f"{self.vhost_name}-v{number}"
+
+    def generation_of(self, user_name: str) -> int:
+        """0 for a name that none of the order's users can have."""
+        number = generation(user_name.rpartition("-v")[2])
+        return number if user_name == self.user_name(number) else 0
+
+    def vhost(self, **spec: object) -> dict[str, Any]:
+        return self._child(BROKER_VHOST, "vhost", {"name": self.vhost_name, **spec})
+
+    def new_vhost(self, limits: Mapping[str, int], policy: str = "retain") -> dict[str, Any]:
+        """It retains, so that deleting the child by hand drops no message. Only the teardown changes that."""
+        return self.vhost(deletionPolicy=policy, tags=[TAG], **({"limits": dict(limits)} if limits else {}))
+
+    def secret(self, number: int, stem: str = PASSWORD) -> dict[str, Any]:
+        """It is immutable, because the operator would send an edited password to the broker at once."""
+        body = self.children.child(SECRET, f"{stem}{number}")
+        body["metadata"]["labels"]["rabbitmq.com/topology-operator"] = "true"
+        return {**body, "immutable": True}
+
+    def user(self, number: int, stem: str = USER) -> dict[str, Any]:
+        secret = self.children.name(f"{PASSWORD if stem == USER else stem}{number}")
+        return self._child(BROKER_USER, f"{stem}{number}", {"importCredentialsSecret": {"name": secret}})
+
+    def permission(self, number: int) -> dict[str, Any]:
+        rights = dict.fromkeys(("configure", "write", "read"), ".*")
+        spec = {"vhost": self.vhost_name, "user": self.user_name(number), "permissions": rights}
+        return self._child(BROKER_PERMISSION, f"{PERMISSION}{number}", spec)
+
+    def _child(self, kind: Kind, suffix: str, spec: Body) -> dict[str, Any]:
+        return {
+            **self.children.child(kind, suffix),
+            "spec": {**spec, "rabbitmqClusterReference": {"name": self.cluster}},
+        }
+
+
+def cluster_of(child: Child) -> str:
+    return str((child.spec.get("rabbitmqClusterReference") or {}).get("name", ""))
+
+
+def decide_child(wanted: Body, marks: Marks, seen: Seen, new: Body | None = None) -> ChildState:
+    """`new` is the manifest of a missing child, if it has fields that a stored one need not have."""
+    state = decide_declared(wanted, marks, seen)
+    if state.child is None and state.do:
+        return replace(state, do=(write(Act.CREATE, new or wanted),))
+    return state_of(state.child) if state.ready and state.child else state
+
+
+def state_of(child: Child) -> ChildState:
+    """Ready means only that the last request has succeeded. The operator reports outages and refusals alike."""
+    named, ready = mention(reference_to(child)), find(child.status.conditions, "Ready")
+    if ready is None or (ready.status == "True" and child.status.observed_generation != child.metadata.generation):
+        message = f"The topology operator has not declared {named} yet."
+        return ChildState(phase=Phase.WAITING, message=message, child=child)
+    if ready.status == "True":
+        return ChildState(phase=Phase.READY, child=child)
+    phase = Phase.FAILED if _REFUSAL.search(ready.message) else Phase.WAITING
+    return ChildState(
+        phase=phase, message=f"The topology operator cannot declare {named}: {ready.message}", child=child
+    )

@@ -1,0 +1,166 @@
+"""The generations of a vhost's user. `workflows.delivery.overlap` has the rules of their rotation.
+
+Deleting a user closes its connections, and oslo.messaging never reads a new URL. So after its grace period a user stays
+while it has a connection, and no longer counts as one of the two generations. A declared generation above it ends that.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from functools import cached_property
+from typing import Self
+
+from workflows.api.child import Child
+from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST
+from workflows.children.manifests import requested
+from workflows.children.state import Phase
+from workflows.delivery.overlap import Overlap, Terms
+from workflows.rabbitmqvhost.bus import Answers, Bus
+from workflows.rabbitmqvhost.topology import MADE_FOR, PASSWORD, PERMISSION, STRAY, USER, Topology, state_of
+from workflows.reconcile.decision import Write, annotate
+from workflows.reconcile.observed import reference_to
+from workflows.reconcile.times import parsed, rfc3339
+
+UNUSED_SINCE = "c5c3.io/unused-since"
+"""Annotation of the Permission of a kept user: empty while that has a connection, else the first time without."""
+
+RECHECK = timedelta(minutes=10)
+"""The time between the two empty lists after which a kept user is deleted. A restart of the broker empties one."""
+_RECONNECT = timedelta(seconds=30)
+"""The longest pause of oslo.messaging between two attempts to connect."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class UserTerms(Terms):
+    """The order's terms, with the broker's answers. `limits` are those of a new vhost."""
+
+    topology: Topology
+    bus: Bus
+    answers: Answers = field(default_factory=Answers)
+    limits: dict[str, int] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Replaced:
+    """The decision on a user whose grace period is over. `until` is the time of the next check."""
+
+    stays: bool
+    until: datetime | None = None
+    do: tuple[Write, ...] = ()
+
+
+@dataclass(frozen=True)
+class Users(Overlap):
+    kind = BROKER_USER
+    stems = (USER, PASSWORD)
+    id_key = "username"
+    value_key = "password"
+
+    terms: UserTerms
+
+    @cached_property
+    def permissions(self) -> dict[int, Child]:
+        return self.terms.children.generations(BROKER_PERMISSION, PERMISSION, self.seen)
+
+    def id_of(self, number: int) -> str:
+        return self.terms.topology.user_name(number)
+
+    def failed(self, number: int) -> bool:
+        children = (self.credentials[number], self.permissions.get(number))
+        return any(child is not None and state_of(child).phase is Phase.FAILED for child in children)
+
+    def ended(self, number: int) -> str:
+        permission = self.permissions.get(number)
+        if super().ended(number) or permission is None or permission.deleting:
+            return "has lost its User or its Permission"
+        return ""
+
+    @property
+    def declared(self) -> int:
+        """`rotate` records its request on the Vhost."""
+        return max(self.terms.declared, requested(self.terms.children.own(BROKER_VHOST, "vhost", self.seen)))
+
+    @property
+    def spent(self) -> int:
+        """A user that has come out of a backup may have been revoked since, so it is replaced at once."""
+        made_for = {number: child.metadata.annotations.get(MADE_FOR) for number, child in self.credentials.items()}
+        restored = [number for number, uid in made_for.items() if uid not in (None, self.seen.uid)]
+        return max(restored, default=0)
+
+    @property
+    def due(self) -> bool:
+        return super().due or self.spent >= self.live
+
+    @property
+    def wanted(self) -> int:
+        """A number is skipped if the broker has a user of that name without a child."""
+        wanted, answers = super().wanted, self.terms.answers
+        taken = (
+            answers.permitted | answers.others | self.terms.children.generations(BROKER_USER, STRAY, self.seen).keys()
+        )
+        while wanted != self.live and (wanted in taken or wanted in self.credentials) and not self._is_begun(wanted):
+            wanted += 1
+        return wanted
+
+    @property
+    def to_try(self) -> set[int]:
+        """The generations whose login counts: the live one, and the next once the operator has declared it."""
+        permission = self.permissions.get(self.wanted)
+        is_declared = permission is not None and state_of(permission).ready
+        return {self.live, self.wanted if is_declared else 0} - {0}
+
+    @property
+    def spared(self) -> frozenset[int]:
+        """After a restore, clients may use a later user than the children have. It stays until the next delivery."""
+        if not self.spent or self.delivered > self.spent:
+            return frozenset()
+        return frozenset(
+            number for number in self.terms.answers.permitted - self.credentials.keys() if number > self.spent
+        )
+
+    def deserves_grace(self, number: int) -> bool:
+        """A restored user had been revoked if a later one exists."""
+        return super().deserves_grace(number) and not (number <= self.spent and self.spared)
+
+    def recovered(self) -> Self:
+        """Also ends a grace period that is over, unless its user is still the delivered one."""
+        users = super().recovered()
+        if users.previous and not users.in_grace and users.delivered != users.previous:
+            return users._superseding(0, self.seen.now)
+        return users
+
+    @cached_property
+    def replaced(self) -> dict[int, Replaced]:
+        """The decisions on the older users that are neither in their grace period nor delivered."""
+        return {
+            number: self._replaced(number)
+            for number, child in self.credentials.items()
+            if number < self.live and number not in (self.previous, self.delivered) and not child.deleting
+        }
+
+    def _is_begun(self, number: int) -> bool:
+        return number in self.credentials and not self.credentials[number].deleting
+
+    def _replaced(self, number: int) -> Replaced:
+        """A Permission that is lost has cut the user's connections off already."""
+        answers, now, permission = self.terms.answers, self.seen.now, self.permissions.get(number)
+        revoked = number < self.declared <= self.live and not self.in_grace
+        if revoked or permission is None or permission.deleting:
+            return Replaced(stays=False)
+        mark, whole = permission.metadata.annotations.get(UNUSED_SINCE), self.terms.bus.whole_since
+        if number in answers.connected:
+            do = () if mark == "" else (annotate(reference_to(permission), UNUSED_SINCE, ""),)
+            return Replaced(stays=True, until=now + RECHECK, do=do)
+        if answers.silence or whole is None:
+            return Replaced(stays=True, until=now + RECHECK)
+        if now < whole + _RECONNECT:
+            return Replaced(stays=True, until=whole + _RECONNECT)
+        if mark is None:
+            return Replaced(stays=False)
+        since = parsed(mark)
+        if since is None or since < whole:
+            return Replaced(
+                stays=True, until=now + RECHECK, do=(annotate(reference_to(permission), UNUSED_SINCE, rfc3339(now)),)
+            )
+        return Replaced(stays=True, until=since + RECHECK) if now < since + RECHECK else Replaced(stays=False)

@@ -1,0 +1,26 @@
+"""The workflow that serves one RabbitMQVhost. Its steps are declared in `kind.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from temporalio import workflow
+
+from workflows.run.rotating import Rotating
+
+with workflow.unsafe.imports_passed_through():
+    from workflows.rabbitmqvhost.kind import KIND
+    from workflows.run.state import RunState
+
+
+@workflow.defn(failure_exception_types=[workflow.NondeterminismError])
+class RabbitMQVhost(Rotating):
+    kind = KIND
+
+    @workflow.run
+    async def run(self, run_state: RunState | None = None) -> None:
+        await self.reconcile_loop()
+
+    def generation(self, status: Mapping[str, Any]) -> int:
+        return status.get("passwordGeneration") or 0
