@@ -17,16 +17,30 @@ from rich.console import Console
 from rich.live import Live
 
 from deploy.local import kube, stack
-from deploy.local.demo import proofs
-from deploy.local.demo.orders import DATABASES, PROJECT, PROJECTS, SERVICE, TENANT, USER, Sample, table
+from deploy.local.demo import bus, proofs
+from deploy.local.demo.orders import (
+    ACCOUNT,
+    DATABASE,
+    DATABASES,
+    PROJECT,
+    PROJECTS,
+    SERVICE,
+    TENANT,
+    USER,
+    VHOST,
+    WHOLE_SERVICE,
+    Sample,
+    table,
+)
 from deploy.local.demo.proofs import Surprise
 from deploy.local.environment import INTERRUPTED
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import PartError, Stack
+from deploy.local.provide import rabbitmq
 from deploy.local.show import shown
 
 PATIENCE = 120.0
-MARKS = ("c5c3.io/keystone", "c5c3.io/mariadb")
+MARKS = ("c5c3.io/keystone", "c5c3.io/mariadb", "c5c3.io/rabbitmq")
 NAMESPACES = ("openstack", "openstack-ext", "team-a", "team-b", "team-ext")
 
 
@@ -52,7 +66,13 @@ async def demonstrate(instance: str, *, once: bool) -> None:
     await _order(console, here, DATABASES)
     console.print()
     await proofs.databases(console, here)
-    every = (*PROJECTS, SERVICE, *TENANT, *DATABASES)
+    has_broker = rabbitmq.is_obtainable(here.home)
+    whole = WHOLE_SERVICE if has_broker else (ACCOUNT, DATABASE)
+    console.print("\nA whole OpenStack service, from one file: its registration, a database and a vhost.\n")
+    await _order(console, here, whole)
+    await proofs.whole_service(console, here)
+    console.print(f"  {await bus.round_trip(here)}" if has_broker else rabbitmq.SKIPPED)
+    every = (*PROJECTS, SERVICE, *TENANT, *DATABASES, *whole)
     if once:
         await _take_back(console, here, every)
         await stack.down(instance)
@@ -106,9 +126,12 @@ async def _take_back(console: Console, here: Stack, samples: Sequence[Sample]) -
         left = await _children_left(here)
     left += await _identities_left(here)
     left += [*await proofs.schemas_left(here), *await proofs.secrets_left(here)]
+    left += await bus.left(here) if VHOST in samples else []
     if left:
         raise Surprise(f"left behind: {', '.join(left)}")
-    console.print("\nDeleted: no order, no child, and in Keystone, OpenBao and MariaDB nothing of theirs is left.")
+    console.print(
+        "\nDeleted: no order, no child, and nothing of theirs is left in Keystone, OpenBao, MariaDB or RabbitMQ."
+    )
 
 
 async def _children_left(here: Stack) -> list[str]:
@@ -116,6 +139,7 @@ async def _children_left(here: Stack) -> list[str]:
     resources = [f"{kind}.openstack.k-orc.cloud" for kind in kinds]
     resources += ["secrets", "pushsecrets.external-secrets.io", "externalsecrets.external-secrets.io"]
     resources += ["databases.k8s.mariadb.com", "vaultdynamicsecrets.generators.external-secrets.io"]
+    resources += [f"{kind}.rabbitmq.com" for kind in ("vhosts", "users", "permissions")]
     return [
         f"{resource} {one['metadata']['namespace']}/{one['metadata']['name']}"
         for resource in resources
@@ -127,10 +151,12 @@ async def _children_left(here: Stack) -> list[str]:
 
 async def _identities_left(here: Stack) -> list[str]:
     async with KeystoneAPI(here) as keystone:
-        names = {sample.body["spec"].get("projectName") or sample.name for sample in (*PROJECTS, SERVICE, PROJECT)}
+        names = {
+            sample.body["spec"].get("projectName") or sample.name for sample in (*PROJECTS, SERVICE, PROJECT, ACCOUNT)
+        }
         left = [f"project {name}" for name in names if await keystone.projects(name=name)]
-        left += [f"user {each.name}" for each in (SERVICE, USER) if await keystone.users(name=each.name)]
-        return left + [f"service {SERVICE.name}" for _ in await keystone.services(name=SERVICE.name)]
+        left += [f"user {each.name}" for each in (SERVICE, USER, ACCOUNT) if await keystone.users(name=each.name)]
+        return left + [f"service {each.name}" for each in (SERVICE, ACCOUNT) if await keystone.services(name=each.name)]
 
 
 async def _next_steps(console: Console, here: Stack) -> None:

@@ -96,6 +96,12 @@ DATABASES = (
     Sample("target", "mariadbdatabase-target.yaml", _DELIVERED),
 )
 
+WHOLE_SERVICE = ACCOUNT, DATABASE, VHOST = (
+    Sample("management", "openstack-service.yaml", SERVICE.reasons, 0),
+    Sample("management", "openstack-service.yaml", _DELIVERED, 1),
+    Sample("management", "openstack-service.yaml", (("VhostReady", "VhostProvisioned"), _DELIVERED[1]), 2),
+)
+
 
 def condition(live: dict[str, Any], type_: str) -> dict[str, Any]:
     conditions = (live.get("status") or {}).get("conditions") or []

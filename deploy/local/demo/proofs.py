@@ -16,7 +16,7 @@ from temporalio.client import Client
 
 from deploy.local import kube
 from deploy.local.commands import run
-from deploy.local.demo.orders import CREDENTIAL, DATABASES, PROJECT, PROJECTS, SERVICE, USER, Sample
+from deploy.local.demo.orders import ACCOUNT, CREDENTIAL, DATABASE, DATABASES, PROJECT, PROJECTS, SERVICE, USER, Sample
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao, temporal
@@ -110,7 +110,7 @@ async def _rotate(console: Console, here: Stack, sample: Sample) -> None:
 
 async def _clouds_yaml(here: Stack, sample: Sample) -> str:
     """The delivered clouds.yaml. `admin` in it is the plane's cloud name, not the user."""
-    text = (await _delivered(here, sample)).get("clouds.yaml")
+    text = (await delivered(here, sample)).get("clouds.yaml")
     if not text or yaml.safe_load(text)["clouds"].keys() != {"admin"}:
         raise Surprise(f"Secret {sample.namespace}/{sample.name}-credentials has no clouds.yaml for the plane's cloud")
     return text
@@ -118,7 +118,7 @@ async def _clouds_yaml(here: Stack, sample: Sample) -> str:
 
 async def databases(console: Console, here: Stack) -> None:
     """Logs in with each delivered Secret, and as the refreshed user of the first."""
-    first, second = [await _delivered(here, sample) for sample in DATABASES]
+    first, second = [await delivered(here, sample) for sample in DATABASES]
     for sample, own, other in ((DATABASES[0], first, second), (DATABASES[1], second, first)):
         rows = await _sql(here, own, "CREATE TABLE IF NOT EXISTS demo (word TEXT)", "DELETE FROM demo",
                           "INSERT INTO demo VALUES ('hello')", "SELECT word FROM demo")  # fmt: skip
@@ -134,7 +134,7 @@ async def databases(console: Console, here: Stack) -> None:
         )
     await _refresh(here, DATABASES[0])
     deadline = time.monotonic() + PATIENCE
-    while (now := await _delivered(here, DATABASES[0]))["username"] == first["username"]:
+    while (now := await delivered(here, DATABASES[0]))["username"] == first["username"]:
         if time.monotonic() > deadline:
             raise Surprise("the refreshed credential was not delivered")
         await asyncio.sleep(0.25)
@@ -142,9 +142,20 @@ async def databases(console: Console, here: Stack) -> None:
     console.print(f"  refreshed: {DATABASES[0].name} now logs in as {now['username']}")
 
 
+async def whole_service(console: Console, here: Stack) -> None:
+    """Logs in to Keystone and to the database as the service would."""
+    async with KeystoneAPI(here) as keystone:
+        if await keystone.login_with(await _clouds_yaml(here, ACCOUNT)) is None:
+            raise Surprise(f"Keystone refuses the credentials of {ACCOUNT.name}")
+    ((schema,),) = await _sql(here, await delivered(here, DATABASE), "SELECT DATABASE()")
+    console.print(f"\n  {ACCOUNT.name} logs in to Keystone, and to the schema {schema}")
+
+
 async def schemas_left(here: Stack) -> list[str]:
     """Schemas and users that the orders left in MariaDB, queried as root."""
-    names = [sample.body["spec"].get("databaseName") or sample.name.replace("-", "_") for sample in DATABASES]
+    names = [
+        sample.body["spec"].get("databaseName") or sample.name.replace("-", "_") for sample in (*DATABASES, DATABASE)
+    ]
     root = {"username": "root", "password": await asyncio.to_thread(mariadb.root_password, here)}
     found = await _sql(here, root, "SELECT schema_name FROM information_schema.schemata")
     users = await _sql(here, root, "SELECT user FROM mysql.user WHERE user LIKE 'v-%%order%%'")
@@ -167,7 +178,7 @@ async def secrets_left(here: Stack) -> list[str]:
     return await asyncio.to_thread(work)
 
 
-async def _delivered(here: Stack, sample: Sample) -> dict[str, str]:
+async def delivered(here: Stack, sample: Sample) -> dict[str, str]:
     found = await kube.get(here, sample.cluster, "secrets", sample.namespace, f"{sample.name}-credentials")
     data = (found or {}).get("data") or {}
     return {key: base64.b64decode(value).decode() for key, value in data.items()}

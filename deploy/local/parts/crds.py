@@ -1,8 +1,7 @@
 """The CustomResourceDefinitions of other people's controllers, on the management cluster.
 
-Taken from the very modules that the programs are built from (K-ORC, External Secrets, cert-manager), and for kinds that
-are served nowhere from `deploy/crds/upstream` and `deploy/local/crds`. They are a part of their own because objects can
-be created before the controllers that act on them are built.
+They come from the very modules that the programs are built from, and else from `deploy/crds/upstream` and
+`deploy/local/crds`. They are a part of their own, because objects can be created before their controllers are built.
 """
 
 from __future__ import annotations
@@ -25,6 +24,8 @@ SOURCES = (
     (programs.KORC, "config/crd/bases"),
     (programs.EXTERNAL_SECRETS, "config/crds/bases"),
     ("github.com/cert-manager/cert-manager", "deploy/crds"),
+    (programs.TOPOLOGY, "config/crd/bases"),
+    (programs.CLUSTER_OPERATOR, "config/crd/bases"),
 )
 OURS = (Path(__file__).parents[2] / "crds" / "upstream", Path(__file__).parents[1] / "crds")
 NAMES_ONLY = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
@@ -32,10 +33,11 @@ LABEL = "stack.c5c3.io/crds"
 # Of these groups the stack has only the kinds that its controllers serve. Every kind costs the API server time.
 ONLY = {
     "openstack.k-orc.cloud": "ApplicationCredential Domain Endpoint Group Project Role RoleAssignment Service User",
+    "rabbitmq.com": "Permission RabbitmqCluster User Vhost",
     "generators.external-secrets.io": "GeneratorState VaultDynamicSecret",
 }
 # These schemas describe every provider. Without the texts the API server starts faster and needs less memory.
-UNDESCRIBED = ("SecretStore", "ClusterSecretStore", "Issuer", "ClusterIssuer", "Challenge")
+UNDESCRIBED = ("SecretStore", "ClusterSecretStore", "Issuer", "ClusterIssuer", "Challenge", "RabbitmqCluster")
 
 
 def load(*files: Path) -> list[dict[str, Any]]:

@@ -23,7 +23,7 @@ TARGET = "edge-1"
 ORDERS = ("team-a", "team-b")
 NAMESPACES = {"management": (SYSTEM, CLUSTERS, "openstack", "openstack-ext", *ORDERS), "target": (SYSTEM, *ORDERS)}
 # File name prefixes of the kinds that only the management cluster serves.
-AT_HOME = ("keystoneservices",)
+AT_HOME = ("keystoneservices", "credentialrotations")
 # The API server may grant less than this year, so the token is tested before reuse.
 LIFETIME = 365 * 24 * 3600
 

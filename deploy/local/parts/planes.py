@@ -25,6 +25,7 @@ from deploy.local.parts import keystone, mariadb
 Object = dict[str, Any]
 TARGET = "edge-1"  # the name that the target cluster is registered under
 MARIADB = "mariadb"
+RABBITMQ = "rabbitmq"
 NAMESPACES = ("openstack", "openstack-ext", "my-cloud", "team-a", "team-b", "team-ext")
 
 
@@ -40,17 +41,19 @@ class Plane:
 
 def managed(stack: Stack) -> Plane:
     """The plane `cp`."""
-    roles = {"allowedRoles": ["member", "reader"]}
+    allowed = {"allowedRoles": ["member", "reader"], "allowCatalogEntries": True}
     spec = {
         "infrastructure": {
             "database": {"clusterRef": {"name": MARIADB}, "credentialsMode": "Dynamic"},
             "publishedDatabaseEndpoint": f"127.0.0.1:{stack.ports['mariadb']}",
+            "messaging": {"clusterRef": {"name": RABBITMQ}},
+            "publishedMessagingEndpoint": f"127.0.0.1:{stack.ports['rabbitmq']}",
         },
         "services": {"keystone": {"mode": "Managed", "publicEndpoint": keystone.auth_url(stack)}},
         "namespaceAssignments": [
-            {"namespace": "team-a", **roles},
-            {"namespace": "team-b", **roles},
-            {"namespace": "team-a", "targetClusterRef": {"name": TARGET}, **roles},
+            {"namespace": "team-a", **allowed},
+            {"namespace": "team-b", **allowed},
+            {"namespace": "team-a", "targetClusterRef": {"name": TARGET}, **allowed},
         ],
     }
     return Plane("cp", "openstack", spec, ("team-a", "team-b"))

@@ -18,7 +18,7 @@ from deploy.local.environment import FULL_DISK, install
 from deploy.local.files import alone
 from deploy.local.part import PartError, say
 
-WANTED = (1, 26)
+WANTED = (1, 26, 5)
 PINNED = Path(__file__).parents[1] / "programs" / "go.txt"
 # Each of these is part of Go's own cache key: one setting everywhere, or everything is compiled again.
 SETTINGS = {"CGO_ENABLED": "0", "GOFLAGS": "", "GOWORK": "off", "GOTOOLCHAIN": "local"}
@@ -44,7 +44,7 @@ async def go(home: Path) -> Path:
                 await asyncio.to_thread(install, PINNED, target=half)
             except OSError as error:
                 raise PartError(
-                    f"Go could not be installed ({error}); install Go {WANTED[0]}.{WANTED[1]} or newer"
+                    f"Go could not be installed ({error}); install Go {'.'.join(map(str, WANTED))} or newer"
                 ) from None
             half.replace(home / "go")
     return own
@@ -60,8 +60,8 @@ async def _version(program: str) -> tuple[int, ...]:
         env={**os.environ, **SETTINGS},
     )
     output, _ = await process.communicate()
-    found = re.match(rb"go(\d+)\.(\d+)", output)
-    return tuple(int(n) for n in found.groups()) if found else (0, 0)
+    found = re.match(rb"go(\d+)\.(\d+)(?:\.(\d+))?", output)
+    return tuple(int(n or 0) for n in found.groups()) if found else (0, 0)
 
 
 async def run_go(

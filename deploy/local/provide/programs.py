@@ -46,6 +46,8 @@ USUAL_PACE = 0.15  # seconds per package on two cores
 
 KORC = "github.com/k-orc/openstack-resource-controller/v2"
 EXTERNAL_SECRETS = "github.com/external-secrets/external-secrets"
+TOPOLOGY = "github.com/rabbitmq/messaging-topology-operator"
+CLUSTER_OPERATOR = "github.com/rabbitmq/cluster-operator/v2"
 KUBERNETES = "kubernetes-server=1.34.3=h6950dcc_0"
 
 
@@ -141,6 +143,7 @@ PROGRAMS = {
             "cmd/controller/webhook.go": "",
         },
     ),
+    "topology-operator": Program("operators", f"{TOPOLOGY}/stack", packages=30),
     # No part of the stack: a test of our traces sends them to it.
     "collector": Program("collector", "./", packages=556),
     "helm": Program(

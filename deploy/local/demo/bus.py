@@ -1,0 +1,57 @@
+"""Verifies the demonstration's vhost at the broker itself."""
+
+from __future__ import annotations
+
+import asyncio
+from urllib.parse import unquote, urlsplit
+
+import amqp
+
+from deploy.local.demo.orders import VHOST
+from deploy.local.demo.proofs import Surprise, delivered
+from deploy.local.part import Stack
+from deploy.local.parts import openbao, rabbitmq
+
+
+def connection(url: str) -> amqp.Connection:
+    """An unopened connection for a transport URL."""
+    parts = urlsplit(url)
+    login = unquote(parts.username or ""), unquote(parts.password or "")
+    return amqp.Connection(
+        parts.netloc.rpartition("@")[2], *login, virtual_host=unquote(parts.path[1:]), confirm_publish=True
+    )
+
+
+async def round_trip(here: Stack) -> str:
+    """Sends a message through a quorum queue, as oslo.messaging does from RabbitMQ 4.3 on. Returns a sentence."""
+    values = await delivered(here, VHOST)
+
+    def send_and_receive() -> str:
+        with connection(values["transport_url"]) as opened:
+            channel = opened.channel()
+            channel.queue_declare("demo", durable=True, auto_delete=False, arguments={"x-queue-type": "quorum"})
+            channel.basic_publish(amqp.Message("hello"), routing_key="demo")
+            received = channel.basic_get("demo", no_ack=True)
+            return str(received.body) if received else ""
+
+    if await asyncio.to_thread(send_and_receive) != "hello":
+        raise Surprise(f"vhost {values['vhost']} has lost a message")
+    return f"{values['username']} has sent and received 'hello' in vhost {values['vhost']}"
+
+
+async def left(here: Stack) -> list[str]:
+    """The order's vhosts, users and backups."""
+    found = [
+        f"{kind.removesuffix('s')} {each['name']}"
+        for kind in ("vhosts", "users")
+        for each in await rabbitmq.request(here, "GET", f"/{kind}")
+        if each["name"].startswith(VHOST.name)
+    ]
+    listed = await asyncio.to_thread(
+        openbao.connection(here).client().list, "kv-v2/metadata/openstack/rabbitmq/openstack"
+    )
+    return found + [
+        f"OpenBao entry {each}"
+        for each in (listed or {}).get("data", {}).get("keys", [])
+        if each.startswith(VHOST.name)
+    ]

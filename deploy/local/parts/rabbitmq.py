@@ -1,0 +1,213 @@
+"""A real RabbitMQ and the real Messaging Topology Operator with its webhooks.
+
+The bootstrap stands in for RabbitMQ's cluster operator. It writes the RabbitmqCluster's status and its default user's
+Secret. An annotation gives the topology operator the management address, so no pod and no Service is needed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import os
+import secrets
+from pathlib import Path
+from typing import Any
+
+import aiohttp
+
+from deploy.local import kube, pki
+from deploy.local.authority import LOCAL_NAMES, issue
+from deploy.local.files import write_secret
+from deploy.local.part import Part, Process, Stack, external
+from deploy.local.parts import planes
+from deploy.local.parts.operators import Operator
+from deploy.local.provide import rabbitmq
+
+ADMIN = "default-user"
+CLUSTERS = "rabbitmqclusters.rabbitmq.com"
+_KINDS = ("vhost", "user", "permission")
+
+
+def folder(stack: Stack) -> Path:
+    return stack.folder / "rabbitmq"
+
+
+def admin_password(stack: Stack) -> str:
+    file = folder(stack) / "password"
+    if not file.exists():
+        write_secret(file, secrets.token_urlsafe(24).encode())
+    return file.read_text()
+
+
+def management_url(stack: Stack) -> str:
+    return f"http://127.0.0.1:{stack.ports['rabbitmq-management']}"
+
+
+async def request(stack: Stack, method: str, path: str, body: object = None) -> Any:
+    """A request below /api as the default user. Returns None for a 404, and for a response without content."""
+    login = base64.b64encode(f"{ADMIN}:{admin_password(stack)}".encode()).decode()
+    url, headers = f"{management_url(stack)}/api{path}", {"Authorization": f"Basic {login}"}
+    async with aiohttp.request(method, url, json=body, headers=headers) as response:
+        if response.status == 404:
+            return None
+        response.raise_for_status()
+        return await response.json(content_type=None)
+
+
+def environment(stack: Stack) -> dict[str, str]:
+    """For the server and for `rabbitmqctl`. Everything of an instance is in its folder and on loopback."""
+    here, erlang = folder(stack), rabbitmq.installation(stack.home).erlang
+    return {
+        "PATH": os.pathsep.join([str(erlang), "/usr/bin", "/bin"]),
+        "HOME": str(here),
+        "LANG": "C.UTF-8",
+        "ERL_EPMD_ADDRESS": "127.0.0.1",
+        "ERL_EPMD_PORT": str(stack.ports["epmd"]),
+        "RABBITMQ_NODENAME": "stack@localhost",
+        "RABBITMQ_DIST_PORT": str(stack.ports["rabbitmq-distribution"]),
+        "RABBITMQ_CONFIG_FILE": str(here / "rabbitmq.conf"),
+        "RABBITMQ_CONF_ENV_FILE": str(here / "rabbitmq-env.conf"),
+        "RABBITMQ_ENABLED_PLUGINS_FILE": str(here / "enabled_plugins"),
+        "RABBITMQ_MNESIA_BASE": str(here / "data"),
+        "RABBITMQ_LOG_BASE": str(here),
+        "RABBITMQ_LOGS": "-",
+        # Idle schedulers would otherwise spin.
+        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "+sbwt none +sbwtdcpu none +sbwtdio none"
+        " -kernel inet_dist_use_interface {127,0,0,1}",
+    }
+
+
+async def describe_cluster(stack: Stack, namespace: str, name: str = planes.RABBITMQ) -> None:
+    """Makes a RabbitmqCluster that stands for the stack's broker."""
+    login = {"username": ADMIN, "password": admin_password(stack)}
+    secret = planes.secret(
+        namespace, f"{name}-default-user", **login, host="127.0.0.1", port=str(stack.ports["rabbitmq"])
+    )
+    annotations = {"rabbitmq.com/operator-connection-uri": management_url(stack)}
+    cluster = {
+        "apiVersion": "rabbitmq.com/v1beta1",
+        "kind": "RabbitmqCluster",
+        "metadata": {"name": name, "namespace": namespace, "annotations": annotations},
+        "spec": {"replicas": 1},
+    }
+    await kube.apply(stack, "management", [secret, cluster])
+    keys = {key: key for key in login}
+    status = {
+        "binding": {"name": secret["metadata"]["name"]},
+        "defaultUser": {
+            "secretReference": {**secret["metadata"], "keys": keys},
+            "serviceReference": {"name": name, "namespace": namespace},
+        },
+        "conditions": [
+            {"type": type_, "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"}
+            for type_ in ("AllReplicasReady", "ClusterAvailable")
+        ],
+    }
+    await kube.patch(stack, "management", CLUSTERS, namespace, name, {"status": status}, "status")
+
+
+async def _listens(stack: Stack, port: str) -> bool:
+    """Raises OSError if it does not. A stack without a broker counts as up."""
+    if rabbitmq.is_obtainable(stack.home):
+        _, writer = await asyncio.open_connection("127.0.0.1", stack.ports[port])
+        writer.close()
+    return True
+
+
+class Epmd(Part):
+    """Erlang's port mapper. Without one of its own, the broker would start the machine's, on all interfaces."""
+
+    name = "epmd"
+    port_names = (name,)
+    later = True
+
+    async def prepare(self, stack: Stack) -> None:
+        await rabbitmq.provide(stack.home)
+
+    def process(self, stack: Stack) -> Process | None:
+        if not rabbitmq.is_obtainable(stack.home):
+            return None
+        program = rabbitmq.installation(stack.home).erlang / "epmd"
+        return Process((str(program), "-address", "127.0.0.1", "-port", str(stack.ports["epmd"])))
+
+    async def ready(self, stack: Stack) -> bool:
+        return await _listens(stack, "epmd")
+
+
+class RabbitMQ(Part):
+    name = "rabbitmq"
+    needs = ("epmd",)
+    port_names = (name, "rabbitmq-management", "rabbitmq-distribution")
+
+    async def configure(self, stack: Stack) -> None:
+        settings = {
+            "listeners.tcp.1": f"127.0.0.1:{stack.ports['rabbitmq']}",
+            "management.tcp.ip": "127.0.0.1",
+            "management.tcp.port": stack.ports["rabbitmq-management"],
+            "distribution.listener.interface": "127.0.0.1",
+            "default_user": ADMIN,
+            "default_pass": f"'{admin_password(stack)}'",
+        }
+        if rabbitmq.installation(stack.home).scripts.is_relative_to(stack.home):
+            # The default from RabbitMQ 4.3 on. Debian's version does not know the setting.
+            settings["deprecated_features.permit.transient_nonexcl_queues"] = "false"
+        write_secret(
+            folder(stack) / "rabbitmq.conf", "".join(f"{key} = {value}\n" for key, value in settings.items()).encode()
+        )
+        write_secret(folder(stack) / "enabled_plugins", b"[rabbitmq_management].\n")
+
+    def process(self, stack: Stack) -> Process | None:
+        if not rabbitmq.is_obtainable(stack.home):
+            return None
+        server = rabbitmq.installation(stack.home).scripts / "rabbitmq-server"
+        return Process((str(server),), environment(stack), folder(stack))
+
+    async def ready(self, stack: Stack) -> bool:
+        return await _listens(stack, "rabbitmq-management") and await _listens(stack, "rabbitmq")
+
+
+class TopologyOperator(Operator):
+    """Its webhooks fail closed: while this part is down, every write of its kinds is refused."""
+
+    name = "topology-operator"
+    needs = (*Operator.needs, "planes")
+    port_names = (name, "topology-webhook")
+    later = True
+
+    async def configure(self, stack: Stack) -> None:
+        await super().configure(stack)
+        issue(pki.authority(stack, "management"), pki.folder(stack, "management"), "topology-webhook", LOCAL_NAMES)
+
+    def flags(self, stack: Stack, address: str) -> tuple[str, ...]:
+        port, certificates = stack.ports["topology-webhook"], pki.folder(stack, "management")
+        return (f"--probes={address}", f"--webhook-port={port}", f"--certificates={certificates}")
+
+    async def bootstrap(self, stack: Stack) -> None:
+        """Registers the webhooks, except on an external API server, which could not reach them."""
+        await describe_cluster(stack, "openstack")
+        if external("KUBECONFIG"):
+            return
+        authority = base64.b64encode(pki.authority(stack, "management").certificate.read_bytes()).decode()
+        url = f"https://127.0.0.1:{stack.ports['topology-webhook']}/validate-rabbitmq-com-v1beta1-"
+        scope = {"apiGroups": ["rabbitmq.com"], "apiVersions": ["v1beta1"], "operations": ["CREATE", "UPDATE"]}
+        webhooks = [
+            {
+                "name": f"v{kind}.kb.io",
+                "admissionReviewVersions": ["v1"],
+                "clientConfig": {"url": url + kind, "caBundle": authority},
+                "failurePolicy": "Fail",
+                "sideEffects": "None",
+                "rules": [{**scope, "resources": [f"{kind}s"]}],
+            }
+            for kind in _KINDS
+        ]
+        configuration = {
+            "apiVersion": "admissionregistration.k8s.io/v1",
+            "kind": "ValidatingWebhookConfiguration",
+            "metadata": {"name": "topology-operator-webhook"},
+            "webhooks": webhooks,
+        }
+        await kube.apply(stack, "management", [configuration])
+
+
+PARTS = (Epmd(), RabbitMQ(), TopologyOperator())
