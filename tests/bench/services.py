@@ -9,7 +9,6 @@ from collections.abc import Mapping, Sequence
 from activities.clients.kube.cluster import Object
 from activities.delivery.backup import with_values
 from tests.bench.desk import NAMESPACE, Desk, Snapshot, available, parsed
-from workflows.api.keystoneservice import KeystoneServiceSpec
 from workflows.api.kinds import (
     EXTERNAL_SECRET,
     KEYSTONE_SERVICE,
@@ -23,6 +22,7 @@ from workflows.api.kinds import (
     SECRET,
 )
 from workflows.api.meta import is_true
+from workflows.api.orders.keystoneservice import KeystoneServiceSpec
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins.clouds import Cloud
@@ -50,9 +50,9 @@ class ServiceDesk(Desk):
     async def _catalog(self, reg: ServiceOrder, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
         catalog = self._declared(reg).catalog
         assert catalog is not None
-        probe, service = manifests.service_probe(reg, catalog), manifests.service(reg, catalog)
+        probe, service = manifests.entry(reg, catalog).probe, manifests.entry(reg, catalog).service
         await self.gated(probe, service, labels, sights)
-        endpoints = (manifests.endpoint(reg, each) for each in catalog.endpoints)
+        endpoints = (manifests.entry(reg, catalog).endpoint(each) for each in catalog.endpoints)
         await asyncio.gather(*(self.wrote(body, labels, sights, available) for body in endpoints))
 
     async def _account(self, reg: ServiceOrder, labels: Mapping[str, str], sights: Mapping[str, Snapshot]) -> None:
@@ -96,7 +96,7 @@ class ServiceDesk(Desk):
             assert catalog is not None
             assert account is not None
             found |= {
-                manifests.service_claim(reg, catalog),
+                manifests.entry(reg, catalog).claim,
                 manifests.user_claim(reg, account),
                 manifests.project_claim(reg, account),
             }

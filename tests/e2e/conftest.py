@@ -7,7 +7,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.stack.databases import estate
+from tests.support.stack.entries import catalog_entries
 from tests.support.stack.scene import staged
+from tests.support.stack.vhosts import bus_of
 
 SEARCH = Path(__file__).parent / "lifecycle" / "test_secrets.py"
 
@@ -22,6 +24,20 @@ async def ground(real_stack):
     """A plane for the test's databases. They are deleted afterwards, so OpenBao's log shows only one test's orders."""
     async with estate(real_stack) as made:
         yield made
+
+
+@pytest.fixture
+async def bus(real_stack):
+    """A plane for the test's vhosts, which are deleted afterwards."""
+    async with bus_of(real_stack) as made:
+        yield made
+
+
+@pytest.fixture
+async def entries(real_stack):
+    """A factory of unplaced KeystoneCatalogEntries, which are deleted afterwards."""
+    async with catalog_entries(real_stack) as factory:
+        yield factory
 
 
 @pytest.fixture(scope="module")

@@ -9,14 +9,17 @@ import pytest
 
 from deploy.local import kube
 from deploy.local.api import Api
+from deploy.local.parts import planes, rabbitmq
 from tests.prove.client import new_database, refreshed, rotated
 from tests.support.stack.databases import DATABASES, GENERATORS
+from tests.support.stack.entries import Entry, endpoints
 from tests.support.stack.services import Service, account, catalog
-from tests.support.stack.stage import CP, Object, Stage, until
+from tests.support.stack.stage import CP, Object, Stage, unique, until
 from tests.support.stack.tenants import CHILD_RESOURCES, Tenants
+from tests.support.stack.vhosts import Vhost, needs_broker, opens
 from workflows.registry import REGISTRY
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.timeout(900), needs_broker]
 
 RESTORED = ("name", "namespace", "labels", "annotations", "finalizers")
 """The metadata that Velero restores (pkg/restore/restore.go). It restores Secrets first, and status on request."""
@@ -27,13 +30,18 @@ RESTORED = ("name", "namespace", "labels", "annotations", "finalizers")
 async def test_restored_orders_are_served_and_leave_nothing(
     real_stack: Stage, tenants: Tenants, register: Callable[..., Service], status: bool, older: bool
 ) -> None:
+    """A CredentialRotation is left out, because its page says to delete it once it is done."""
     at = (real_stack.stack, "management")
     tenant, database = tenants("restored"), new_database(real_stack, "restored")
     user, credential = tenant.user, tenant.credential
     credential.spec["rotation"] = {"gracePeriod": "0s"}
     service = register("restored", catalog=catalog("public"), account=lambda name: account(name, "reader"))
-    orders = (*tenant.orders, service, database)
-    assert {order.body["kind"] for order in orders} == {kind.name for kind in REGISTRY}
+    declared = {"serviceType": unique("type"), "endpoints": endpoints("public")}
+    entry = Entry(real_stack, "KeystoneCatalogEntry", unique("entry"), "team-a", "management", CP, declared)
+    declared = {"deletionPolicy": "Delete", "rotation": {"gracePeriod": "0s"}}
+    vhost = Vhost(real_stack, "RabbitMQVhost", unique("jobs"), "team-a", "management", CP, declared)
+    orders = (*tenant.orders, service, database, entry, vhost)
+    assert {order.body["kind"] for order in orders} == {kind.name for kind in REGISTRY} - {"CredentialRotation"}
     await asyncio.gather(*(order.place() for order in orders))
     for order in orders:
         await order.is_ready()
@@ -41,6 +49,11 @@ async def test_restored_orders_are_served_and_leave_nothing(
     table = f"{database.effective}.kept"
     await database.sql(await database.delivered(), f"CREATE TABLE {table} AS SELECT 42 AS answer")
     await database.settles()
+    await vhost.send("kept")
+
+    async def scale_broker(replicas: int) -> None:
+        """At zero the topology operator releases its objects and deletes nothing. Its webhooks have to stay."""
+        await kube.patch(*at, rabbitmq.CLUSTERS, CP.namespace, planes.RABBITMQ, {"spec": {"replicas": replicas}})
 
     async def objects() -> list[tuple[str, Object]]:
         kinds = {*CHILD_RESOURCES.values(), DATABASES, GENERATORS, *(order.resource for order in orders)}
@@ -54,12 +67,15 @@ async def test_restored_orders_are_served_and_leave_nothing(
 
     async def rows() -> list[list[str]]:
         keystone = real_stack.keystone
-        found = [await read() for read in (service.service_rows, service.user_rows, service.project_rows)]
+        found = [await read() for read in (service.service_rows, service.user_rows, service.project_rows, entry.rows)]
         found += [await keystone.users(name=tenant.name), await keystone.projects(name=tenant.name)]
         return [[row["id"] for row in each] for each in found]
 
     backup, before, saved_credential = await objects(), await rows(), await credential.delivered()
+    saved_url = await vhost.url()
     if older:
+        await vhost.handle.execute_update("rotate")
+        await until(vhost.users, [2].__eq__)
         await asyncio.gather(rotated(service), refreshed(database), user.handle.execute_update("rotate"))
         await user.ready_with(passwordGeneration=2)
         await credential.handle.execute_update("rotate")
@@ -68,6 +84,7 @@ async def test_restored_orders_are_served_and_leave_nothing(
     async with real_stack.without("worker", "watcher", "korc", "standin-roleassignment"):
         async with real_stack.without("external-secrets"):  # the objects are lost, and what they stand for stays
             await database.estate.patch(DATABASES, f"{database.prefix}-database", {"spec": {"cleanupPolicy": "Skip"}})
+            await scale_broker(0)
             places = [(kind, live["metadata"]["namespace"], live["metadata"]["name"]) for kind, live in lost]
             for each in places:
                 await kube.patch(*at, *each, {"metadata": {"finalizers": None}})
@@ -81,6 +98,7 @@ async def test_restored_orders_are_served_and_leave_nothing(
             await kube.call(*at, "POST", f"{path}?fieldManager=velero", {**saved, "metadata": meta})
             if status and "status" in saved:
                 await kube.patch(*at, kind, meta["namespace"], meta["name"], {"status": saved["status"]}, "status")
+        await scale_broker(1)
         await real_stack.start("korc", "standin-roleassignment")
 
     for order in orders:
@@ -105,12 +123,14 @@ async def test_restored_orders_are_served_and_leave_nothing(
     if older:
         await credential.says("CredentialReady", f"{credential.prefix}credential-v2")
     assert await database.sql(await database.delivered(), f"SELECT * FROM {table}") == [(42,)]
+    await until(vhost.users, [3 if older else 2].__eq__)
+    assert (await vhost.receive(), await opens(saved_url), list(await entry.urls())) == ("kept", False, ["public"])
 
     await asyncio.gather(*(order.delete() for order in orders))
     for order in orders:
         await order.gone()
     await service.left_nothing()
     await database.left_nothing()
-    assert await objects() == []
+    assert (await objects(), await vhost.users(), await vhost.row()) == ([], [], None)
     assert await rows() == [[]] * len(before)
     print(f"\n{len(backup)} objects restored")

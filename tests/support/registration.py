@@ -7,7 +7,7 @@ from typing import Any
 
 from tests.support.things import plane
 from workflows.api.controlplane import ControlPlane
-from workflows.api.keystoneservice import Account, Catalog, KeystoneServiceSpec
+from workflows.api.orders.keystoneservice import Account, Catalog, KeystoneServiceSpec
 from workflows.keystoneservice import delivery, manifests
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile.order import OrderRef
@@ -42,9 +42,9 @@ def everything(reg: ServiceOrder, blocks: tuple[Catalog, Account]) -> list[dict[
     entry, user = blocks
     imported = manifests.domain(reg, user)
     return [
-        manifests.service_probe(reg, entry),
-        manifests.service(reg, entry),
-        *(manifests.endpoint(reg, each) for each in entry.endpoints),
+        manifests.entry(reg, entry).probe,
+        manifests.entry(reg, entry).service,
+        *(manifests.entry(reg, entry).endpoint(each) for each in entry.endpoints),
         *([imported] if imported else []),
         manifests.project_probe(reg, user),
         manifests.project(reg, user),

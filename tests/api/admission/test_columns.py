@@ -81,6 +81,31 @@ EXPECTED: dict[str, tuple[list[tuple[str, str]], Object, Object, list[object]]] 
         {"conditions": [READY], "credentialGeneration": 3, "nextRotation": "2026-02-01T00:00:00Z"},
         ["True", "cp", "reader", "reporting", 3, "2026-02-01T00:00:00Z"],
     ),
+    "KeystoneCatalogEntry": (
+        [("Ready", "string"), ("ControlPlane", "string"), ("Type", "string"), ("Age", "date")],
+        {"controlPlaneRef": PLANE, "serviceType": "dns"},
+        {"conditions": [READY]},
+        ["True", "cp", "dns"],
+    ),
+    "RabbitMQVhost": (
+        [
+            ("Ready", "string"),
+            ("ControlPlane", "string"),
+            ("Vhost", "string"),
+            ("Generation", "integer"),
+            ("NextRotation", "string"),
+            ("Age", "date"),
+        ],
+        {"controlPlaneRef": PLANE},
+        {"conditions": [READY], "vhost": "jobs-0a", "passwordGeneration": 3, "nextRotation": "2026-02-01T00:00:00Z"},
+        ["True", "cp", "jobs-0a", 3, "2026-02-01T00:00:00Z"],
+    ),
+    "CredentialRotation": (
+        [("Target", "string"), ("Ready", "string"), ("Age", "date")],
+        {"target": "adminApplicationCredential"},
+        {"conditions": [READY]},
+        ["adminApplicationCredential", "True"],
+    ),
     "ControlPlane": (
         [("Ready", "string"), ("Release", "string"), ("Age", "date")],
         {"openStackRelease": "2025.2", "infrastructure": {}},
@@ -95,6 +120,8 @@ SHORT_NAMES = {
     "KeystoneRoleAssignment": "ksrole",
     "KeystoneApplicationCredential": "ksappcred",
     "MariaDBDatabase": "mdbdb",
+    "KeystoneCatalogEntry": "kscatalog",
+    "RabbitMQVhost": "rmqvhost",
 }
 OURS = [d for d in definitions() if d["spec"]["group"] == "c5c3.io"]
 
@@ -107,7 +134,8 @@ def test_every_kind_of_ours_has_expected_columns() -> None:
 @contextmanager
 def stored(api: Api, namespace: str, kind: str) -> Iterator[str]:
     """Stores an object called `shown` and yields the path of its collection."""
-    path = plural_path("c5c3.io/v1alpha1", f"{kind.lower()}s", namespace)
+    (plural,) = (d["spec"]["names"]["plural"] for d in OURS if d["spec"]["names"]["kind"] == kind)
+    path = plural_path("c5c3.io/v1alpha1", plural, namespace)
     order = {"apiVersion": "c5c3.io/v1alpha1", "kind": kind, "metadata": {"name": "shown"}, "spec": EXPECTED[kind][1]}
     made = api.request("POST", path, order)
     assert made.ok, made.message
@@ -125,7 +153,7 @@ def cells(api: Api, path: str, status: Object) -> Object:
     return {c["name"]: cell for c, cell in zip(table["columnDefinitions"], table["rows"][0]["cells"], strict=True)}
 
 
-@pytest.mark.row("P12", "U30", "R23", "AC29")
+@pytest.mark.row("P12", "U30", "R23", "AC29", "CE21", "Q27", "CR19")
 @pytest.mark.parametrize("kind", EXPECTED)
 def test_columns(api: Api, namespace: str, kind: str) -> None:
     columns, _, status, row = EXPECTED[kind]
@@ -134,7 +162,7 @@ def test_columns(api: Api, namespace: str, kind: str) -> None:
         shown = [(c["name"], c["type"]) for c in table["columnDefinitions"] if c["priority"] == 0]
         assert shown == [("Name", "string"), *columns]
         # A fresh order has no conditions: its columns are empty, not an error.
-        assert table["rows"][0]["cells"][:2] == ["shown", None]
+        assert table["rows"][0]["cells"][shown.index(("Ready", "string"))] is None
 
         found = cells(api, path, status)
         assert found.pop("Age").endswith("s"), "Age is an age"
@@ -154,7 +182,7 @@ def test_the_wide_table_shows_why_an_order_is_not_ready(api: Api, namespace: str
         assert cells(api, path, {"conditions": [done, false("Ready", "Paused")]})["Reason"] == "Paused"
 
 
-@pytest.mark.parametrize("kind", SHORT_NAMES)
+@pytest.mark.parametrize("kind", [*SHORT_NAMES, "CredentialRotation"])
 def test_a_fresh_order_is_not_healthy_to_kstatus(api: Api, namespace: str, kind: str) -> None:
     with stored(api, namespace, kind) as path:
         assert api.request("GET", f"{path}/shown").body["status"] == {"observedGeneration": -1}

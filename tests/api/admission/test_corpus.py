@@ -37,6 +37,9 @@ ROWS = {
     "keystoneuser": pytest.mark.row("U31"),
     "keystoneroleassignment": pytest.mark.row("R25"),
     "keystoneapplicationcredential": pytest.mark.row("AC30"),
+    "keystonecatalogentry": pytest.mark.row("CE23"),
+    "rabbitmqvhost": pytest.mark.row("Q29"),
+    "credentialrotation": pytest.mark.row("CR21"),
 }
 ELSE = pytest.mark.row("P11")
 
@@ -70,7 +73,7 @@ def test_a_full_plane_is_read_back_unharmed(api: Api, namespace: str) -> None:
                 "tls": {"mode": "require", "extra": unknown},
                 "extra": unknown,
             },
-            "messaging": unknown,
+            "messaging": {"clusterRef": {"name": "bus", "extra": unknown}, "extra": unknown},
         },
         "services": {
             "keystone": {

@@ -18,30 +18,39 @@ GROUPS = ["system:serviceaccounts", "system:serviceaccounts:c5c3-system", "syste
 ANY = "team-a"
 KEPT = {"get", "list", "watch", "create", "patch", "delete"}
 """The verbs for an object that the product applies, watches and deletes."""
-KORC = ("projects", "services", "endpoints", "users", "domains", "roles", "roleassignments", "applicationcredentials")
+KORC = (
+    "projects", "services", "endpoints", "regions", "users", "domains", "roles", "roleassignments",
+    "applicationcredentials",
+)  # fmt: skip
 ORDERS = (
     "keystoneprojects",
     "keystoneusers",
     "keystoneroleassignments",
     "keystoneapplicationcredentials",
     "mariadbdatabases",
+    "keystonecatalogentries",
+    "rabbitmqvhosts",
 )
-SERVICES = "keystoneservices"
+SERVICES, ROTATIONS = "keystoneservices", "credentialrotations"
 SERVED = {"": {"get", "list", "watch", "update"}, "status": {"patch"}, "finalizers": {"update"}}
 """The verbs for an order, by subresource."""
 
 # (group, resource, subresource, namespace): the verbs that are allowed there. Everything else must be refused.
 MANAGEMENT: dict[tuple[str, str, str, str], set[str]] = {
     **{("c5c3.io", plural, sub, ANY): verbs for plural in (*ORDERS, SERVICES) for sub, verbs in SERVED.items()},
+    ("c5c3.io", ROTATIONS, "", ANY): {"get", "list", "watch"},
+    ("c5c3.io", ROTATIONS, "status", ANY): {"patch"},
+    **{("rabbitmq.com", plural, "", ANY): KEPT for plural in ("vhosts", "users", "permissions")},
+    ("rabbitmq.com", "rabbitmqclusters", "", ANY): {"get", "list", "watch"},
     ("c5c3.io", "controlplanes", "", ANY): {"get", "list", "watch"},
-    ("c5c3.io", "controlplanes", "status", ANY): set(),
+    ("c5c3.io", "controlplanes", "status", ANY): {"patch"},  # planes.yaml
     **{("openstack.k-orc.cloud", plural, "", ANY): KEPT for plural in KORC},
     **{("openstack.k-orc.cloud", plural, "status", ANY): {"patch"} for plural in KORC},
     ("openstack.k-orc.cloud", "groups", "", ANY): set(),
     ("external-secrets.io", "externalsecrets", "", ANY): KEPT,
     ("external-secrets.io", "externalsecrets", "status", ANY): set(),
     ("external-secrets.io", "pushsecrets", "", ANY): KEPT,
-    ("external-secrets.io", "secretstores", "", ANY): {"get", "list", "watch"},
+    ("external-secrets.io", "secretstores", "", ANY): KEPT - {"delete"},  # the writes are in planes.yaml
     ("external-secrets.io", "clustersecretstores", "", ""): {"get", "list", "watch"},
     ("k8s.mariadb.com", "databases", "", ANY): KEPT - {"get"},
     ("k8s.mariadb.com", "mariadbs", "", ANY): {"get", "list"},
@@ -52,7 +61,7 @@ MANAGEMENT: dict[tuple[str, str, str, str], set[str]] = {
     ("coordination.k8s.io", "leases", "", ANY): {"get", "create", "deletecollection", "patch"},
     ("coordination.k8s.io", "leases", "", "c5c3-system"): {"get", "create", "update", "deletecollection", "patch"},
     ("", "secrets", "", ANY): KEPT,
-    ("", "events", "", ANY): set(),
+    ("", "events", "", ANY): {"create"},
     ("", "namespaces", "", ""): {"get"},
     ("", "serviceaccounts", "token", "c5c3-system"): set(),
     ("apiextensions.k8s.io", "customresourcedefinitions", "", ""): set(),
@@ -88,8 +97,13 @@ def documents(name: str) -> list[Object]:
     return load(DEPLOY / name)
 
 
+def rights_on(cluster: str) -> list[Object]:
+    """The rights of an installation that serves planes."""
+    return documents(f"rbac/{cluster}.yaml") + (documents("rbac/planes.yaml") if cluster == "management" else [])
+
+
 def path_of(document: Object) -> str:
-    meta, plural = document["metadata"], f"{document['kind'].lower()}s"
+    meta, plural = document["metadata"], f"{document['kind'].lower()}s".replace("entrys", "entries")
     return f"{plural_path(document['apiVersion'], plural, meta.get('namespace'))}/{meta['name']}"
 
 
@@ -115,7 +129,7 @@ def clusters(api: Api, target_api: Api) -> dict[str, Api]:
     """Both clusters, with the rights of deploy/rbac applied."""
     both = {"management": api, "target": target_api}
     for cluster, server in both.items():
-        for document in documents(f"rbac/{cluster}.yaml"):
+        for document in rights_on(cluster):
             applied = server.apply(path_of(document), document, fieldValidation="Strict")
             assert applied.ok, applied.message
     return both
@@ -129,7 +143,7 @@ def test_rights_are_exactly_these(clusters: dict[str, Api], cluster: str, where:
 
 @pytest.mark.parametrize(("cluster", "table"), [("management", MANAGEMENT), ("target", TARGET)])
 def test_the_table_of_rights_names_every_right(cluster: str, table: dict[Where, set[str]]) -> None:
-    rules = [rule for d in documents(f"rbac/{cluster}.yaml") for rule in d.get("rules", ())]
+    rules = [rule for d in rights_on(cluster) for rule in d.get("rules", ())]
     granted = {(g, r) for rule in rules for g in rule["apiGroups"] for r in rule["resources"]}
     assert granted == {(g, f"{r}/{s}" if s else r) for (g, r, s, _), verbs in table.items() if verbs}
 

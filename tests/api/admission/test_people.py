@@ -7,7 +7,7 @@ import time
 import pytest
 
 from tests.api.admission.api import Api, Object
-from tests.api.admission.test_deploy import ORDERS, SERVICES, VERBS, allowed, path_of
+from tests.api.admission.test_deploy import ORDERS, ROTATIONS, SERVICES, VERBS, allowed, path_of
 from tests.support.admission.definitions import definitions
 
 READ = {"get", "list", "watch"}
@@ -17,8 +17,8 @@ GRANTED = {
     "view": dict.fromkeys(ORDERS, READ),
     "edit": {plural: set(VERBS) for plural in ORDERS},
     "admin": {plural: set(VERBS) for plural in ORDERS},
-    "c5c3-orders-services-view": {SERVICES: READ},
-    "c5c3-orders-services-edit": {SERVICES: set(VERBS)},
+    "c5c3-orders-services-view": {SERVICES: READ, ROTATIONS: READ},
+    "c5c3-orders-services-edit": {SERVICES: set(VERBS), ROTATIONS: set(VERBS)},
 }
 
 

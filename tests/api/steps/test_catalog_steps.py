@@ -13,7 +13,7 @@ from tests.support.hooks import Call, Meddled
 from tests.support.services import CATALOG, Registered
 from tests.support.waiting import next_second
 from tests.support.world import run
-from workflows.api.keystoneservice import Catalog
+from workflows.api.orders.keystoneservice import Catalog
 from workflows.keystoneservice import manifests
 from workflows.reconcile.order import OrderRef
 
@@ -152,7 +152,7 @@ async def test_an_own_service_settles_the_verdict_and_a_probe_that_was_left_goes
     audit = Audit(registered.world.stack)
     assert (await registered.catalog(ref)).reason == "CatalogRegistered"
     assert writes(await audit.asked(registered.world.plane_ns)) == [], "no probe is asked"
-    await registered.world.clusters.management.create(hand.kind, manifests.service_probe(reg, entry))
+    await registered.world.clusters.management.create(hand.kind, manifests.entry(reg, entry).probe)
     await hand.available(probe, "found")
     assert (await registered.catalog(ref)).reason == "CatalogRegistered"
     await hand.let_go(probe)

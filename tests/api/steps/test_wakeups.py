@@ -20,7 +20,18 @@ from tests.support.watcher.place import RATES, Mine, operator, quiet, watching
 from tests.support.watcher.running import running
 from tests.support.world import TARGET
 from watcher.engine import Engine
-from workflows.api.kinds import SECRET
+from workflows.api.kinds import (
+    BROKER_PERMISSION,
+    BROKER_USER,
+    BROKER_VHOST,
+    CONTROL_PLANE,
+    KORC_ENDPOINT,
+    KORC_SERVICE,
+    RABBITMQ_CLUSTER,
+    SECRET,
+    Kind,
+)
+from workflows.reconcile.order import OrderRef
 from workflows.registry import REGISTRY
 
 
@@ -118,3 +129,56 @@ async def test_a_target_cluster_is_served_by_its_current_lists(tenant: Tenant, m
             await second.reconcile()
         await register(namespaces=world.order_ns)
         await served(second)
+
+
+@pytest.mark.row("Q26", "CE20")
+async def test_children_plane_and_broker_signal_their_vhosts_and_catalog_entries(
+    tenant: Tenant, tmp_path: Path
+) -> None:
+    world, admin = tenant.world, tenant.world.admin
+    vhost, entry = (
+        OrderRef(kind=kind, cluster="", namespace=world.order_ns, name="one")
+        for kind in ("RabbitMQVhost", "KeystoneCatalogEntry")
+    )
+    bus = {"spec": {"infrastructure": {"messaging": {"clusterRef": {"name": "rabbitmq"}}}}}
+    await admin.patch(CONTROL_PLANE, world.plane_ns, "cp", bus)
+    plane = {"controlPlaneRef": {"name": "cp", "namespace": world.plane_ns}}
+    for ref, spec in ((vhost, plane), (entry, {**plane, "serviceType": "dns"})):
+        meta = {"name": ref.name, "namespace": ref.namespace}
+        await admin.create(REGISTRY[ref.kind].resource, {"metadata": meta, "spec": spec})
+
+    async def wakes(*refs: OrderRef) -> None:
+        await until(lambda: set(refs) <= set(signals.signalled))
+        assert set(await quiet(signals, 0.4)) == set(refs)
+
+    async def comes_and_goes(ref: OrderRef, kind: Kind, namespace: str, name: str, **body: object) -> None:
+        labels = REGISTRY[ref.kind].marks(ref, "").labels
+        made = await admin.create(kind, {"metadata": {"name": name, "namespace": namespace, "labels": labels}, **body})
+        await quiet(signals, 0.6)
+        await admin.delete(kind, namespace, name, made["metadata"]["uid"])
+        await wakes(ref)
+
+    on_broker = {"rabbitmqClusterReference": {"name": "rabbitmq"}}
+    imported = {
+        "cloudCredentialsRef": {"secretName": "a", "cloudName": "a"},
+        "managementPolicy": "unmanaged",
+        "import": {"id": "1" * 32},
+    }
+    async with signals_of(tenant, tmp_path) as signals:
+        await wakes(vhost, entry)
+        for ref, kind, suffix, body in (
+            (vhost, BROKER_VHOST, "vhost", {"spec": {**on_broker, "name": "a"}}),
+            (vhost, BROKER_USER, "user-v1", {"spec": on_broker}),
+            (vhost, BROKER_PERMISSION, "permission-v1", {"spec": {**on_broker, "vhost": "a", "permissions": {}}}),
+            (vhost, SECRET, "password-v1", {}),
+            (entry, KORC_SERVICE, "service", {"spec": imported}),
+            (entry, KORC_ENDPOINT, "endpoint-public", {"spec": imported}),
+        ):
+            await comes_and_goes(ref, kind, world.plane_ns, REGISTRY[ref.kind].marks(ref, "").prefix + suffix, **body)
+        await comes_and_goes(vhost, SECRET, world.order_ns, "one-credentials")
+        await admin.create(RABBITMQ_CLUSTER, {"metadata": {"name": "rabbitmq", "namespace": world.plane_ns}})
+        await wakes(vhost)
+        await admin.patch(RABBITMQ_CLUSTER, world.plane_ns, "rabbitmq", {"spec": {"replicas": 0}})
+        await wakes(vhost)
+        await world.assign()
+        await wakes(vhost, entry)

@@ -33,6 +33,7 @@ SELDOM = {
     "temporal_request_failure_total",
     "c5c3_watcher_cluster_duplicate_orders",
     "c5c3_oldest_due_rotation_age_seconds",
+    "c5c3_unfinished_rotations",
 }
 WITHOUT_DATA = {"Failures at Temporal"}
 

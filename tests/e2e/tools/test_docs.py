@@ -18,8 +18,9 @@ from tests import ROOT
 from tests.support.pages import Block, blocks, pages
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import Stage
+from tests.support.stack.vhosts import needs_broker
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.timeout(900), needs_broker]
 
 KINDS = ROOT / "docs" / "kinds"
 ORDERED = (
@@ -31,6 +32,9 @@ ORDERED = (
     ("keystoneproject", "team-a/analytics"),
     ("keystoneroleassignment", "team-a/analyst-member"),
     ("keystoneapplicationcredential", "team-a/nightly-export"),
+    ("keystonecatalogentry", "team-a/designate"),
+    ("rabbitmqvhost", "team-a/jobs"),
+    ("credentialrotation", "team-b/reports"),
 )
 
 

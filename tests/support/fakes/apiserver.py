@@ -17,7 +17,7 @@ from functools import reduce
 from operator import itemgetter
 from typing import Any, cast
 
-from activities.clients.errors import ClusterError, Conflict
+from activities.clients.errors import ClusterError, Conflict, NotServed
 from activities.clients.kube.cluster import Cluster, Object, selector
 from activities.clients.kube.transport import Transport
 from workflows.api.kinds import Kind
@@ -34,11 +34,17 @@ _KEYED = {"finalizers": lambda item: item, "ownerReferences": lambda item: item[
 """Metadata lists whose items are owned separately."""
 
 
+def plural_of(kind: Kind) -> str:
+    """K-ORC and the topology operator both have `users`."""
+    return f"{kind.plural}.{kind.group}" if kind.group == "rabbitmq.com" else kind.plural
+
+
 class FakeApiServer(Cluster):
     """An initially empty API server.
 
     objects  the stored objects, by place
     version  grows with every change
+    lacks    the kinds that it does not serve
     """
 
     def __init__(self, name: str = "") -> None:
@@ -47,6 +53,7 @@ class FakeApiServer(Cluster):
         self._owned: dict[Place, dict[tuple[str, str], set[Path]]] = {}
         self._events: list[tuple[int, str, Place, Object]] = []
         self.version = 100
+        self.lacks: set[Kind] = set()
         self._moved = asyncio.Event()
 
     async def close(self) -> None:
@@ -66,6 +73,8 @@ class FakeApiServer(Cluster):
         accept: str = "application/json",
         path: str = "",
     ) -> Object:
+        if kind in self.lacks:
+            raise NotServed(f"{method} {kind.plural}", 404, "NotServed", "the kind is not served")
         query, body = query or {}, body or {}
         manager = query.get("fieldManager", "somebody")
         if name is None and method in ("GET", "DELETE"):
@@ -77,7 +86,7 @@ class FakeApiServer(Cluster):
             for place in found:
                 self._delete(place, {})
             return {"kind": "Status"}
-        place = (kind.plural, namespace or "", name or _named(body))
+        place = (plural_of(kind), namespace or "", name or _named(body))
         live = self.objects.get(place)
         if method == "POST":
             if live is not None:
@@ -270,7 +279,7 @@ def _partial(live: Object) -> Object:
 
 
 def _selected(place: Place, live: Object, kind: Kind, namespace: str | None, query: Mapping[str, str]) -> bool:
-    if place[0] != kind.plural or (namespace is not None and place[1] != namespace):
+    if place[0] != plural_of(kind) or (namespace is not None and place[1] != namespace):
         return False
     labels = live["metadata"].get("labels") or {}
     for each in filter(None, query.get("labelSelector", "").split(",")):

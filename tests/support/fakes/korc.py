@@ -25,6 +25,7 @@ from workflows.api.kinds import SECRET, Kind
 KINDS = (
     kinds.KORC_DOMAIN,
     kinds.KORC_ROLE,
+    kinds.KORC_REGION,
     kinds.KORC_PROJECT,
     kinds.KORC_USER,
     kinds.KORC_SERVICE,
@@ -37,14 +38,14 @@ KINDS = (
 _BY_NAME = {kind.kind: kind for kind in (*KINDS, SECRET)}
 _ASSIGNMENT, _CREDENTIAL = "RoleAssignment", "ApplicationCredential"
 _REFERENCES = {"domainRef": "Domain", "serviceRef": "Service", "defaultProjectRef": "Project", "projectRef": "Project",
-               "roleRef": "Role", "userRef": "User"}  # fmt: skip
+               "regionRef": "Region", "roleRef": "Role", "userRef": "User"}  # fmt: skip
 _SECRETS = {"passwordRef": "password", "secretRef": "value"}
 """The fields that name a Secret, with the key that is read."""
 _ADOPTED_BY = {
     "Project": ("name", "domainID", "tags"),
     "User": ("name", "domainID"),
     "Service": ("name", "type"),
-    "Endpoint": ("serviceID", "interface", "url"),
+    "Endpoint": ("serviceID", "interface", "url", "regionID"),
     _ASSIGNMENT: ("roleID", "userID", "projectID"),
     _CREDENTIAL: ("name", "userID", "description"),
 }

@@ -57,6 +57,14 @@ RULES = {
         "names are unique in a domain, without regard to case",
         "only a wrong password counts towards a lockout",
     ),
+    "K-ORC internal/controllers/endpoint/actuator.go": (
+        "an endpoint is listed by service, interface and URL, and by region only if the object has one",
+    ),
+    "topology operator internal/controller/topology_controller.go": (
+        "every declaration overwrites, and is repeated only after a change or a failure",
+        "without its cluster, its replicas or the default user, an object is released and nothing is deleted",
+    ),
+    "topology operator internal/controller/user_controller.go": ("a user that is not in the status is not deleted",),
     "mariadb-operator pkg/sql/sql.go": ("a schema that exists is a success, whoever made it",),
     "mariadb-operator pkg/controller/sql/controller.go": (
         "the finalizer comes after the schema",

@@ -1,4 +1,4 @@
-"""The fake worlds of users, role assignments, application credentials and planes. The test sets each step's result."""
+"""The fake worlds of the kinds that need nothing but their declaration. The test sets each step's result."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ SERVED = with_planes(["team-a"])
 class TenantWorld(FakeWorld):
     """One order of the kind that a subclass names.
 
-    faults  the reason for which a step waits, or its error, by the step's position
+    faults  the reason for which a step waits, its verdict or its error, by the step's position
     date    the date that the first step reports
     """
 
@@ -34,7 +34,7 @@ class TenantWorld(FakeWorld):
         cls.steps = (*(step.name for step in of.steps), *others)
 
     def __init__(self, name: str, *, cluster: str = "") -> None:
-        self.faults: dict[int, str | Exception] = {}
+        self.faults: dict[int, str | Verdict | Exception] = {}
         self.date: datetime | None = None
         self.generation = 1
         super().__init__(name, cluster=cluster)
@@ -62,6 +62,25 @@ class AssignmentWorld(TenantWorld, kind="KeystoneRoleAssignment"):
 class CredentialWorld(TenantWorld, kind="KeystoneApplicationCredential"):
     def fields(self) -> dict[str, object]:
         return {"credentialID": f"id-{self.generation}", "credentialGeneration": self.generation}
+
+
+class VhostWorld(UserWorld, kind="RabbitMQVhost"):
+    def plane_spec(self, assigned: bool) -> dict[str, object]:
+        return {**super().plane_spec(assigned), "infrastructure": {"messaging": {"clusterRef": {"name": "rabbitmq"}}}}
+
+
+class EntryWorld(TenantWorld, kind="KeystoneCatalogEntry"):
+    def declared(self) -> dict[str, object]:
+        return {"serviceType": "dns"}
+
+    def plane_spec(self, assigned: bool) -> dict[str, object]:
+        entries = super().plane_spec(assigned)["namespaceAssignments"]
+        return {"namespaceAssignments": [{**each, "allowCatalogEntries": True} for each in entries]}
+
+
+class RotationWorld(TenantWorld, kind="CredentialRotation"):
+    def declared(self) -> dict[str, object]:
+        return {"target": "adminApplicationCredential", "reMint": True}
 
 
 class PlaneWorld(TenantWorld, kind="ControlPlane"):
@@ -99,7 +118,8 @@ class _Steps(Dictated):
 
         async def run(inputs: StepInput) -> Outcome:
             if reason := found(world.faults.get(world.steps.index(step.name), "")):
-                return Outcome(verdicts=(not_ready(type_, reason, "It waits."),))
+                waits = reason if isinstance(reason, Verdict) else not_ready(type_, reason, "It waits.")
+                return Outcome(verdicts=(waits,))
             date = None if step.after else world.date
             verdict = Verdict(type=type_, status=True, reason="Done", message="It is done.", until=date)
             return Outcome(verdicts=(verdict,), fields=world.fields())

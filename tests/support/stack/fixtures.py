@@ -20,7 +20,7 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from deploy.local import processes, stack
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
-from deploy.local.parts import keystone, mariadb, operator, planes, temporal
+from deploy.local.parts import keystone, mariadb, operator, planes, rabbitmq, temporal
 from tests.support.stack import leaks
 from tests.support.stack.collector import collector
 from tests.support.stack.services import Service
@@ -37,6 +37,8 @@ PARTS = (
     "stores",
     "standin-roleassignment",
     "standin-database",
+    "rabbitmq",
+    "topology-operator",
 )
 PRODUCT = ("worker", "watcher")
 _NAME = os.environ.get("C5C3_STACK_TEST_INSTANCE", "test")
@@ -73,7 +75,7 @@ async def real_stack(request: pytest.FixtureRequest) -> AsyncIterator[Stage]:
 async def whole_again(request: pytest.FixtureRequest) -> AsyncIterator[None]:
     """Restores the shared stack after every test."""
     yield
-    if isinstance(stage := getattr(request.node, "funcargs", {}).get("real_stack"), Stage):
+    if isinstance(stage := (request.node.funcargs or {}).get("real_stack"), Stage):
         await _mend(stage)
 
 
@@ -87,6 +89,7 @@ async def _mend(stage: Stage) -> None:
 def _secrets(here: Stack) -> set[str]:
     """The secret values that the stack's bootstrap generated."""
     found = {keystone.admin_password(here), mariadb.root_password(here), operator.token_file(here).read_text()}
+    found.add(rabbitmq.admin_password(here))
     found.add(planes.admin_credential(here)["application_credential_secret"])
     for file in (here.folder / "kube").glob("*.kubeconfig"):
         for line in file.read_text().splitlines():

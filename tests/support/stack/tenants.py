@@ -28,18 +28,26 @@ from tests.support.stack.stage import (
     until,
 )
 
-CHILD_RESOURCES = RESOURCES | {"ApplicationCredential": f"applicationcredentials.{KORC}"}
+CHILD_RESOURCES = RESOURCES | {
+    "ApplicationCredential": f"applicationcredentials.{KORC}",
+    "Vhost": "vhosts.rabbitmq.com",
+    "BrokerUser": "users.rabbitmq.com",
+    "Permission": "permissions.rabbitmq.com",
+}
 _CHILDREN = {
     "KeystoneUser": ("User", "Secret", "PushSecret", "Lease"),
     "KeystoneProject": ("Project", "Lease"),
     "KeystoneRoleAssignment": ("Role", "RoleAssignment", "Lease"),
     "KeystoneApplicationCredential": ("ApplicationCredential", "Project", "Secret", "PushSecret", "Lease"),
+    "KeystoneCatalogEntry": ("Service", "Endpoint", "Lease"),
+    "RabbitMQVhost": ("Vhost", "BrokerUser", "Permission", "Secret", "PushSecret", "Lease"),
+    "CredentialRotation": (),
 }
 
 
 @dataclass
 class Ordered(Placed):
-    """One order of the four kinds."""
+    """One order of any kind but KeystoneService and MariaDBDatabase."""
 
     stage: Stage = field(repr=False)
     kind: str
@@ -50,7 +58,7 @@ class Ordered(Placed):
     spec: Object
 
     def __post_init__(self) -> None:
-        self.resource = f"{self.kind.lower()}s.c5c3.io"
+        self.resource = f"{self.kind.lower()}s.c5c3.io".replace("entrys.", "entries.")
         self._where = TARGET if self.cluster == "target" else ""
 
     @property
@@ -60,7 +68,7 @@ class Ordered(Placed):
     @property
     def prefix(self) -> str:
         digest = hashlib.sha256(f"{self._where}/{self.namespace}/{self.name}".encode()).hexdigest()[:8]
-        return f"{self.name}-{digest}-{self.kind.removeprefix('Keystone').lower()}-"
+        return f"{self.name}-{digest}-{self.kind.removeprefix('Keystone').removeprefix('RabbitMQ').lower()}-"
 
     @property
     def labels(self) -> dict[str, str]:
@@ -69,7 +77,8 @@ class Ordered(Placed):
 
     @property
     def body(self) -> Object:
-        spec = {"controlPlaneRef": {"name": self.plane.name, "namespace": self.plane.namespace}, **self.spec}
+        ref = {"name": self.plane.name, "namespace": self.plane.namespace}
+        spec = self.spec if self.kind == "CredentialRotation" else {"controlPlaneRef": ref, **self.spec}
         meta = {"name": self.name, "namespace": self.namespace}
         return {"apiVersion": "c5c3.io/v1alpha1", "kind": self.kind, "metadata": meta, "spec": spec}
 

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import inspect
+
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
 from tests.support import clock
 from tests.support.fakes.rules import MAIN, V2_6, V3_PRE, VERSIONS
 from tests.support.stories.databases import Databases
+from tests.support.stories.entries import Entries
 from tests.support.stories.projects import Projects
 from tests.support.stories.services import Services
 from tests.support.stories.story import Story, ready
 from tests.support.stories.tenants import Tenants
+from tests.support.stories.vhosts import Vhosts
 from tests.support.world import World
 
-KINDS: dict[type[Story], int] = {Projects: 60, Databases: 60, Services: 30, Tenants: 15}
+KINDS: dict[type[Story], int] = {Projects: 60, Databases: 60, Services: 30, Tenants: 15, Vhosts: 40, Entries: 20}
 """The number of stories per kind in each run."""
 KNOWN: dict[str, tuple[type[Story], str, str]] = {
     "a schema that somebody made": (
@@ -92,5 +96,26 @@ async def undisturbed(story: Story) -> None:
     await story.is_placed("one")
     await story.turns(10)
     orders = [await story.world.live(ref) for ref in story.refs("one")]
-    await story.admin.close()
+    await story.close()
     assert all(map(ready, orders)), [live["status"] for live in orders]
+
+
+def on_a_real_server(kind: type[Story]):
+    """Runs a test on the virtual clock, with a story on the real API server whose plane exists."""
+
+    def decorate(test):
+        async def run(story, **parameters):
+            try:
+                await story.begins()
+                await test(story, **parameters)
+            finally:
+                await story.close()
+
+        def wrapper(world, **parameters):
+            clock.run(run(kind(V2_6, world), **parameters))
+
+        first, *others = inspect.signature(test).parameters.values()
+        wrapper.__signature__ = inspect.Signature([first.replace(name="world"), *others])
+        return wrapper
+
+    return decorate

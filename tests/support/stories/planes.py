@@ -42,9 +42,6 @@ class ServedPlane(Tenants):
         }
         await self.admin.create(CONTROL_PLANE, {"metadata": {"name": name, "namespace": self.plane}, "spec": whole})
 
-    async def edit_plane(self, **spec: object) -> None:
-        await self.admin.patch(CONTROL_PLANE, self.plane, "cp", {"spec": spec})
-
     async def write(self, name: str, **values: str) -> None:
         """Creates or changes a Secret beside the plane. Keys are given with a `_` for their dot."""
         data = {key.replace("_", "."): b64encode(value.encode()).decode() for key, value in values.items()}

@@ -18,7 +18,7 @@ from activities.clients.kube.responses import refusal
 from deploy.local import kube
 from deploy.local.api import Api
 from deploy.local.part import Stack
-from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.fakes.apiserver import FakeApiServer, plural_of
 from workflows.api.kinds import Kind
 
 
@@ -63,8 +63,8 @@ class RealServer(FakeApiServer):
         if answer.status >= 400:
             raise refusal(f"{method} {path}", answer.status, answer.data)
         if method != "GET":
-            self._kinds[kind.plural] = kind
-            self._relist(kind.plural, namespace or "")
+            self._kinds[plural_of(kind)] = kind
+            self._relist(plural_of(kind), namespace or "")
             self.collect()
         return dict(json.loads(answer.data, object_hook=self._in_story_time))
 

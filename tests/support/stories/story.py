@@ -116,7 +116,10 @@ class Story:
             story = "".join(f"\n  {number}. {line}" for number, line in enumerate(told, 1))
             raise AssertionError(f"{error}\n{story}") from None
         finally:
-            await self.admin.close()
+            await self.close()
+
+    async def close(self) -> None:
+        await self.admin.close()
 
     # -- events of orders of any kind -----------------------------------------------------------------------------
 
@@ -162,6 +165,23 @@ class Story:
         """The orders that a name stands for."""
         return [self.ref(name)]
 
+    @property
+    def _served(self) -> list[Kind]:
+        return [kind for kind in _KINDS if kind not in self.admin.lacks]
+
+    async def order(self, ref: OrderRef, **spec: object) -> None:
+        """Creates an order on the plane, unless it exists."""
+        if await self.world.find(ref) is None:
+            spec = {"controlPlaneRef": {"name": "cp", "namespace": self.plane}, **spec}
+            body = {"metadata": {"name": ref.name, "namespace": ref.namespace}, "spec": spec}
+            await self.world.home(ref.cluster).create(REGISTRY.resources[ref.kind], body)
+
+    async def edit(self, ref: OrderRef, **spec: object) -> None:
+        await self.admin.patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, {"spec": spec})
+
+    async def edit_plane(self, **spec: object) -> None:
+        await self.admin.patch(CONTROL_PLANE, self.plane, "cp", {"spec": spec})
+
     def all_refs(self) -> list[OrderRef]:
         return [ref for name in self.orders for ref in self.refs(name)]
 
@@ -190,7 +210,7 @@ class Story:
     @event("a backup is made")
     async def backup_is_made(self) -> None:
         """Omits terminating objects, because children that are restored without their order are never removed."""
-        found = [(kind, live) for kind in _KINDS for live in (await self.admin.list(kind))["items"]]
+        found = [(kind, live) for kind in self._served for live in (await self.admin.list(kind))["items"]]
         going = [live for _, live in found if "deletionTimestamp" in live["metadata"]]
         refs = [ref for ref in self.all_refs() if await self.world.find(ref) in going]
         self._saved = [(kind, live) for kind, live in found if live not in going and not _belongs_to(live, refs)]
@@ -206,7 +226,7 @@ class Story:
 
     async def lose_and_restore(self, refs: Sequence[OrderRef], *, status: bool) -> None:
         """The orders and their children vanish without a teardown, and return as they were saved."""
-        for kind in _KINDS:
+        for kind in self._served:
             for meta in [
                 live["metadata"] for live in (await self.admin.list(kind))["items"] if _belongs_to(live, refs)
             ]:

@@ -76,15 +76,6 @@ class Tenants(Story):
         await self.backups.turn()
         await self.registered.eso.turn()
 
-    async def order(self, ref: OrderRef, **spec: object) -> None:
-        if await self.world.find(ref) is None:
-            spec = {"controlPlaneRef": {"name": "cp", "namespace": self.plane}, **spec}
-            body = {"metadata": {"name": ref.name, "namespace": ref.namespace}, "spec": spec}
-            await self.admin.create(REGISTRY.resources[ref.kind], body)
-
-    async def edit(self, ref: OrderRef, **spec: object) -> None:
-        await self.admin.patch(REGISTRY.resources[ref.kind], ref.namespace, ref.name, {"spec": spec})
-
     def _pair(self, tenant: str) -> Object:
         return {f"{part}Ref": {"name": f"{tenant}-{part}"} for part in ("user", "project")}
 

@@ -29,7 +29,16 @@ from tests.support.flows.databases import waits as database_waits
 from tests.support.flows.flow import Flow
 from tests.support.flows.server import clock_server, serving
 from tests.support.flows.services import ServiceWorld, provisioned, waits
-from tests.support.flows.tenants import AssignmentWorld, CredentialWorld, PlaneWorld, TenantWorld, UserWorld
+from tests.support.flows.tenants import (
+    AssignmentWorld,
+    CredentialWorld,
+    EntryWorld,
+    PlaneWorld,
+    RotationWorld,
+    TenantWorld,
+    UserWorld,
+    VhostWorld,
+)
 from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.upgrades.releases import UnguardedTeardown
 from tests.support.waiting import until
@@ -339,15 +348,31 @@ async def orders_a_credential(flow: Flow) -> None:
     await _serves_a_tenant(flow)
 
 
+async def orders_a_vhost(flow: Flow) -> None:
+    await _serves_a_tenant(flow)
+
+
+async def orders_a_catalog_entry(flow: Flow) -> None:
+    await _serves_a_tenant(flow)
+
+
 async def serves_a_plane(flow: Flow) -> None:
-    """Waits for K-ORC, becomes Ready, meets an error of the API server, is resynced, and is deleted."""
+    await _serves_without_a_finalizer(flow, {1: "WaitingForKORC"}, datetime.now(UTC) + timedelta(minutes=5))
+
+
+async def requests_a_rotation(flow: Flow) -> None:
+    await _serves_without_a_finalizer(flow, {0: "WaitingForRotation"}, None)
+
+
+async def _serves_without_a_finalizer(flow: Flow, waits: dict[int, str], date: datetime | None) -> None:
+    """Waits, becomes Ready, meets an error of the API server, is resynced, and is deleted."""
     world = flow.world
-    assert isinstance(world, PlaneWorld)
+    assert isinstance(world, TenantWorld)
     world.order(finalized=False)
-    world.faults = {1: "WaitingForKORC"}
+    world.faults = dict(waits)
     await flow.send_signal()
     await flow.settled()
-    world.faults, world.date = {}, datetime.now(UTC) + timedelta(minutes=5)
+    world.faults, world.date = {}, date
     await flow.resync_now()
     world.faults = {0: ClusterError("reading Secret", 403, "Forbidden", "no right")}
     await flow.resync_now()
@@ -363,6 +388,9 @@ TENANT_WAYS: dict[Callable[[Flow], Awaitable[None]], type[FakeWorld]] = {
     orders_a_user: UserWorld,
     orders_a_role: AssignmentWorld,
     orders_a_credential: CredentialWorld,
+    orders_a_vhost: VhostWorld,
+    orders_a_catalog_entry: EntryWorld,
+    requests_a_rotation: RotationWorld,
     serves_a_plane: PlaneWorld,
 }
 

@@ -1,4 +1,4 @@
-"""The dates and the update `rotate` of users and application credentials."""
+"""Dates and `rotate` of users, application credentials and vhosts. The waits of a rotation."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ from temporalio.client import WorkflowUpdateFailedError
 
 from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
-from tests.support.flows.tenants import CredentialWorld, TenantWorld, UserWorld
+from tests.support.flows.tenants import CredentialWorld, RotationWorld, TenantWorld, UserWorld, VhostWorld
 from tests.support.waiting import until
+from workflows.credentialrotation.targets import refusal
 from workflows.run.state import Rotated
 
-both = pytest.mark.parametrize("made", [UserWorld, CredentialWorld])
+each_kind = pytest.mark.parametrize("made", [UserWorld, CredentialWorld, VhostWorld])
 
 
 def in_hours(hours: float) -> datetime:
@@ -30,8 +31,8 @@ async def reconciles_after(flow: Flow, hours: float) -> None:
     assert flow.world.count("admit") == before + 1
 
 
-@pytest.mark.row("U12", "AC17")
-@both
+@pytest.mark.row("U12", "AC17", "Q15")
+@each_kind
 async def test_each_date_is_kept_across_restarts(serve: Serve, made: type[TenantWorld]) -> None:
     world = made("dated")
     world.date, world.at_rest = in_hours(10), True
@@ -71,7 +72,7 @@ async def test_an_order_on_a_target_cluster_is_checked_within_ten_minutes(serve:
         await until(lambda: world.reasons == ("NamespaceNotAssigned",) * 2, seconds=30)
 
 
-@both
+@each_kind
 async def test_rotate_answers_with_the_generation_and_its_obstacle(serve: Serve, made: type[TenantWorld]) -> None:
     world = made("rotated")
     world.faults = {0: "Waiting"}
@@ -86,3 +87,28 @@ async def test_rotate_answers_with_the_generation_and_its_obstacle(serve: Serve,
         world.faults = {1: "BackupNotSynced"}
         answer = await flow.handle.execute_update("rotate", result_type=Rotated)
         assert answer == Rotated(generation=3, delivered=False, waits_on="BackupNotSynced: It waits.")
+
+
+@pytest.mark.row("CR17", "CR20")
+async def test_a_rotation_is_checked_while_it_waits_and_rests_afterwards(serve: Serve) -> None:
+    world = RotationWorld("now")
+    world.order(finalized=False)
+    world.faults = {0: refusal("WaitingForRotation", "It waits.")}
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        world.faults = {0: refusal("AmbiguousControlPlane", "It is final.", final=True)}
+        await flow.pass_time(seconds=11)
+        await until(lambda: world.reasons == ("AmbiguousControlPlane",))
+        await flow.idle(2)
+        world.faults = {}
+        await flow.pass_time(days=2)
+        assert world.reasons == ("AmbiguousControlPlane",)
+        await flow.send_signal()
+        await flow.idle(3)
+        calls = list(world.calls)
+        await flow.pass_time(days=2)
+        assert (world.reasons, world.calls, world.live["metadata"]["finalizers"]) == (("Done",), calls, [])
+        world.delete()
+        await flow.send_signal()
+        await flow.ended()

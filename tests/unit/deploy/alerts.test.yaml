@@ -246,3 +246,19 @@ tests:
         alertname: C5C3OpenBaoUnreachable
         exp_alerts:
           - {exp_labels: {severity: critical}, exp_annotations: *openbao}
+
+  - name: a workload that has not restarted after a rotation
+    interval: 1m
+    input_series:
+      - {series: 'c5c3_unfinished_rotations{kind="RabbitMQVhost"}', values: 2x70 0x10}
+    alert_rule_test:
+      - {eval_time: 59m, alertname: C5C3ReplacedUserInUse, exp_alerts: []}
+      - eval_time: 61m
+        alertname: C5C3ReplacedUserInUse
+        exp_alerts:
+          - exp_labels: {severity: warning, kind: RabbitMQVhost}
+            exp_annotations:
+              summary: Clients of 2 RabbitMQVhost orders still use a replaced password.
+              description: The old user is kept after its grace period, because deleting it would cut these clients off.
+              runbook_url: docs/runbook.md#c5c3replaceduserinuse
+      - {eval_time: 75m, alertname: C5C3ReplacedUserInUse, exp_alerts: []}

@@ -47,6 +47,9 @@ EVERYTHING: Object = {
             "gracefulShutdownSeconds": 90,
             "serveBesideReference": True,
             "referenceNamespace": "reference",
+            "sharedServiceTypes": "dns,image",
+            "vhostConnectionLimit": 100,
+            "vhostQueueLimit": 1000,
         },
         "versioning": {"deploymentName": "c5c3-orders", "buildId": "b1"},
         "openBaoTokenAudience": "openbao",
@@ -173,6 +176,7 @@ def wanted(values: Object, program: str) -> dict[str, Any]:
         "clusters_namespace": values["clustersNamespace"]["name"],
         "operator_namespace": "c5c3-system",
         "serve_planes": ",".join(values["planes"]["serve"]) or None,
+        "serve_credential_rotations": False if values["worker"]["settings"].get("serveBesideReference") else None,
     }
     if program == "worker":
         found |= {"backup": values["backup"]["enabled"], "planes_openbao_url": values["planes"]["openBaoURL"] or None}
@@ -185,6 +189,9 @@ def wanted(values: Object, program: str) -> dict[str, Any]:
             "graceful_shutdown_seconds": "gracefulShutdownSeconds",
             "serve_beside_reference": "serveBesideReference",
             "reference_namespace": "referenceNamespace",
+            "shared_service_types": "sharedServiceTypes",
+            "vhost_connection_limit": "vhostConnectionLimit",
+            "vhost_queue_limit": "vhostQueueLimit",
         }
     else:
         found |= {"leader_election": values["leaderElection"]["enabled"]}
@@ -352,14 +359,15 @@ def test_other_names_are_other_names_everywhere(helm: Helm) -> None:
 def test_egress_is_open_to_what_the_values_name(helm: Helm) -> None:
     policy = named(helm.render(PRODUCT, EVERYTHING))["NetworkPolicy", "c5c3-orders"]["spec"]
     ports = {port["port"] for rule in policy["egress"] for port in rule["ports"]}
-    assert ports == {5353, 443, 6443, 8200, 7233, 4318, 3128}
+    assert ports == {5353, 443, 6443, 8200, 7233, 4318, 3128, 5671, 5672, 15671, 15672}
     assert policy["ingress"] == [{"ports": [{"port": "http", "protocol": "TCP"}], "from": [{"podSelector": {}}]}]
 
 
 @pytest.mark.parametrize(("scheme", "port"), [("http", 80), ("https", 443)])
 def test_a_collector_without_a_port_is_reached_by_its_scheme(helm: Helm, scheme: str, port: int) -> None:
     """Even if no API server listens on 443. No port is listed twice."""
-    values = {"otlp": {"endpoint": f"{scheme}://collector/"}, "networkPolicy": {"apiServerPorts": [6443, 7233]}}
+    ports = {"apiServerPorts": [6443, 7233], "rabbitMQPorts": []}
+    values = {"otlp": {"endpoint": f"{scheme}://collector/"}, "networkPolicy": ports}
     policy = named(helm.render(PRODUCT, merged(NEEDED, values)))["NetworkPolicy", "c5c3-orders"]["spec"]
     assert sorted(each["port"] for each in policy["egress"][1]["ports"]) == sorted([6443, 7233, 8200, port])
 

@@ -50,6 +50,9 @@ def test_the_reasons_that_raise_no_alarm_are_reasons() -> None:
         "NamespaceNotAllowed", "NamespaceNotAssigned", "ProjectCollision", "ServiceAccountCollision",
         "ServiceCollision", "UserNotFound", "ProjectNotFound", "ControlPlaneMismatch", "RoleNotAllowed",
         "DuplicateRoleAssignment", "NoRoleOnProject", "WaitingForUser", "KeystoneNotPublished",
+        "CatalogNotAllowed", "VhostCollision", "MessagingNotDeclared", "MessagingNotManaged", "MessagingNotPublished",
+        "NoControlPlane", "AmbiguousControlPlane", "MissingKeystoneService", "KeystoneServiceNotFound",
+        "NoAccountDeclared",
     }  # fmt: skip
 
 

@@ -25,7 +25,7 @@ OWN = {
 FREE = {
     "global", "imagePullSecrets", "annotations", "labels", "resources", "metricsFrom", "extraEnv", "extraVolumes",
     "extraVolumeMounts", "podAnnotations", "podLabels", "nodeSelector", "tolerations", "affinity", "priorityClassName",
-    "peopleRoles",
+    "peopleRoles", "serveCredentialRotations",
 }  # fmt: skip
 """Values that may be null, because they are only copied or their template has a default."""
 LIMITS = {"minimum": "minimum", "maximum": "maximum", "exclusiveMinimum": "exclusiveMinimum"}
@@ -71,4 +71,5 @@ def test_both_charts_hold_the_kinds_and_the_rights_themselves() -> None:
     assert (PRODUCT / "files" / "rights.yaml").resolve() == DEPLOY / "rbac" / "management.yaml"
     assert (ACCESS / "files" / "rights.yaml").resolve() == DEPLOY / "rbac" / "target.yaml"
     linked = {file.resolve() for file in (ACCESS / "files" / "crds").iterdir()}
-    assert linked == {file for file in (DEPLOY / "crds").glob("*.yaml") if not file.name.startswith("keystoneservices")}
+    at_home = ("keystoneservices", "credentialrotations")
+    assert linked == {file for file in (DEPLOY / "crds").glob("*.yaml") if not file.name.startswith(at_home)}

@@ -75,11 +75,8 @@ def around(node: ast.AST, of_the_kind: dict[str, str]) -> set[str]:
 
 
 def _named(node: ast.AST, of_the_kind: dict[str, str]) -> set[str]:
-    return {
-        of_the_kind[each.attr]
-        for each in ast.walk(node)
-        if isinstance(each, ast.Attribute) and each.attr in of_the_kind
-    }
+    names = (getattr(each, "attr", None) or getattr(each, "id", None) for each in ast.walk(node))
+    return {of_the_kind[name] for name in names if name in of_the_kind}
 
 
 @cache
@@ -92,8 +89,9 @@ def _declared(name: str) -> Iterator[tuple[str, str]]:
     """The conditions and reasons of `Ready`, the shared gates and the holds."""
     kind = REGISTRY[name]
     yield from product([conditions.READY], set(constants(conditions).values()) - {conditions.READY})
-    if kind.removal is None:  # a plane, which has no gates either
+    if name == "ControlPlane":  # a True condition has its type as the reason
         yield from product(kind.condition_types, kind.condition_types)
+    if kind.removal is None:  # such kinds have no gates either
         return
     yield from product(kind.condition_types, [DELETING])
     for gate in (gates.cluster_name, kind.plane.consent, *kind.plane.gates):
@@ -108,8 +106,9 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
     """The conditions and reasons in the kind's own modules."""
     kind = REGISTRY[name]
     own = constants(kind.reasons)
-    types = {key: value for key, value in own.items() if value in kind.condition_types}
+    types = {key: value for key, value in (constants(backup) | own).items() if value in kind.condition_types}
     of_korc = {payloads.TRANSPORT_RETRY_FAILED, *(reason for _, reason in korc._CLASSES)}
+    of_backup = set(constants(backup).values()) - {backup.DELIVERY_READY}
     known = {f"reasons.{key}": {value} for key, value in own.items() if key not in types} | {
         "blocked": of_korc,
         "Reporting": of_korc,
@@ -129,10 +128,13 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
             yield from product([backup.DELIVERY_READY], (*of_project, membership.NO_ROLE))
         elif text.startswith("gates."):
             yield from product(kind.condition_types, _gates().get(text.removeprefix("gates."), ()))
+        elif text == "services.consent":
+            yield from product(kind.condition_types, (*_gates()["plane_not_found"], "NamespaceNotAllowed"))
+        elif text == "backup.Layout":
+            yield from product([backup.DELIVERY_READY], of_backup)
         elif isinstance(node, ast.Call) and ast.unparse(node.func) == "layout":
             waiting = known[ast.unparse(node.args[-1])]
-            shared = {*constants(backup).values(), NOT_PUBLISHED} - {backup.DELIVERY_READY}
-            yield from product([backup.DELIVERY_READY], shared | waiting)
+            yield from product([backup.DELIVERY_READY], {*of_backup, NOT_PUBLISHED, *waiting})
 
 
 @cache
@@ -160,7 +162,7 @@ def documented() -> dict[tuple[str, str, str], list[str]]:
             covered = [
                 (kind.name, each)
                 for kind in kinds
-                for each in (conditions.READY, *kind.condition_types)
+                for each in {conditions.READY, *kind.condition_types}
                 if each in named or (not named and kind.removal and each in kind.condition_types)
             ]
             assert named <= {each for _, each in covered}, f"{title} lacks one of {named}"
@@ -201,7 +203,8 @@ def test_every_constant_of_a_kind_is_used() -> None:
 def test_every_row_says_what_it_means_and_every_trouble_who_can_mend_it() -> None:
     true = {"AllReady", "ProjectProvisioned", "CatalogRegistered", "CatalogNotDeclared", "AccountProvisioned",
             "AccountNotDeclared", "DatabaseProvisioned", "Delivered", "UserProvisioned", "RoleAssigned",
-            "CredentialMinted", "AdminCredentialReady"}  # fmt: skip
+            "CredentialMinted", "AdminCredentialReady", "VhostProvisioned", "RotationTriggered", "NoRotationNeeded",
+            "BootstrapComplete"}  # fmt: skip
     for (_, _, reason), (_, meaning, who, advice, again) in documented().items():
         assert meaning
         assert meaning.startswith("True: ") == (reason in true)

@@ -36,7 +36,8 @@ def test_the_definition_has_the_fields_of_the_model(kind: OrderKind) -> None:
 @each_kind
 def test_the_rights_cover_orders_and_children(kind: OrderKind) -> None:
     for cluster in ("management", "target") if kind.on_targets else ("management",):
-        assert verbs(cluster, kind.resource) >= {"get", "list", "watch", "update"}
+        assert verbs(cluster, kind.resource) >= {"get", "list", "watch"}
+        assert ("update" in verbs(cluster, kind.resource)) == bool(kind.removal), "only a finalizer needs it"
         assert "patch" in verbs(cluster, kind.resource, "/status")
         for each in kind.children:
             if cluster == "management" or each.beside is not Beside.PLANE:

@@ -9,8 +9,10 @@ from tests.scale.site import specs
 from workflows.registry import REGISTRY
 
 
-def test_a_set_has_an_order_of_every_kind() -> None:
-    assert specs("any").keys() == REGISTRY.resources.keys()
+def test_a_set_has_an_order_of_every_kind_but_three() -> None:
+    """A vhost needs a broker, a catalog entry is half a KeystoneService, and a rotation has no children."""
+    left_out = {"RabbitMQVhost", "KeystoneCatalogEntry", "CredentialRotation"}
+    assert specs("any").keys() == REGISTRY.resources.keys() - left_out
 
 
 def test_growth_is_fitted() -> None:

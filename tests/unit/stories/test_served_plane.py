@@ -265,3 +265,28 @@ async def test_stores_are_written_where_credentials_are_kept_and_a_foreign_one_s
         store = await story.admin.get(SECRET_STORE, namespace, "openbao-tenant-store")
         assert store["spec"]["provider"]["vault"]["server"] == "https://openbao.example.org:8200"
     assert await story.admin.get(SECRET_STORE, "team-b", "openbao-tenant-store") == theirs
+
+
+@plane_test
+async def test_a_login_that_is_being_deleted_is_reported_with_its_remedy(story):
+    await story.begins()
+    held = await story.admin.patch(
+        SECRET, story.plane, WRITING, {"metadata": {"finalizers": ["openstack.k-orc.cloud/user"]}}
+    )
+    await story.admin.delete(SECRET, story.plane, WRITING, held["metadata"]["uid"])
+    await story.world.reconcile(story.cp)
+    assert f"""patch secret {WRITING} -p '{{"metadata":{{"finalizers":null}}}}'""" in await story.message()
+    await story.admin.patch(SECRET, story.plane, WRITING, {"metadata": {"finalizers": None}})
+    await story.turns(4)
+    assert await story.reason() == WORKS
+
+
+@plane_test
+async def test_the_users_own_login_gives_way_to_the_password_once_it_has_the_planes_labels(story):
+    await story.write(WRITING, clouds_yaml=own_login())
+    await story.begins()
+    labels = {"c5c3.io/controlplane-name": "cp", "c5c3.io/controlplane-namespace": story.plane}
+    await story.admin.patch(SECRET, story.plane, WRITING, {"metadata": {"labels": labels}})
+    await story.turns(4)
+    assert await story.reason() == WORKS
+    assert all([ADMIN_PASSWORD["password"] in (await story.read(name))["clouds.yaml"] for name in (WRITING, READING)])

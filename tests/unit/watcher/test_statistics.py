@@ -17,7 +17,7 @@ from tests.unit.watcher.test_handler import FINALIZER, House
 from watcher.index.statistics import NOT_OBSERVED, OTHER, OrderStatistics, reasons_of
 from workflows.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 from workflows.reconcile.order import OrderRef
-from workflows.registry import REGISTRY
+from workflows.registry import REGISTRY, with_planes
 
 KIND = "KeystoneProject"
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
@@ -139,7 +139,7 @@ def test_every_reason_of_the_documentation_is_a_label() -> None:
     text = (ROOT / "docs" / "reasons.md").read_text()
     documented = {found[1] for line in text.splitlines() if (found := re.match(r"\| `(\w+)`", line))}
     assert len(documented) > 30
-    assert documented - reasons_of(REGISTRY) <= {
+    assert documented - reasons_of(with_planes(())) <= {
         "ProjectReady",
         "CatalogReady",
         "AccountReady",

@@ -21,7 +21,8 @@ def test_every_step_that_workflows_name_is_there_with_the_same_types() -> None:
         each.name: each.result for each in vars(payloads).values() if isinstance(each, payloads.Activity)
     }
     for kind in REGISTRY:
-        wanted |= {step.name: Outcome for step in kind.steps} | {kind.removal.activity: payloads.Remains}
+        wanted |= {step.name: Outcome for step in kind.steps}
+        wanted |= {kind.removal.activity: payloads.Remains} if kind.removal else {}
         wanted |= {kind.rotation.activity: type(None)} if kind.rotation else {}
     there = map(activity._Definition.must_from_callable, assembly.activities_over(_nowhere(), OpenBao(), REGISTRY))
     assert {str(each.name): each.ret_type for each in there} == wanted

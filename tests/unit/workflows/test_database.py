@@ -10,9 +10,10 @@ import pytest
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, SECRET, SERVICE_ACCOUNT
-from workflows.api.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.api.openbao import CLIENT_KEYS, Bao, Vault
+from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.children.removal import Removing
+from workflows.delivery.address import Address
 from workflows.delivery.secret import delivered_name
 from workflows.mariadbdatabase import delivery, gates, manifests, provision, reasons, removal, schema
 from workflows.mariadbdatabase.kind import KIND
@@ -524,7 +525,7 @@ def test_a_strangers_database_is_refused_and_a_policy_edit_is_applied() -> None:
     ],
 )
 def test_a_published_endpoint_is_split(endpoint: str, host: str, port: int) -> None:
-    assert delivery.split(endpoint) == delivery.Address(host=host, port=port)
+    assert Address.parse(endpoint) == Address(host=host, port=port)
 
 
 @pytest.mark.row("M19")
@@ -547,16 +548,16 @@ def test_a_published_endpoint_is_split(endpoint: str, host: str, port: int) -> N
     ],
 )
 def test_what_is_no_endpoint(endpoint: str) -> None:
-    assert delivery.split(endpoint) is None
+    assert Address.parse(endpoint) is None
 
 
 @pytest.mark.row("M19")
 def test_the_address_is_the_service_on_keystones_cluster_and_the_published_one_elsewhere() -> None:
-    inside = delivery.Address(host="mariadb.openstack.svc", port=3306)
+    inside = Address(host="mariadb.openstack.svc", port=3306)
     assert delivery.address(ordered()) == inside
     placed = plane(services={"keystone": {"targetClusterRef": {"name": "edge-1"}, "namespace": {"name": "ks"}}})
     at_keystone = delivery.address(ordered(order(cluster="edge-1"), placed))
-    assert at_keystone == delivery.Address(host="mariadb.ks.svc", port=3306)
+    assert at_keystone == Address(host="mariadb.ks.svc", port=3306)
     for want, word in ((ordered(of=placed), "the management cluster"), (ordered(order(cluster="edge-2")), "edge-2")):
         refused = delivery.address(want)
         assert isinstance(refused, Decision)
@@ -585,10 +586,10 @@ def test_the_address_is_where_the_server_accepts_writes(spec: Object, host: str,
     scene = Scene(ordered())
     scene.put(manifests.mariadb(scene.want), READY, spec=spec)
     to = delivery.address(scene.want, scene.seen.of(manifests.mariadb(scene.want)))
-    assert to == delivery.Address(host=f"{host}.openstack.svc", port=port)
+    assert to == Address(host=f"{host}.openstack.svc", port=port)
 
 
-TO = delivery.Address(host="h", port=1)
+TO = Address(host="h", port=1)
 
 
 def parcel(want: DatabaseOrder, **more: Any) -> delivery.DeliveryState:

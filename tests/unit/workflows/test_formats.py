@@ -8,6 +8,7 @@ from sqlalchemy import make_url
 
 from tests.unit.workflows.test_database import ordered
 from workflows.api.secret import LoginSecretSpec
+from workflows.delivery.address import Address
 from workflows.logins import clouds, formats
 from workflows.mariadbdatabase import delivery
 
@@ -56,7 +57,7 @@ def test_an_application_credential_names_the_ca_where_cloud_provider_openstack_m
 def test_sqlalchemy_reads_the_database_url(text):
     order, address = (
         ordered(secret={"formats": ["URL"], "caFile": "/etc/my ca&/ca.crt"}),
-        delivery.Address(host="::1", port=3307),
+        Address(host="::1", port=3307),
     )
     url = make_url(delivery.url(order, address, text.encode(), text.encode(), tls=True))
     assert (url.username, url.password, url.host, url.port) == (text, text, "::1", 3307)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from activities.orders.shared import _seen
-from workflows.api.mariadbdatabase import REFRESH
+from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.payloads import OrderSeen
 

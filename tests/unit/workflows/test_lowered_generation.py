@@ -10,8 +10,8 @@ from tests.support.tenants import USER
 from tests.unit.workflows.services.registrations import DONE, Live
 from tests.unit.workflows.test_generations import Story
 from tests.unit.workflows.test_tenants import MINIMAL, children
-from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.kinds import KORC_USER
+from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.keystone.manifests import managed
 from workflows.keystoneuser import schedule
 from workflows.logins import passwords

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from tests.support.things import order
-from workflows.api.keystoneproject import KeystoneProjectSpec
 from workflows.api.kinds import EXTERNAL_SECRET, KORC_PROJECT, SECRET
 from workflows.api.meta import Meta
+from workflows.api.orders.keystoneproject import KeystoneProjectSpec
 from workflows.reconcile.naming import ownership_labels
 from workflows.reconcile.ownership import Marks, includes, owners, refusal
 

@@ -23,8 +23,8 @@ from tests.support.things import (
 )
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, Live, does
 from workflows.api.child import Child
-from workflows.api.keystoneservice import AccountStatus
 from workflows.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, SECRET
+from workflows.api.orders.keystoneservice import AccountStatus
 from workflows.children.removal import decide_removal
 from workflows.keystone.adoption import KEYSTONE_ID
 from workflows.keystone.declared import PROJECTS, SERVICES
@@ -171,29 +171,29 @@ def unnamed(body: Body) -> Body:
 
 
 def test_a_service_gets_its_name_once_it_exists_and_the_name_is_known_to_be_free() -> None:
-    live, service = Live(), manifests.service(Live().reg, CATALOG)
-    live.claims[manifests.service_claim(live.reg, CATALOG)] = live.me
-    live.put(manifests.service_probe(live.reg, CATALOG), *ABSENT)
+    live, service = Live(), manifests.entry(Live().reg, CATALOG).service
+    live.claims[manifests.entry(live.reg, CATALOG).claim] = live.me
+    live.put(manifests.entry(live.reg, CATALOG).probe, *ABSENT)
     create = catalog_of(live).do[0]
     assert create.body["spec"]["resource"] == {"type": "image", "enabled": True, "name": f"c5c3-new-{live.seen.uid}"}
-    live.drop(manifests.service_probe(live.reg, CATALOG))
+    live.drop(manifests.entry(live.reg, CATALOG).probe)
     live.put(unnamed(service))
     assert does(catalog_of(live)) == [], "K-ORC is at it"
     live.put(unnamed(service), *DONE, id_="s-1", resource={"name": "c5c3-new-former-uid"})
     assert does(catalog_of(live)) == [(Act.CREATE, *SERVICE_PROBE)], "no endpoint yet: clients find it by its type"
-    live.put(manifests.service_probe(live.reg, CATALOG), *ABSENT, age=timedelta(0))
+    live.put(manifests.entry(live.reg, CATALOG).probe, *ABSENT, age=timedelta(0))
     decision = catalog_of(live)
     assert does(decision) == [(Act.APPLY, *SERVICE)], "endpoints follow once the rename is done"
     assert decision.do[0].body["spec"]["resource"]["name"] == "images"
     assert decision.do[0].body["metadata"]["annotations"] == {KEYSTONE_ID: "s-1"}
-    live.put(manifests.service_probe(live.reg, CATALOG), *DONE, id_="theirs", age=timedelta(0))
+    live.put(manifests.entry(live.reg, CATALOG).probe, *DONE, id_="theirs", age=timedelta(0))
     decision = catalog_of(live)
     assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(Act.DELETE, *SERVICE)])
 
 
 @pytest.mark.parametrize("annotated", [True, False])
 def test_a_service_of_another_id_is_left_alone_unless_the_order_adopts(annotated: bool) -> None:
-    live, service = Live(), manifests.service(Live().reg, CATALOG)
+    live, service = Live(), manifests.entry(Live().reg, CATALOG).service
     live.ids = {} if annotated else {KORC_SERVICE: "s-1"}
     marked: dict[str, str | None] = {KEYSTONE_ID: "s-1"} if annotated else {}
     live.put(service, *DONE, id_="s-2", annotations=marked)

@@ -17,11 +17,11 @@ from tests.support.things import NOW, plane
 from tests.unit.workflows.services.registrations import DONE, Live
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
-from workflows.api.keystoneproject import KeystoneProjectStatus
-from workflows.api.keystoneservice import Account, AccountStatus, Catalog
-from workflows.api.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.kinds import KORC_ENDPOINT, SECRET
+from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
+from workflows.api.orders.keystoneproject import KeystoneProjectStatus
+from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog
+from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.rotation import Schedule
 from workflows.children.manifests import Manifests
 from workflows.delivery import backup

@@ -11,8 +11,8 @@ from tests.support.registration import P, account, eight_hex
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from workflows.api.child import Child
-from workflows.api.keystoneservice import Account, AccountStatus
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
+from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.children.removal import Removing
 from workflows.keystone.korc import UNLATCHED_AT, just_fetched
 from workflows.keystoneservice import delivery, manifests

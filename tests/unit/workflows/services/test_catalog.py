@@ -10,7 +10,7 @@ import pytest
 from tests.support.registration import P, catalog
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, NOTHING_SWEPT, SWEEPING, Live, does
-from workflows.api.keystoneservice import Catalog
+from workflows.api.orders.keystoneservice import Catalog
 from workflows.children.removal import Removing
 from workflows.keystoneservice import manifests
 from workflows.keystoneservice.catalog import decide_catalog
@@ -38,7 +38,10 @@ def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]], requ
 
 
 def whole(live: Live, entry: Catalog = TWO) -> None:
-    live.done(manifests.service(live.reg, entry), *(manifests.endpoint(live.reg, each) for each in entry.endpoints))
+    live.done(
+        manifests.entry(live.reg, entry).service,
+        *(manifests.entry(live.reg, entry).endpoint(each) for each in entry.endpoints),
+    )
 
 
 # -- the gate ---------------------------------------------------------------------------------------------------
@@ -49,31 +52,31 @@ def test_a_probe_is_asked_first_and_nothing_else_is_made() -> None:
     live = Live()
     assert "'images'" in says(decided(live), "ProbingForCollision", (Act.CREATE, PROBE))
     for conditions in ((), (WORKING,), (DENIED,)):
-        live.put(manifests.service_probe(live.reg, TWO), *conditions)
+        live.put(manifests.entry(live.reg, TWO).probe, *conditions)
         says(decided(live), "ProbingForCollision")
 
 
 def test_an_undecided_probe_on_an_external_plane_is_classified() -> None:
     live = Live(plane(external=URL))
-    live.put(manifests.service_probe(live.reg, TWO), DENIED)
+    live.put(manifests.entry(live.reg, TWO).probe, DENIED)
     assert says(decided(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
 
 
 @pytest.mark.parametrize("conditions", [DONE, stopped(AMBIGUOUS)])
 def test_a_row_that_exists_is_a_collision_that_names_both_remedies(conditions: tuple[dict[str, Any], ...]) -> None:
     live = Live()
-    live.put(manifests.service_probe(live.reg, TWO), *conditions)
+    live.put(manifests.entry(live.reg, TWO).probe, *conditions)
     message = says(decided(live), "ServiceCollision")
     for part in ("'images'", "'image'", "spec.catalog.adopt", "serviceName"):
         assert part in message
-    live.put(manifests.service_probe(live.reg, TWO), *conditions, age=timedelta(minutes=3))
+    live.put(manifests.entry(live.reg, TWO).probe, *conditions, age=timedelta(minutes=3))
     says(decided(live), "ServiceCollision", (Act.DELETE, PROBE))
 
 
 def test_an_absent_row_is_claimed_and_then_created_and_the_probe_dropped() -> None:
     live = Live()
-    live.put(manifests.service_probe(live.reg, TWO), *ABSENT)
-    claim = manifests.service_claim(live.reg, TWO)
+    live.put(manifests.entry(live.reg, TWO).probe, *ABSENT)
+    claim = manifests.entry(live.reg, TWO).claim
     decision = decided(live)
     says(decision, "WaitingForCatalog", (Act.CLAIM, ("Lease", claim)))
     labels = {"c5c3.io/claims": "service", "c5c3.io/claims-exactly": "true"}
@@ -89,11 +92,11 @@ def test_an_absent_row_is_claimed_and_then_created_and_the_probe_dropped() -> No
 def test_adopt_skips_the_probe_and_drops_one_that_is_there() -> None:
     entry = TWO.model_copy(update={"adopt": True})
     live = Live()
-    live.claims[manifests.service_claim(live.reg, entry)] = live.me
+    live.claims[manifests.entry(live.reg, entry).claim] = live.me
     says(decided(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
-    live.put(manifests.service_probe(live.reg, entry), *DONE)
+    live.put(manifests.entry(live.reg, entry).probe, *DONE)
     says(decided(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
-    live.put(manifests.service_probe(live.reg, entry), *DONE, deleting=True)
+    live.put(manifests.entry(live.reg, entry).probe, *DONE, deleting=True)
     says(decided(live, entry), "WaitingForCatalog", (Act.APPLY, SERVICE))
 
 
@@ -102,7 +105,7 @@ def test_an_own_service_settles_the_verdict_and_a_leftover_probe_goes() -> None:
     live = Live()
     whole(live)
     says(decided(live), "CatalogRegistered")
-    live.put(manifests.service_probe(live.reg, TWO), *DONE)
+    live.put(manifests.entry(live.reg, TWO).probe, *DONE)
     says(decided(live), "CatalogRegistered", (Act.DELETE, PROBE))
 
 
@@ -111,10 +114,14 @@ def test_an_own_service_settles_the_verdict_and_a_leftover_probe_goes() -> None:
 def test_a_strangers_object_is_refused_and_never_written(what: str) -> None:
     live = Live()
     if what == "probe":
-        live.put(manifests.service_probe(live.reg, TWO), *ABSENT, labels={})
+        live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, labels={})
     else:
         whole(live)
-        body = manifests.service(live.reg, TWO) if what == "service" else manifests.endpoint(live.reg, TWO.endpoints[1])
+        body = (
+            manifests.entry(live.reg, TWO).service
+            if what == "service"
+            else manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[1])
+        )
         live.put(body, *DONE, id_="theirs", labels={"c5c3.io/keystoneservice-name": "images"})
     decision = decided(live)
     assert "was not created by this order" in says(decision, "CatalogError")
@@ -127,9 +134,9 @@ def test_a_strangers_object_is_refused_and_never_written(what: str) -> None:
 
 def test_endpoints_follow_the_service_once_it_is_available() -> None:
     live = Live()
-    live.put(manifests.service(live.reg, TWO), WORKING)
+    live.put(manifests.entry(live.reg, TWO).service, WORKING)
     assert SERVICE[1] in says(decided(live), "WaitingForCatalog")
-    live.put(manifests.service(live.reg, TWO), *DONE, id_="service-0")
+    live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-0")
     assert PUBLIC[1] in says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC), (Act.APPLY, INTERNAL))
 
 
@@ -150,7 +157,7 @@ def test_status_has_one_row_per_declared_interface_and_ids_once_known() -> None:
         "endpoints": [{"interface": "public", "id": ""}, {"interface": "internal", "id": ""}],
     }
     whole(live)
-    live.put(manifests.endpoint(live.reg, TWO.endpoints[1]), WORKING)
+    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[1]), WORKING)
     decision = decided(live)
     assert INTERNAL[1] in says(decision, "WaitingForCatalog")
     assert decision.fields["catalog"] == {
@@ -163,12 +170,12 @@ def test_status_has_one_row_per_declared_interface_and_ids_once_known() -> None:
 def test_terminal_errors_are_told_the_services_before_the_endpoints() -> None:
     live = Live()
     whole(live)
-    live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), *stopped(conflict("bad url")), id_="e")
+    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *stopped(conflict("bad url")), id_="e")
     assert "bad url" in says(decided(live), "CatalogFailed")
-    live.put(manifests.service(live.reg, TWO), *stopped(conflict("no right")), id_="s")
+    live.put(manifests.entry(live.reg, TWO).service, *stopped(conflict("no right")), id_="s")
     assert "no right" in says(decided(live), "CatalogFailed")
     # A failed Endpoint takes precedence over a pending Service.
-    live.put(manifests.service(live.reg, TWO), WORKING, id_="s")
+    live.put(manifests.entry(live.reg, TWO).service, WORKING, id_="s")
     assert "bad url" in says(decided(live), "CatalogFailed")
 
 
@@ -177,14 +184,14 @@ def test_a_change_that_keystone_refuses_is_no_entry_in_the_catalog() -> None:
     live = Live()
     whole(live)
     refused = condition("Progressing", "True", "TransientError", "Expected HTTP 200 but got 400")
-    live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), AVAILABLE, refused, id_="e")
+    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), AVAILABLE, refused, id_="e")
     assert "but got 400" in says(decided(live), "WaitingForCatalog")
 
 
 def test_terminal_errors_are_not_classified() -> None:
     live = Live(plane(external=URL))
     whole(live)
-    live.put(manifests.service(live.reg, TWO), *stopped(conflict("x509")), id_="s")
+    live.put(manifests.entry(live.reg, TWO).service, *stopped(conflict("x509")), id_="s")
     assert "K-ORC has given up" in says(decided(live), "CatalogFailed")
 
 
@@ -193,7 +200,11 @@ def test_terminal_errors_are_not_classified() -> None:
 def test_available_for_an_older_generation_does_not_count(which: str) -> None:
     live = Live()
     whole(live)
-    body = manifests.service(live.reg, TWO) if which == "service" else manifests.endpoint(live.reg, TWO.endpoints[0])
+    body = (
+        manifests.entry(live.reg, TWO).service
+        if which == "service"
+        else manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0])
+    )
     available = condition("Available", "True", "Success", generation=2)
     live.put(body, available, id_="x")
     assert body["metadata"]["name"] in says(decided(live), "WaitingForCatalog")
@@ -204,16 +215,16 @@ def test_available_for_an_older_generation_does_not_count(which: str) -> None:
 def test_a_wait_on_an_external_plane_is_classified_by_the_one_object_waited_on() -> None:
     live = Live(plane(external=URL))
     whole(live)
-    live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), DENIED, id_="e")
+    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), DENIED, id_="e")
     assert says(decided(live), "AuthenticationFailed") == f"{URL}: Expected HTTP 200 but got 401"
-    live.put(manifests.service(live.reg, TWO), WORKING, id_="s")
+    live.put(manifests.entry(live.reg, TWO).service, WORKING, id_="s")
     says(decided(live), "WaitingForCatalog")
 
 
 def test_a_changed_url_is_projected() -> None:
     live = Live()
     whole(live)
-    body = manifests.endpoint(live.reg, TWO.endpoints[0].model_copy(update={"url": "https://old"}))
+    body = manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0].model_copy(update={"url": "https://old"}))
     live.put(body, AVAILABLE, id_="e")
     says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
 
@@ -222,14 +233,14 @@ def test_a_service_that_somebody_deletes_goes_with_its_endpoints_and_all_come_ba
     """K-ORC blocks the deletion until all referring objects are removed."""
     live = Live()
     whole(live)
-    live.put(manifests.service(live.reg, TWO), *DONE, id_="s", deleting=True)
+    live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="s", deleting=True)
     said = says(decided(live), "WaitingForCatalog", (Act.DELETE, PUBLIC), (Act.DELETE, INTERNAL))
     assert "created again once it is gone" in said
     for each in TWO.endpoints:
-        live.put(manifests.endpoint(live.reg, each), *DONE, id_="e", deleting=True)
+        live.put(manifests.entry(live.reg, TWO).endpoint(each), *DONE, id_="e", deleting=True)
     says(decided(live), "WaitingForCatalog")
     for each in TWO.endpoints:
-        live.drop(manifests.endpoint(live.reg, each))
+        live.drop(manifests.entry(live.reg, TWO).endpoint(each))
     says(decided(live), "WaitingForCatalog")  # a new reference would block it again
 
 
@@ -239,8 +250,8 @@ def test_a_service_that_somebody_deletes_goes_with_its_endpoints_and_all_come_ba
 @pytest.mark.row("A24")
 def test_services_that_differ_in_case_do_not_collide() -> None:
     live, upper, lower = Live(), catalog(serviceName="Reports", adopt=True), catalog(serviceName="reports")
-    assert manifests.service_claim(live.reg, upper) != manifests.service_claim(live.reg, lower)
-    theirs = manifests.service(live.reg, lower)
+    assert manifests.entry(live.reg, upper).claim != manifests.entry(live.reg, lower).claim
+    theirs = manifests.entry(live.reg, lower).service
     live.put({**theirs, "metadata": {**theirs["metadata"], "name": "theirs"}}, *DONE, id_="s", labels={})
     assert decided(live, upper).verdict.reason == "WaitingForCatalog"
 
@@ -248,7 +259,7 @@ def test_services_that_differ_in_case_do_not_collide() -> None:
 def test_adopt_does_not_take_what_another_managed_service_keeps() -> None:
     """An order migrated from the reference operator has no claim."""
     live, entry = Live(), TWO.model_copy(update={"adopt": True})
-    theirs = manifests.service(live.reg, TWO)
+    theirs = manifests.entry(live.reg, TWO).service
     theirs = {**theirs, "metadata": {**theirs["metadata"], "name": "theirs", "labels": {}}}
     live.put(theirs, *DONE, id_="s", labels={})
     assert "Service openstack/theirs" in says(decided(live, entry), "ServiceCollision")
@@ -268,16 +279,16 @@ LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
 def test_a_latched_service_without_an_id_is_cleared_only_past_a_fresh_probe() -> None:
     live = Live()
     whole(live)
-    live.put(manifests.service(live.reg, TWO), *LATCHED)
+    live.put(manifests.entry(live.reg, TWO).service, *LATCHED)
     says(decided(live), "WaitingForCatalog", (Act.CREATE, PROBE))
-    live.put(manifests.service_probe(live.reg, TWO), *ABSENT, age=timedelta(minutes=4))
+    live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, age=timedelta(minutes=4))
     says(decided(live), "WaitingForCatalog", (Act.DELETE, PROBE))
-    live.put(manifests.service_probe(live.reg, TWO), *ABSENT, age=timedelta(minutes=2))
+    live.put(manifests.entry(live.reg, TWO).probe, *ABSENT, age=timedelta(minutes=2))
     says(decided(live), "CatalogFailed", (Act.UNLATCH, SERVICE))
-    live.put(manifests.service_probe(live.reg, TWO), *DONE, age=timedelta(minutes=2))
+    live.put(manifests.entry(live.reg, TWO).probe, *DONE, age=timedelta(minutes=2))
     says(decided(live), "ServiceCollision")
     # An adopting order needs no probe.
-    body = manifests.service(live.reg, TWO)
+    body = manifests.entry(live.reg, TWO).service
     live.put({**body, "metadata": {**body["metadata"], "annotations": {"c5c3.io/adopts": "true"}}}, *LATCHED)
     says(decided(live, TWO.model_copy(update={"adopt": True})), "CatalogFailed", (Act.UNLATCH, SERVICE))
 
@@ -285,7 +296,7 @@ def test_a_latched_service_without_an_id_is_cleared_only_past_a_fresh_probe() ->
 def test_a_latched_endpoint_is_cleared() -> None:
     live = Live()
     whole(live)
-    live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), *LATCHED)
+    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *LATCHED)
     assert REFUSED in says(decided(live), "CatalogFailed", (Act.UNLATCH, PUBLIC))
 
 
@@ -312,7 +323,7 @@ def test_a_sweep_holds_the_condition_and_hides_no_other_trouble() -> None:
     held = decided(live, TWO, SWEEPING)
     says(held, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
     assert held.fields["catalog"]["serviceID"] == "service-0"
-    live.put(manifests.service(live.reg, TWO), *stopped(conflict("no right")), id_="s")
+    live.put(manifests.entry(live.reg, TWO).service, *stopped(conflict("no right")), id_="s")
     assert "no right" in says(decided(live, TWO, SWEEPING), "CatalogFailed", (Act.DELETE, ("Role", "old")))
 
 
@@ -324,20 +335,26 @@ def test_an_endpoint_of_a_service_that_is_no_more_goes_and_is_made_anew() -> Non
     live, (public, internal) = Live(), TWO.endpoints
     whole(live)
     for endpoint in TWO.endpoints:
-        live.put(manifests.endpoint(live.reg, endpoint), *DONE, id_="e", resource={"serviceID": "service-0"})
+        live.put(manifests.entry(live.reg, TWO).endpoint(endpoint), *DONE, id_="e", resource={"serviceID": "service-0"})
     says(decided(live), "CatalogRegistered")
-    live.put(manifests.service(live.reg, TWO), *DONE, id_="service-1")
-    live.put(manifests.endpoint(live.reg, internal), *DONE, id_="e", resource={"serviceID": "service-1"})
+    live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-1")
+    live.put(manifests.entry(live.reg, TWO).endpoint(internal), *DONE, id_="e", resource={"serviceID": "service-1"})
     decision = decided(live)
     message = says(decision, "WaitingForCatalog", (Act.DELETE, PUBLIC))
     for part in ("serviceID service-0", f"Service openstack/{P}service now has the id service-1", "created again"):
         assert part in message
     assert decision.stays
-    live.put(manifests.endpoint(live.reg, public), *DONE, id_="e", resource={"serviceID": "service-0"}, deleting=True)
+    live.put(
+        manifests.entry(live.reg, TWO).endpoint(public),
+        *DONE,
+        id_="e",
+        resource={"serviceID": "service-0"},
+        deleting=True,
+    )
     says(decided(live), "WaitingForCatalog")
-    live.drop(manifests.endpoint(live.reg, public))
+    live.drop(manifests.entry(live.reg, TWO).endpoint(public))
     says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
-    live.put(manifests.endpoint(live.reg, public), *DONE, id_="e", resource={"serviceID": "service-1"})
+    live.put(manifests.entry(live.reg, TWO).endpoint(public), *DONE, id_="e", resource={"serviceID": "service-1"})
     says(decided(live), "CatalogRegistered")
 
 
@@ -345,13 +362,15 @@ def test_an_endpoint_of_a_service_that_is_no_more_goes_and_is_made_anew() -> Non
 def test_an_id_that_is_not_known_is_no_difference(told: dict[str, str]) -> None:
     live = Live()
     whole(live)
-    live.put(manifests.service(live.reg, TWO), *DONE, id_="service-1")
-    live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), *DONE, id_="e", resource=told)
+    live.put(manifests.entry(live.reg, TWO).service, *DONE, id_="service-1")
+    live.put(manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), *DONE, id_="e", resource=told)
     says(decided(live), "CatalogRegistered")
 
 
 def test_an_endpoint_that_k_orc_is_not_done_with_is_left_to_it() -> None:
     live = Live()
     whole(live)
-    live.put(manifests.endpoint(live.reg, TWO.endpoints[0]), WORKING, id_="e", resource={"serviceID": "gone"})
+    live.put(
+        manifests.entry(live.reg, TWO).endpoint(TWO.endpoints[0]), WORKING, id_="e", resource={"serviceID": "gone"}
+    )
     says(decided(live), "WaitingForCatalog")

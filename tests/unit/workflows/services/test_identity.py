@@ -9,8 +9,8 @@ import pytest
 from tests.support.registration import P, account, catalog, eight_hex, registration
 from tests.support.things import plane
 from tests.unit.workflows.services.registrations import DONE, Live, does
-from workflows.api.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
 from workflows.api.meta import Model
+from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
 from workflows.children.removal import Removing, decide_removal
 from workflows.keystoneservice import delivery, identity, manifests, sweep
 from workflows.keystoneservice.account import decide_account
@@ -38,7 +38,7 @@ def there(user: Account = USER, entry: Catalog = ENTRY, **admin: Any) -> Live:
     imported = manifests.domain(reg, user)
     roles = [body(reg, role) for role in user.roles for body in (manifests.role_import, manifests.assignment)]
     live.done(
-        manifests.service(reg, entry), *(manifests.endpoint(reg, each) for each in entry.endpoints),
+        manifests.entry(reg, entry).service, *(manifests.entry(reg, entry).endpoint(each) for each in entry.endpoints),
         *([imported] if imported else []), manifests.project(reg, user), *roles,
     )  # fmt: skip
     applied = {"appliedPasswordRef": delivery.password_name(reg.ref, 1)}
@@ -121,7 +121,7 @@ def test_another_project_or_domain_goes_with_the_user(
 def test_another_service_goes_with_its_endpoints() -> None:
     live = there()
     for new in (catalog(serviceName="newer"), catalog(serviceType="volume")):
-        made = frozenset({manifests.service_claim(live.reg, ENTRY)})
+        made = frozenset({manifests.entry(live.reg, ENTRY).claim})
         gone = identity.replaced("catalog", live.reg, spec(new, None), live.seen, made)
         assert gone.names == {f"{P}service", f"{P}endpoint-public"}
         kinds, marks = sweep.CATALOG, manifests.marks(live.reg.ref, live.reg.uid)
@@ -140,9 +140,9 @@ def test_what_somebody_edited_is_put_right_where_the_order_holds_the_claim() -> 
     live.put(edited, *DONE, id_="user-0")
     assert replaced(live, USER, frozenset({manifests.user_claim(live.reg, USER)})) == Replaced()
     assert replaced(live, USER) == Replaced(), "nor does a user go where nothing is claimed at all"
-    service = manifests.service(live.reg, catalog(serviceName="theirs"))
+    service = manifests.entry(live.reg, catalog(serviceName="theirs")).service
     live.put(service, *DONE, id_="service-0")
-    ours = frozenset({manifests.service_claim(live.reg, ENTRY)})
+    ours = frozenset({manifests.entry(live.reg, ENTRY).claim})
     assert identity.replaced("catalog", live.reg, spec(ENTRY, None), live.seen, ours) == Replaced()
     assert identity.replaced("catalog", live.reg, spec(ENTRY, None), live.seen, frozenset()) == Replaced()
 

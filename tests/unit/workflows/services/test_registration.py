@@ -19,9 +19,9 @@ from tests.support.registration import (
     spec,
 )
 from tests.support.things import plane
-from workflows.api.keystoneservice import Endpoint
 from workflows.api.kinds import EXTERNAL_SECRET, KORC_ENDPOINT, KORC_SERVICE, KORC_USER, Kind
 from workflows.api.meta import Meta
+from workflows.api.orders.keystoneservice import Endpoint
 from workflows.keystoneproject import manifests as projects
 from workflows.keystoneservice import delivery, manifests, sweep
 from workflows.keystoneservice.kind import KIND
@@ -128,7 +128,10 @@ def test_imports_have_the_admin_credential_and_managed_children_the_password_clo
         "secretName": "mine",
         "cloudName": "west",
     }
-    assert manifests.service(west, catalog())["spec"]["cloudCredentialsRef"] == {**PASSWORD_CLOUD, "cloudName": "west"}
+    assert manifests.entry(west, catalog()).service["spec"]["cloudCredentialsRef"] == {
+        **PASSWORD_CLOUD,
+        "cloudName": "west",
+    }
 
 
 @pytest.mark.row("C07")
@@ -136,13 +139,17 @@ def test_the_service_name_is_the_declared_one_or_the_orders_own() -> None:
     reg = registration()
     for declared, name in (({}, "images"), ({"serviceName": " Glance é "}, " Glance é ")):
         entry = catalog(**declared)
-        assert manifests.service_probe(reg, entry)["spec"]["import"] == {"filter": {"type": "image", "name": name}}
-        assert manifests.service(reg, entry)["spec"]["resource"] == {"type": "image", "name": name, "enabled": True}
+        assert manifests.entry(reg, entry).probe["spec"]["import"] == {"filter": {"type": "image", "name": name}}
+        assert manifests.entry(reg, entry).service["spec"]["resource"] == {
+            "type": "image",
+            "name": name,
+            "enabled": True,
+        }
 
 
 def test_an_endpoint_is_its_interface_and_url() -> None:
     declared = Endpoint(interface="internal", url="http://glance:9292/v2/$(project_id)s")
-    assert manifests.endpoint(registration(), declared)["spec"]["resource"] == {
+    assert manifests.entry(registration(), catalog()).endpoint(declared)["spec"]["resource"] == {
         "interface": "internal",
         "url": "http://glance:9292/v2/$(project_id)s",
         "serviceRef": f"{P}service",
@@ -242,12 +249,12 @@ def test_a_claim_stands_for_what_keystone_takes_for_one() -> None:
     assert manifests.project_claim(one, created) == manifests.project_claim(other, spelled)
     assert manifests.project_claim(one, created) == projects.claim(plane(), "Billing"), "whoever orders the project"
     assert manifests.user_claim(one, created) != manifests.user_claim(other, account(userName="glance", domainName="x"))
-    assert manifests.service_claim(one, catalog()) == manifests.service_claim(other, catalog(serviceName="images"))
+    assert manifests.entry(one, catalog()).claim == manifests.entry(other, catalog(serviceName="images")).claim
     named = catalog(serviceName="Images")
-    assert manifests.service_claim(one, catalog()) != manifests.service_claim(other, named), "Keystone has both"
-    assert manifests.service_claim(one, catalog()) == manifests.folded_service_claim(other, named), "as it was called"
-    assert manifests.service_claim(one, catalog()) != manifests.service_claim(one, catalog(serviceType="volume"))
-    assert len({manifests.user_claim(one, account()), manifests.service_claim(one, catalog())}) == 2
+    assert manifests.entry(one, catalog()).claim != manifests.entry(other, named).claim, "Keystone has both"
+    assert manifests.entry(one, catalog()).claim == manifests.entry(other, named).folded_claim, "as it was called"
+    assert manifests.entry(one, catalog()).claim != manifests.entry(one, catalog(serviceType="volume")).claim
+    assert len({manifests.user_claim(one, account()), manifests.entry(one, catalog()).claim}) == 2
 
 
 # -- what a sweep leaves ------------------------------------------------------------------------------------------

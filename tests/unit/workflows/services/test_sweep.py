@@ -11,7 +11,6 @@ import pytest
 from tests.support.registration import FULL, P, everything, spec
 from tests.support.things import ABSENT, AVAILABLE, NOW, REFUSED, condition, plane, stopped
 from tests.unit.workflows.services.registrations import DONE, Live, does
-from workflows.api.keystoneservice import Account, Catalog
 from workflows.api.kinds import (
     KORC_APPLICATION_CREDENTIAL,
     KORC_ENDPOINT,
@@ -20,6 +19,7 @@ from workflows.api.kinds import (
     KORC_SERVICE,
     PUSH_SECRET,
 )
+from workflows.api.orders.keystoneservice import Account, Catalog
 from workflows.children.removal import Removing, decide_removal
 from workflows.delivery.removal import overdue_pushes
 from workflows.keystoneservice import delivery, manifests, sweep
@@ -215,7 +215,7 @@ def test_one_that_is_already_going_names_who_has_set_its_finalizer() -> None:
 def test_what_is_left_says_whose_turn_it_is() -> None:
     live = whole()
     words = condition("Progressing", "True", "Progressing", "Waiting for finalizer openstack.k-orc.cloud/endpoint")
-    live.put(manifests.service(live.reg, ENTRY), words, id_="s", deleting=True)
+    live.put(manifests.entry(live.reg, ENTRY).service, words, id_="s", deleting=True)
     push = delivery.push_secret(live.reg, "0" * 64)
     live.put(push, deleting=True, finalizers=("pushsecret.externalsecrets.io/finalizer",))
     left = removal(live).left

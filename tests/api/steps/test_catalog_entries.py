@@ -1,0 +1,219 @@
+"""A KeystoneCatalogEntry's step on the real API server, with the fake K-ORC on the virtual clock."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.runner import Runner
+from tests.support.stories.entries import Entries, endpoints
+from tests.support.stories.known import on_a_real_server
+from tests.support.stories.story import ready
+from tests.support.stories.tenants import reported
+from tests.support.things import conflict
+from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
+from workflows.reconcile.order import OrderRef
+
+story_test = on_a_real_server(Entries)
+
+
+async def served(story):
+    await story.is_placed("one")
+    await story.turns(12, 1)
+    assert ready(await story.find("one")), await reported(story, story.one)
+
+
+def children(story):
+    return sorted(
+        name.removeprefix(story.child_name("")) for _, _, name in story.admin.objects if "-catalogentry-" in name
+    )
+
+
+def service_of(story, **catalog):
+    ref = OrderRef(kind="KeystoneService", cluster="", namespace=story.tenant, name="one")
+    return ref, story.order(ref, catalog={"serviceType": "workflow", **catalog})
+
+
+@pytest.mark.row("CE02", "CE16")
+@story_test
+async def test_the_gates_come_in_their_order_and_a_converged_order_writes_nothing(story):
+    async def reads(reason, *, finalized):
+        await story.turns(1)
+        meta = (await story.find("one"))["metadata"]
+        assert ((await reported(story, story.one))[0], "finalizers" in meta, children(story)) == (reason, finalized, [])
+
+    await story.world.credential(False)
+    await story.world.assign()
+    await story.is_placed("one")
+    await reads("NamespaceNotAssigned", finalized=False)
+    await story.allow(False)
+    await reads("CatalogNotAllowed", finalized=False)
+    assert "without allowCatalogEntries (spec.namespaceAssignments)" in (await reported(story, story.one))[1]
+    await story.allow(True)
+    await reads("WaitingForAdminCredential", finalized=True)
+    await story.world.credential(True)
+    await served(story)
+    before = story.admin.version
+    await story.world.reconcile(story.one)
+    assert story.admin.version == before
+
+
+@pytest.mark.row("CE02", "CE05")
+@pytest.mark.parametrize("lead", [-6, -3, -1, 0, 2])
+@story_test
+async def test_of_an_entry_and_a_registration_with_one_type_and_name_exactly_one_gets_it(story, lead):
+    """`lead` is the number of turns by which the registration comes first."""
+    service, placing = service_of(story)
+    await placing
+    await story.is_placed("one")
+    for turn in range(-6, 12):
+        await story.others_act()
+        for ref, start in ((service, -lead), (story.one, 0)):
+            if turn >= start:
+                await story.world.reconcile(ref)
+    assert sorted([(await reported(story, ref))[0] for ref in (service, story.one)]) == ["AllReady", "ServiceCollision"]
+    assert len(story.rows("Service")) == 1
+
+
+@pytest.mark.row("CE05")
+@story_test
+async def test_of_two_orders_for_aliases_the_second_gets_the_type_after_the_first(story):
+    for name in story.orders:
+        await story.is_placed(name)
+    await story.turns(12, 1)
+    assert [(await reported(story, ref))[0] for ref in story.all_refs()] == ["AllReady", "ServiceCollision"]
+    await story.delete("one")
+    await story.turns(40)
+    assert ready(await story.find("two"))
+
+
+@pytest.mark.row("CE06", "CE09")
+@story_test
+async def test_no_service_exists_before_keystone_has_answered_and_the_probes_go_afterwards(story):
+    await story.is_placed("one")
+    await story.turns(1)
+    story.keystone.add("Service", "theirs", type="workflow")
+    await story.keystone_stops()
+    await story.korc.turn()
+    await story.turns(6)
+    assert ((await reported(story, story.one))[0], "service" in children(story)) == ("ProbingForCollision", False)
+    await story.keystone_answers()
+    await story.turns(3)
+    assert (await reported(story, story.one))[0] == "ServiceCollision"
+    await story.foreign_services_go()
+    await story.turns(4, 3600)
+    await served(story)
+    assert children(story) == ["endpoint-public-plain", "service"]
+    status = (await story.find("one"))["status"]
+    assert (
+        f"openstack endpoint set --region RegionOne {status['endpoints'][0]['id']}"
+        in status["conditions"][0]["message"]
+    )
+
+
+@pytest.mark.row("CE10", "CE11", "CE08")
+@story_test
+async def test_an_unfinished_change_names_the_service_before_the_endpoints(story):
+    await served(story)
+    story.korc.stalled = {"Endpoint"}
+    await story.edit(story.one, endpoints=endpoints("public", host="moved.example.org"))
+    await story.turns(1)
+    reason, message = await reported(story, story.one)
+    assert (reason, message.startswith("Endpoint ")) == ("WaitingForCatalog", True)
+    for kind, suffix in (("Endpoint", "endpoint-public-plain"), ("Service", "service")):
+        await story.korc.of(kind).terminal(story.child_name(suffix), conflict("Keystone's words"))
+        await story.world.reconcile(story.one)
+        reason, message = await reported(story, story.one)
+        assert (reason, f"given up on {kind} " in message, "Keystone's words" in message) == (
+            "CatalogFailed",
+            True,
+            True,
+        )
+
+
+@pytest.mark.row("CE08")
+@story_test
+async def test_a_removed_interface_is_waited_for(story):
+    await served(story)
+    story.korc.stalled = {"Endpoint"}
+    await story.edit(story.one, endpoints=[])
+    await story.turns(1)
+    reason, message = await reported(story, story.one)
+    assert (reason, "endpoint-public-plain to be gone" in message) == ("WaitingForCatalog", True)
+
+
+@pytest.mark.row("CE15")
+@pytest.mark.parametrize(
+    ("kind", "suffix"),
+    [(KORC_SERVICE, "type-workflow-probe"), (KORC_SERVICE, "service"), (KORC_ENDPOINT, "endpoint-public-plain")],
+)
+@story_test
+async def test_a_foreign_object_of_a_childs_name_is_never_written_or_deleted(story, kind, suffix):
+    spec = {
+        "cloudCredentialsRef": {"secretName": "theirs", "cloudName": "a"},
+        "managementPolicy": "unmanaged",
+        "import": {"id": "1" * 32},
+    }
+    await story.admin.create(
+        kind, {"metadata": {"name": story.child_name(suffix), "namespace": story.plane}, "spec": spec}
+    )
+    await story.korc.turn()
+    theirs = await story.admin.get(kind, story.plane, story.child_name(suffix))
+    await story.is_placed("one")
+    await story.turns(12, 1)
+    assert (await reported(story, story.one))[0] == "CatalogError"
+    await story.delete("one")
+    await story.turns(8)
+    assert (await story.find("one"), await story.admin.get(kind, story.plane, story.child_name(suffix))) == (
+        None,
+        theirs,
+    )
+
+
+@pytest.mark.row("CE17", "CE21")
+@pytest.mark.parametrize("how", ["frozen", "without its plane"])
+@story_test
+async def test_a_frozen_order_keeps_its_status_and_can_be_deleted(story, how):
+    await served(story)
+    fields = {key: value for key, value in (await story.find("one"))["status"].items() if key != "conditions"}
+    assert fields.keys() == {"observedGeneration", "serviceID", "serviceName", "endpoints"}
+    await (story.allow(False) if how == "frozen" else story.world.delete_plane())
+    await story.turns(1)
+    assert fields.items() <= (await story.find("one"))["status"].items()
+    await story.delete("one")
+    await story.turns(8 if how == "frozen" else 2)
+    assert await story.find("one") is None
+    if how == "frozen":
+        await story.nothing_is_left()
+
+
+@pytest.mark.row("CE14")
+@story_test
+async def test_a_service_without_an_id_leaves_a_strangers_service_alone(story):
+    await story.is_placed("one")
+    while "service" not in children(story):
+        await story.turns(1, 1)
+    await story.keystone_stops()
+    await story.turns(1)
+    await story.foreign_service_is_made("workflow")
+    await story.delete("one")
+    await story.keystone_answers()
+    await story.turns(12, 30)
+    await story.nothing_is_left()
+    assert story.keystone.names("Service") == ["one"]
+
+
+@pytest.mark.row("CE22")
+@story_test
+async def test_a_stored_order_keeps_a_type_that_a_new_one_is_refused(story):
+    """The reference admits the plane's types, and has no claims. The setting lets this order come about."""
+    story.world.use(Runner(story.world.clusters, shared_types=frozenset({"image"})))
+    story.keystone.add("Service", "glance", type="image")
+    await story.order(story.one, serviceType="image", endpoints=endpoints("public"))
+    await served(story)
+    story.world.use(Runner(story.world.clusters))
+    before = story.admin.version
+    await story.world.reconcile(story.one)
+    assert story.admin.version == before
+    await story.order(story.ref("two"), serviceType="image")
+    await story.turns(1)
+    assert (await reported(story, story.ref("two")))[0] == "ServiceCollision"

@@ -1,0 +1,301 @@
+"""A RabbitMQVhost's steps on the real API server, with the fake broker and topology operator on the virtual clock."""
+
+from __future__ import annotations
+
+import asyncio
+from unittest import mock
+
+import pytest
+from temporalio.exceptions import ApplicationError
+
+from activities.clients.errors import ClusterError, NotServed
+from tests.support.fakes.rabbitmq import ADMIN
+from tests.support.kinds import KINDS
+from tests.support.runner import Runner
+from tests.support.stories.known import on_a_real_server
+from tests.support.stories.story import ready
+from tests.support.stories.tenants import reported
+from tests.support.stories.vhosts import Vhosts
+from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
+
+story_test = on_a_real_server(Vhosts)
+
+
+async def served(story):
+    await story.is_placed("one")
+    await story.turns(7, 1)
+    assert ready(await story.find("one")), await story.status()
+
+
+async def reasons(story):
+    conditions = await story.world.conditions(story.one)
+    return conditions["VhostReady"]["reason"], conditions["DeliveryReady"]["reason"]
+
+
+def refusing(story, error, when):
+    """Makes the product's requests fail for which `when(method, kind)` is True."""
+    send = story.admin.product._request
+
+    async def request(method, kind, *args, **kwargs):
+        if when(method, kind):
+            raise error
+        return await send(method, kind, *args, **kwargs)
+
+    return mock.patch.object(story.admin.product, "_request", request)
+
+
+@pytest.mark.row("Q03", "Q25")
+@story_test
+async def test_what_the_bus_lacks_reads_on_both_conditions_and_heals(story):
+    async def reads(reason):
+        await story.turns(1)
+        assert await reasons(story) == (reason, reason)
+        assert await story.child("Vhost") is None
+
+    await story.world.assign()
+    await story.is_placed("one")
+    await reads("NamespaceNotAssigned")
+    assert "finalizers" not in (await story.find("one"))["metadata"]
+    await story.world.assign("")
+    await story.edit_plane(infrastructure={"messaging": None})
+    await reads("MessagingNotDeclared")
+    await story.edit_plane(infrastructure={"messaging": {"secretRef": {"name": "foreign"}}})
+    await reads("MessagingNotManaged")
+    await story.edit_plane(infrastructure={"messaging": {"clusterRef": {"name": "rabbitmq"}}})
+    await story.admin_secret_is_lost()
+    await reads("WaitingForMessagingCredentials")
+    await story.admin_secret_returns()
+    await story.report(False)
+    await reads("WaitingForMessaging")
+    await story.report(True, whole=False)
+    await served(story)
+    before = story.admin.version
+    await story.world.reconcile(story.one)
+    assert story.admin.version == before
+    assert ADMIN["password"] not in str(story.admin.objects[("rabbitmqvhosts", story.tenant, "one")])
+
+
+@pytest.mark.row("Q05")
+@story_test
+async def test_a_missing_topology_operator_is_reported_until_it_is_installed(story):
+    kinds = (BROKER_VHOST, BROKER_USER, BROKER_PERMISSION)
+    await story.is_placed("one")
+    with refusing(story, NotServed("listing", 404, "NotServed", "no such kind"), lambda _, kind: kind in kinds):
+        await story.world.reconcile(story.one)
+    reason, message = await reported(story, story.one)
+    assert (reason, "Install the RabbitMQ Messaging Topology Operator" in message) == (
+        "TopologyOperatorNotInstalled",
+        True,
+    )
+    await served(story)
+
+
+@pytest.mark.row("Q06")
+@pytest.mark.parametrize("kind", ["Vhost", "Secret", "BrokerUser", "Permission"])
+@story_test
+async def test_a_foreign_object_of_a_childs_name_is_never_written_or_deleted(story, kind):
+    elsewhere = {"rabbitmqClusterReference": {"name": "another"}}
+    specs = {
+        "Vhost": {"name": "theirs"},
+        "BrokerUser": {},
+        "Permission": {"vhost": "/", "user": "a", "permissions": {}},
+    }
+    body = {"metadata": {"name": story.child_name(kind), "namespace": story.plane}}
+    theirs = await story.admin.create(
+        KINDS[kind], {**body, "spec": {**specs[kind], **elsewhere}} if kind in specs else body
+    )
+    await story.is_placed("one")
+    await story.turns(6)
+    reason, message = await reported(story, story.one)
+    assert (reason, "refusing to adopt pre-existing" in message) == ("VhostError", True)
+    await story.delete("one")
+    await story.turns(8, 20)
+    assert await story.find("one") is None
+    assert (await story.child(kind))["metadata"]["resourceVersion"] == theirs["metadata"]["resourceVersion"]
+
+
+@pytest.mark.row("Q07", "Q08")
+@story_test
+async def test_each_wait_has_its_reason_and_a_permission_follows_its_user(story):
+    async def reads(reason, words):
+        await story.world.reconcile(story.one)
+        found, message = await reported(story, story.one)
+        assert (found, words in message) == (reason, True), message
+        assert (await reasons(story))[1] == "WaitingForPassword"
+
+    await story.is_placed("one")
+    await story.registered.store(False, story.plane)
+    await reads("SecretStoreNotReady", "sealed")
+    await story.registered.store(True, story.plane)
+    await reads("WaitingForVhost", "has not declared Vhost")
+    story.broker.refuses = "Vhost"
+    await story.operator.turn()
+    await reads("VhostFailed", "the limit is reached")
+    story.broker.refuses = ""
+    await story.operator.turn()
+    await reads("WaitingForUser", "has not declared User")
+    assert await story.child("Permission") is None
+    await story.operator.turn()
+    await reads("WaitingForUser", "has not declared Permission")
+    await story.operator.turn()
+    story.broker.permissions.clear()
+    await reads("LoginRefused", "refused for user")
+    assert "passwordGeneration" not in await story.status()
+    await served(story)
+
+
+@pytest.mark.row("Q12")
+@story_test
+async def test_a_raised_generation_waits_for_the_grace_and_a_refused_one_gives_way_to_a_higher(story):
+    await served(story)
+    await story.is_rotated()
+    await story.turns(6, 1)
+    await story.is_rotated()
+    await story.turns(3, 1)
+    assert story.users() == [1, 2]
+    story.broker.refuses = "User"
+    await story.turns(6, 100)
+    assert (await reasons(story), story.users()) == (("VhostFailed", "Delivered"), [2])
+    assert story.broker.opens(await story.login())
+    await story.edit(story.one, passwordGeneration=5)
+    await story.world.reconcile(story.one)
+    story.broker.refuses = ""
+    await story.turns(6, 1)
+    assert ((await story.status())["passwordGeneration"], story.users()) == (5, [2, 5])
+
+
+@pytest.mark.row("Q09")
+@story_test
+async def test_a_kept_user_goes_after_two_empty_lists_with_all_replicas_ready_in_between(story):
+    await story.client_connects()
+    await story.is_due()
+    await story.turns(6, 1)
+    await story.turns(3, 300)
+    assert (await story.status())["connectedUsers"] == [f"{story.vhost()}-v1"]
+    await story.clients_disconnect()
+    await story.report(True, whole=False)
+    await story.turns(3, 600)
+    await story.report(True)
+    await story.turns(3, 200)
+    assert story.users() == [1, 2]
+    await story.turns(4, 200)
+    assert (story.users(), "connectedUsers" in await story.status()) == ([2], False)
+
+
+@pytest.mark.row("Q14")
+@story_test
+async def test_after_a_lost_status_the_delivered_user_is_live_again_and_a_stray_goes(story):
+    await served(story)
+    await story.is_due()
+    await story.turns(8, 100)
+    login, stray = await story.login(), f"{story.vhost()}-v7"
+    story.broker.users[stray] = "forgotten"
+    story.broker.permissions.add((story.vhost(), stray))
+    await story.status_is_lost()
+    await story.turns(8, 1)
+    assert ((await story.status())["passwordGeneration"], story.users(), await story.login()) == (2, [2], login)
+    assert not [name for _, _, name in story.admin.objects if "stray" in name]
+
+
+@pytest.mark.row("Q18")
+@story_test
+async def test_a_policy_that_cannot_be_written_keeps_only_the_vhost(story):
+    await served(story)
+    await story.delete("one")
+    with refusing(
+        story, ClusterError("patching Vhost", 403, "Forbidden", "no"), lambda *call: call == ("PATCH", BROKER_VHOST)
+    ):
+        await story.turns(6)
+        with pytest.raises(ApplicationError, match="patching Vhost"):
+            await story.world.torn_down(story.one)
+    left = [name for _, _, name in story.admin.objects if name.startswith("one-")]
+    assert (left, story.users(), story.backups.bao) == ([story.child_name("Vhost")], [], {})
+    await story.turns(3)
+    await story.nothing_is_left()
+
+
+@pytest.mark.row("Q24", "Q27")
+@pytest.mark.parametrize("how", ["frozen", "paused"])
+@story_test
+async def test_a_frozen_or_paused_order_changes_nothing_and_keeps_its_status(story, how):
+    await served(story)
+    await story.is_rotated()
+    await story.turns(6, 1)
+    await (story.world.assign() if how == "frozen" else story.pause("one"))
+    await story.is_due()
+    before = await story.status()
+    story.broker.permissions.discard((story.vhost(), f"{story.vhost()}-v2"))
+    await story.turns(3, 600)
+    after = await story.status()
+    assert (story.users(), story.broker.opens(await story.login())) == ([1, 2], False)
+    assert {key: after.get(key) for key in ("vhost", "username", "host", "secretName")}.items() <= before.items()
+    await (story.world.assign("") if how == "frozen" else story.go_on("one"))
+    await story.turns(10, 1)
+    assert (story.users(), story.broker.opens(await story.login())) == ([2, 3], True)
+
+
+@pytest.mark.row("Q28")
+@story_test
+async def test_an_order_of_the_reference_is_carried_on_without_a_write(story):
+    """The reference's children have no tag, no annotation and no immutable Secret, and the order's policy."""
+    await served(story)
+    await story.admin.patch(
+        BROKER_VHOST, story.plane, story.child_name("Vhost"), {"spec": {"tags": None, "deletionPolicy": "delete"}}
+    )
+    await story.admin.patch(
+        BROKER_USER, story.plane, story.child_name("BrokerUser"), {"metadata": {"annotations": None}}
+    )
+    secret = await story.child("Secret")
+    await story.admin.delete(SECRET, story.plane, story.child_name("Secret"), secret["metadata"]["uid"])
+    meta = {key: secret["metadata"][key] for key in ("name", "namespace", "labels")}
+    await story.admin.create(SECRET, {"metadata": meta, "data": secret["data"]})
+    await story.operator.turn()
+    story.world.use(Runner(story.world.clusters, vhost_limits={"queues": 100}))
+    before = story.admin.version
+    await story.world.reconcile(story.one)
+    assert (story.admin.version, ready(await story.find("one"))) == (before, True)
+
+    await story.edit(story.one, deletionPolicy="Retain")
+    await story.delete("one")
+    await story.turns(8)
+    assert (await story.find("one"), story.broker.vhosts) == (None, {story.vhost(): ["c5c3-orders"]})
+    await served(story)
+    assert (await story.child("Vhost"))["spec"]["limits"] == {"queues": 100}
+
+
+@pytest.mark.parametrize("status", ["with", "without"])
+@story_test
+async def test_a_restored_user_that_was_revoked_is_replaced_without_a_grace_period(story, status):
+    await served(story)
+    revoked = await story.login()
+    await story.backup_is_made()
+    await story.is_rotated()
+    await story.turns(8, 100)
+    current = await story.login()
+    await story.is_restored(status)
+    for _ in range(16):
+        await story.turns(1, 5)
+        assert story.broker.opens(current) or await story.login() not in (revoked, current)
+    await asyncio.sleep(30)
+    await story.turns(3, 1)
+    assert (story.users(), story.broker.opens(await story.login())) == ([3], True)
+
+
+@pytest.mark.parametrize(
+    ("tls", "address", "query"),
+    [
+        ({"secretName": "tls"}, ":5672/", ""),
+        ({"secretName": "tls", "disableNonTLSListeners": True}, ":5671/", "?ssl=true"),
+    ],
+)
+@story_test
+async def test_a_broker_with_tls_is_delivered_with_a_port_that_the_url_can_use(story, tls, address, query):
+    await story.admin.create(
+        SECRET, {"metadata": {"name": "tls", "namespace": story.plane}, "stringData": {"ca.crt": "the CA"}}
+    )
+    await story.admin.patch(SECRET, story.plane, "rabbitmq-default-user", {"stringData": {"port": "5671"}})
+    await story.admin.patch(RABBITMQ_CLUSTER, story.plane, "rabbitmq", {"spec": {"tls": tls}})
+    await served(story)
+    login = await story.login()
+    assert login["transport_url"].endswith(f"{address}{story.vhost()}{query}")
+    assert login.get("ca.crt") == ("the CA" if query else None)

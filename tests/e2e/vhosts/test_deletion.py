@@ -1,0 +1,135 @@
+"""What the deletion of a vhost removes, and what it leaves alone."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from deploy.local.parts import rabbitmq
+from tests.support.stack.stage import PLANES, until
+from tests.support.stack.vhosts import needs_broker, opens
+
+pytestmark = [pytest.mark.timeout(900), needs_broker]
+EVERYTHING = {"configure": ".*", "write": ".*", "read": ".*"}
+
+
+@pytest.mark.row("Q16")
+async def test_retain_keeps_the_messages_for_the_next_order_and_delete_drops_them(bus):
+    first = await bus.ready(deletionPolicy="Retain")
+    await first.send("kept")
+    await first.remove()
+    second = await bus.ready(first.name)
+    assert await second.receive() == "kept"
+    await second.send("dropped")
+    await second.remove()
+    assert await (await bus.ready(first.name)).receive() == ""
+
+
+@pytest.mark.row("Q17")
+async def test_the_policy_at_the_moment_of_the_deletion_counts_also_for_a_frozen_order(bus):
+    dropped, kept = await asyncio.gather(bus.ready(deletionPolicy="Retain"), bus.ready())
+    await bus.ground.assign()
+    for order, policy in ((dropped, "Delete"), (kept, "Retain")):
+        await order.reads("VhostReady", "NamespaceNotAssigned")
+        await order.edit(deletionPolicy=policy)
+        await order.remove()
+    assert (await dropped.row(), bool(await kept.row())) == (None, True)
+    await bus.api("DELETE", f"/vhosts/{kept.vhost}")
+
+
+@pytest.mark.row("Q19")
+async def test_a_deletion_at_zero_replicas_waits_and_then_leaves_nothing(bus):
+    order = await bus.ready()
+    await bus.edit_cluster({"spec": {"replicas": 0}})
+    await order.delete()
+    assert "scaled to zero" in (await order.reads("VhostReady", "WaitingForMessaging"))["message"]
+    assert "BrokerUser/user-v1" in await order.children()
+    await bus.edit_cluster({"spec": {"replicas": 1}})
+    await order.remove()
+    assert await order.row() is None
+
+
+@pytest.mark.row("Q19", "Q14")
+async def test_users_that_the_operator_has_released_without_deleting_them_are_removed(bus):
+    order = await bus.ready(passwordGeneration=3)
+    url = await order.url()
+    await bus.edit_cluster({"spec": {"replicas": 0}})
+    await bus.stage.delete("management", "users.rabbitmq.com", order.plane.namespace, f"{order.prefix}user-v3")
+    await until(lambda: order.child("BrokerUser", "user-v3"), lambda live: live is None)
+    assert await opens(url)
+    await order.delete()
+    await bus.edit_cluster({"spec": {"replicas": 1}})
+    await order.remove()
+
+
+@pytest.mark.row("Q19")
+async def test_without_the_plane_the_order_goes_and_the_operator_removes_its_user(bus):
+    order = await bus.ready()
+    await bus.stage.delete("management", PLANES, bus.ground.namespace, bus.ground.name)
+    await order.delete()
+    await order.gone()
+    await until(order.users, [].__eq__)
+    await until(order.row, lambda row: row is None)
+
+
+@pytest.mark.row("Q07")
+async def test_a_vhost_and_a_user_that_somebody_made_outlive_an_order_of_their_name(bus):
+    order = bus.order()
+    user, theirs = f"{order.vhost}-v1", f"{order.name}-theirs"
+    for vhost in (order.vhost, theirs):
+        await bus.api("PUT", f"/vhosts/{vhost}", {"description": "by hand", "tags": "mine"})
+    await bus.api("PUT", f"/users/{user}", {"password": "by hand", "tags": "monitoring"})
+    await bus.api("PUT", f"/permissions/{theirs}/{user}", EVERYTHING)
+
+    async def by_hand():
+        return (
+            await order.row(),
+            await bus.api("GET", f"/users/{user}"),
+            await bus.api("GET", f"/users/{user}/permissions"),
+        )
+
+    before = await by_hand()
+    message = (await (await order.place()).reads("VhostReady", "VhostCollision"))["message"]
+    await order.delete()
+    await order.gone()
+    assert await by_hand() == before
+
+    await order.place()
+    await bus.control(*message.partition("rabbitmqctl ")[2].split())
+    await order.resync()
+    await order.ready_with(passwordGeneration=2)
+    await order.delete()
+    await order.gone()
+    assert await by_hand() == (None, *before[1:])
+    await bus.api("DELETE", f"/users/{user}")
+    await bus.api("DELETE", f"/vhosts/{theirs}")
+
+
+async def test_a_protected_vhost_is_reported_and_can_be_retained_instead(bus):
+    order = await bus.ready()
+    if await bus.api("POST", f"/vhosts/{order.vhost}/deletion/protection", {}) is None and "protect" not in str(
+        await order.row()
+    ):
+        pytest.skip("this broker is older than RabbitMQ 4.1")
+    await order.delete()
+    await order.says("Ready", "protected_from_deletion")
+    await order.edit(deletionPolicy="Retain")
+    await order.remove()
+    assert await order.row()
+    await bus.api("DELETE", f"/vhosts/{order.vhost}/deletion/protection")
+    await bus.api("DELETE", f"/vhosts/{order.vhost}")
+
+
+async def test_an_order_follows_its_plane_to_another_cluster_once_the_former_is_gone(bus):
+    order, here, namespace = await bus.ready(rotation={"gracePeriod": "0s"}), bus.stage.stack, bus.ground.namespace
+    await rabbitmq.describe_cluster(here, namespace, "second")
+    await bus.ground.patch(
+        PLANES, bus.ground.name, {"spec": {"infrastructure": {"messaging": {"clusterRef": {"name": "second"}}}}}
+    )
+    assert (await order.resync())["ready"]
+    await bus.stage.delete("management", rabbitmq.CLUSTERS, namespace, "rabbitmq")
+    await order.resync()
+    await order.says("VhostReady", f"RabbitmqCluster {namespace}/second")
+    await order.ready_with(passwordGeneration=2)
+    assert await opens(await order.url())

@@ -1,0 +1,146 @@
+"""Places RabbitMQVhosts on a plane of the test's own, and observes them at the real broker."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
+
+import amqp
+import pytest
+
+from deploy.local import kube, stack
+from deploy.local.commands import run
+from deploy.local.demo.bus import connection
+from deploy.local.parts import openbao, planes, rabbitmq
+from deploy.local.provide import rabbitmq as installed
+from tests.support.stack.databases import Estate, estate
+from tests.support.stack.stage import PLANES, Object, Plane, Stage, unique
+from tests.support.stack.tenants import Ordered
+
+HAS_BROKER = installed.is_obtainable(stack.home())
+needs_broker = pytest.mark.skipif(not HAS_BROKER, reason=installed.SKIPPED)
+
+
+@asynccontextmanager
+async def connect(url: str) -> AsyncIterator[amqp.Connection]:
+    opened = connection(url)
+    try:
+        await asyncio.to_thread(opened.connect)
+        yield opened
+        with suppress(OSError, amqp.AMQPError):  # the broker may have closed it
+            await asyncio.to_thread(opened.close)
+    finally:
+        opened.collect()
+
+
+async def opens(url: str, vhost: str = "") -> bool:
+    """Whether the login opens its own vhost, or this one."""
+    try:
+        async with connect(f"{url.rpartition('/')[0]}/{vhost}" if vhost else url):
+            return True
+    except (amqp.AccessRefused, amqp.NotAllowed):
+        return False
+
+
+def _jobs(opened: amqp.Connection) -> amqp.Channel:
+    channel = opened.channel()
+    channel.queue_declare("jobs", durable=True, auto_delete=False)
+    return channel
+
+
+class Vhost(Ordered):
+    @property
+    def vhost(self) -> str:
+        return self.prefix.removesuffix("-vhost-")
+
+    async def url(self) -> str:
+        return (await self.delivered())["transport_url"]
+
+    async def users(self) -> list[int]:
+        """The generations that the broker has."""
+        names = [each["name"] for each in await rabbitmq.request(self.stage.stack, "GET", "/users")]
+        return sorted(int(name.rpartition("-v")[2]) for name in names if name.startswith(f"{self.vhost}-v"))
+
+    async def row(self) -> Object | None:
+        return await rabbitmq.request(self.stage.stack, "GET", f"/vhosts/{self.vhost}?disable_stats=true")
+
+    async def send(self, text: str) -> None:
+        async with connect(await self.url()) as opened:
+            _jobs(opened).basic_publish(amqp.Message(text, delivery_mode=2), routing_key="jobs")
+
+    async def receive(self) -> str:
+        """Empty if there is no message."""
+        async with connect(await self.url()) as opened:
+            message = _jobs(opened).basic_get("jobs", no_ack=True)
+        return message.body if message else ""
+
+    async def stored(self, part: str = "data") -> Object | None:
+        path = f"kv-v2/{part}/openstack/rabbitmq/{self.plane.namespace}/{self.prefix[:-1]}/credentials"
+        found = await asyncio.to_thread(openbao.connection(self.stage.stack).client().read, path)
+        return dict(found["data"]) if found else None
+
+    async def remove(self) -> None:
+        """Deletes the order, which must leave no user, no child and no backup."""
+        await self.delete()
+        await self.gone()
+        assert (await self.users(), await self.children(), await self.stored("metadata")) == ([], {}, None)
+        assert await self.delivered() == {}
+
+
+@dataclass
+class Bus:
+    """A plane without a Keystone whose RabbitmqCluster stands for the stack's broker."""
+
+    ground: Estate
+    orders: list[Vhost] = field(default_factory=list)
+
+    @property
+    def stage(self) -> Stage:
+        return self.ground.stage
+
+    def order(self, name: str = "", cluster: str = "management", **spec: object) -> Vhost:
+        plane = Plane(self.ground.name, self.ground.namespace)
+        spec = {"deletionPolicy": "Delete", **spec}
+        self.orders.append(Vhost(self.stage, "RabbitMQVhost", name or unique("jobs"), "team-a", cluster, plane, spec))
+        return self.orders[-1]
+
+    async def ready(self, name: str = "", cluster: str = "management", **spec: object) -> Vhost:
+        order = await self.order(name, cluster, **spec).place()
+        await order.is_ready()
+        return order
+
+    async def publish(self, endpoint: str | None) -> None:
+        await self.ground.patch(
+            PLANES, self.ground.name, {"spec": {"infrastructure": {"publishedMessagingEndpoint": endpoint}}}
+        )
+
+    async def edit_cluster(self, change: Object, sub: str = "") -> None:
+        await kube.patch(
+            self.stage.stack, "management", rabbitmq.CLUSTERS, self.ground.namespace, planes.RABBITMQ, change, sub
+        )
+
+    async def api(self, method: str, path: str, body: object = None) -> Object:
+        return await rabbitmq.request(self.stage.stack, method, path, body)
+
+    async def control(self, *words: str) -> str:
+        """Runs rabbitmqctl."""
+        program = installed.installation(self.stage.stack.home).scripts / "rabbitmqctl"
+        return await run(program, *words, env=rabbitmq.environment(self.stage.stack), remedy="see the broker's log")
+
+
+@asynccontextmanager
+async def bus_of(stage: Stage) -> AsyncIterator[Bus]:
+    async with estate(stage) as ground:
+        if HAS_BROKER:
+            await rabbitmq.describe_cluster(stage.stack, ground.namespace)
+        made = Bus(ground)
+        messaging = {"messaging": {"clusterRef": {"name": planes.RABBITMQ}}}
+        await ground.patch(PLANES, ground.name, {"spec": {"infrastructure": messaging}})
+        await made.publish(f"127.0.0.1:{stage.stack.ports['rabbitmq']}")
+        try:
+            yield made
+        finally:
+            await asyncio.gather(*(order.delete() for order in made.orders))
+            await asyncio.gather(*(order.gone() for order in made.orders))

@@ -1,0 +1,41 @@
+"""The verdict of a CredentialRotation for each combination of its spec, its status and its target."""
+
+import pytest
+
+from workflows.api.orders.credentialrotation import CredentialRotationSpec, CredentialRotationStatus
+from workflows.credentialrotation.decide import decide
+from workflows.credentialrotation.targets import Target, refusal
+
+TARGETS = {
+    "missing": Target(title="It", current="", works=False, missing=refusal("Missing", "")),
+    "barred": Target(title="It", current="1", works=True, barred=refusal("Barred", "")),
+    "old": Target(title="It", current="1", works=True),
+    "begun": Target(title="It", current="2", works=False),
+    "new": Target(title="It", current="2", works=True),
+}
+DONE = [{"type": "Ready", "status": "True", "reason": "RotationTriggered"}]
+WAITS, ASKS = "WaitingForRotation", "WaitingForRotation, requested"
+
+
+@pytest.mark.row("CR18")
+@pytest.mark.parametrize(
+    ("spec", "status", "expected"),
+    [
+        ({"bootstrap": True}, {}, ["WaitingForBootstrap", *["BootstrapComplete"] * 4]),
+        ({"bootstrap": True, "reMint": True}, {}, ["WaitingForBootstrap", *["BootstrapComplete"] * 4]),
+        ({}, {}, ["Missing", *["NoRotationNeeded"] * 4]),
+        ({"reMint": True}, {}, ["Missing", "Barred", ASKS, ASKS, ASKS]),
+        ({"reMint": True}, {"lastTriggeredGeneration": 4, "replaces": "1"}, ["Missing", "Barred", ASKS, ASKS, ASKS]),
+        (
+            {"reMint": True},
+            {"lastTriggeredGeneration": 5, "replaces": "1"},
+            [WAITS, "Barred", ASKS, WAITS, "RotationTriggered"],
+        ),
+        ({"reMint": True}, {"lastTriggeredGeneration": 5, "conditions": DONE}, ["RotationTriggered"] * 5),
+        ({"reMint": True}, {"lastTriggeredGeneration": 5}, ["NoRotationNeeded"] * 5),
+    ],
+)
+def test_the_verdict(spec, status, expected):
+    parsed = CredentialRotationSpec.model_validate(spec), 5, CredentialRotationStatus.model_validate(status)
+    found = [decide(*parsed, target) for target in TARGETS.values()]
+    assert [each.verdict.reason + (", requested" if each.request else "") for each in found] == expected
