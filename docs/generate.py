@@ -81,7 +81,8 @@ def validations(plural: str) -> list[tuple[str, Schema]]:
 def columns(plural: str) -> str:
     """The columns of `kubectl get`."""
     shown = _version(plural)["additionalPrinterColumns"]
-    return _table(("column", "taken from"), [(each["name"], _code(each["jsonPath"])) for each in shown])
+    rows = [(each["name"] + " (with `-o wide`)" * each.get("priority", 0), _code(each["jsonPath"])) for each in shown]
+    return _table(("column", "taken from"), rows)
 
 
 def settings(program: str) -> str:

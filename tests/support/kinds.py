@@ -1,9 +1,10 @@
 """The kinds that the product's orders create or read, by the name under which tests list them."""
 
-from workflows.api.kinds import BROKER_USER, CERTIFICATE, LEASE, MARIADB, SERVICE_ACCOUNT
+from workflows.api.kinds import BROKER_USER, CERTIFICATE, KORC_REGION, LEASE, MARIADB, SERVICE_ACCOUNT
 from workflows.registry import REGISTRY
 
 KINDS = {
     "BrokerUser" if kind == BROKER_USER else kind.kind: kind
     for kind in (*REGISTRY.child_kinds, MARIADB, CERTIFICATE, SERVICE_ACCOUNT, LEASE)
+    if kind != KORC_REGION  # the stack's K-ORC lacks it
 }

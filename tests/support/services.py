@@ -16,7 +16,7 @@ from temporalio.exceptions import ApplicationError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
 from tests.support.fakes.external_secrets import FakeExternalSecrets
-from tests.support.fakes.korc import KINDS as KORC_KINDS
+from tests.support.fakes.korc import INSTALLED as KORC_KINDS
 from tests.support.fakes.korc_status import KorcStatus
 from tests.support.runner import Runner
 from tests.support.waiting import until

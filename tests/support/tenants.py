@@ -16,7 +16,7 @@ from typing import Any
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.external_secrets import FakeExternalSecrets
-from tests.support.fakes.korc import KINDS as KORC_KINDS
+from tests.support.fakes.korc import INSTALLED as KORC_KINDS
 from tests.support.fakes.korc import FakeKorc
 from tests.support.hooks import Call, Meddled
 from tests.support.services import Registered

@@ -210,7 +210,7 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
         ready=ready is not None and ready.status == "True" and not meta.deletion_timestamp,
         reason=reason,
         message=message,
-        control_plane="/".join(plane_of(raw)),
+        control_plane="/".join(plane_of(raw)) if all(plane_of(raw)) else "",
         uid=meta.uid,
         created=meta.creation_timestamp,
         deleting=meta.deletion_timestamp,

@@ -93,7 +93,7 @@ def consent(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gate
     return gates.Gate(
         reason=reasons.NOT_ALLOWED,
         message=f"ControlPlane {plane_key} assigns namespace {order.namespace!r} on {order.location} without"
-        " allowCatalogEntries (spec.namespaceAssignments); the order is frozen until that is true.",
+        " allowCatalogEntries (spec.namespaceAssignments); the order is frozen until that is set to true.",
         requeue_after=FROZEN_SECONDS,
     )
 
@@ -208,6 +208,6 @@ def _summary(order: EntryOrder, seen: Seen) -> str:
         return f"{text} in region {region!r}."
     commands = "; ".join(f"openstack endpoint set --region {quote(region)} {id_}" for id_ in plain if id_)
     return (
-        f"{text}. This K-ORC cannot set a region, so clients that name {region!r} find an endpoint only after an"
-        f" administrator has run: {commands}"
+        f"{text}. This K-ORC can neither set nor see a region. For clients that name {region!r}, an administrator runs"
+        f" once: {commands}"
     )

@@ -28,7 +28,7 @@ STEM = "type"
 _OWN = "c5c3.io/own-service"
 """Annotation of a search: the id of the order's service when the search began."""
 _NO_SERVICE = "c5c3" * 8
-_REMEDY = "An order never takes over a service type: order another type, or ask the plane's owner to share this one."
+_REMEDY = "An order never takes over a service type: order another type, or ask the platform team to share this one."
 
 
 @dataclass(frozen=True)

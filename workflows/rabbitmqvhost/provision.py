@@ -233,7 +233,8 @@ def _working(users: Users, successor: _Stop | None, removing: Removing, *, repai
     if users.previous:
         end = users.status.previous_delete_at
         until = rfc3339(end) if end and users.in_grace else "the new password is delivered"
-        sentences.append(f"User {users.id_of(users.previous)!r} works until {until}.")
+        cut_off = ", and is then cut off even if it is connected" if users.previous < users.declared else ""
+        sentences.append(f"User {users.id_of(users.previous)!r} works until {until}{cut_off}.")
     if connected := _connected(users):
         sentences.append(
             f"Clients have not reloaded the Secret, so these users are kept: {', '.join(connected)}. Restart the"

@@ -35,6 +35,9 @@ KINDS = (
 )
 """Each kind comes after the kinds that it refers to."""
 
+INSTALLED = tuple(kind for kind in KINDS if kind != kinds.KORC_REGION)
+"""The kinds that the real API servers of the tests have."""
+
 _BY_NAME = {kind.kind: kind for kind in (*KINDS, SECRET)}
 _ASSIGNMENT, _CREDENTIAL = "RoleAssignment", "ApplicationCredential"
 _REFERENCES = {"domainRef": "Domain", "serviceRef": "Service", "defaultProjectRef": "Project", "projectRef": "Project",

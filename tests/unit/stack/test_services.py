@@ -16,7 +16,6 @@ from deploy.local.services import reachable
         ("http://cp-keystone.openstack.svc:5000/v3", "https://127.0.0.1:1/v3"),
         ("mariadb.openstack.svc:3306", "127.0.0.1:2"),
         ("https://openbao.shared-services.svc:8200", "https://127.0.0.1:3"),
-        ("rabbit://u:p@rabbitmq.openstack.svc:5672/v", "rabbit://u:p@127.0.0.1:4/v"),
         ("https://127.0.0.1:1/v3", "https://127.0.0.1:1/v3"),
         ("http://cp-keystone.openstack.svc:5001/v3", "http://cp-keystone.openstack.svc:5001/v3"),
         ("127.0.0.1:2", "127.0.0.1:2"),

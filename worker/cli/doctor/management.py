@@ -12,7 +12,7 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.checks import renewal
 from worker.cli import FILES
-from worker.cli.doctor import catalog, systems
+from worker.cli.doctor import ready_orders, systems
 from worker.cli.doctor.check import ASK, Check, asked, fail, in_batches, ok, warn
 from worker.cli.orders import Order
 from worker.cli.reach import PeopleSettings
@@ -70,7 +70,9 @@ async def served(
         found.append(warn(area, f"you may not see whether {', '.join(hidden)} are served", ASK))
     count = f"{len(kinds) - len(unserved)} other" if unserved else len(kinds)
     found = found or [ok(area, f"all {count} kinds are served at the versions that are needed")]
-    return [*found, *systems.checks(unserved, orders), *catalog.checks(orders, regions=KORC_REGION not in unserved)]
+    found += systems.checks(unserved, orders)
+    found += ready_orders.catalog_entries(orders, regions=KORC_REGION not in unserved)
+    return found + ready_orders.connected_users(orders)
 
 
 async def _is_served(cluster: Cluster, kind: Kind, namespace: str) -> bool | None:

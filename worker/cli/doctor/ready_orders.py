@@ -1,4 +1,4 @@
-"""Catalog entries that are Ready, and that an administrator should still look at."""
+"""Catalog entries and vhosts that are Ready, and that an administrator should still look at."""
 
 from __future__ import annotations
 
@@ -10,11 +10,12 @@ from worker.cli.doctor.check import Check, warn
 from worker.cli.orders import Order
 from workflows.api.controlplane import PLANE_TYPES
 from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY
+from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS
 
 AREA = "orders"
 
 
-def checks(orders: Sequence[Order], *, regions: bool) -> list[Check]:
+def catalog_entries(orders: Sequence[Order], *, regions: bool) -> list[Check]:
     """`regions` is False if K-ORC lacks the kind Region."""
     found, types = [], ServiceTypes()
     for order in orders:
@@ -24,10 +25,19 @@ def checks(orders: Sequence[Order], *, regions: bool) -> list[Check]:
         if types.get_all_types(type_)[0] in PLANE_TYPES:
             text = f"{name} has a service of the plane's own type {type_!r}, and may receive other users' tokens"
             found.append(warn(AREA, text, "delete the order, unless that is intended"))
-        ids = [each["id"] for each in order.status.get("endpoints") or () if each.get("id")]
-        if ids and not regions:
-            commands = "; ".join(f"openstack endpoint set --region REGION {id_}" for id_ in ids)
-            found.append(
-                warn(AREA, f"K-ORC cannot give the endpoints of {name} a region", f"unless done already: {commands}")
-            )
+        if order.ready and order.status.get("endpoints") and not regions:
+            remedy = f"unless done already, run the commands that `c5c3-orders explain {name}` shows"
+            found.append(warn(AREA, f"K-ORC cannot give the endpoints of {name} a region", remedy))
     return found
+
+
+def connected_users(orders: Sequence[Order]) -> list[Check]:
+    return [
+        warn(
+            AREA,
+            f"clients of {order.ref.workflow_id} still use the replaced user {', '.join(users)}",
+            "restart them, so that they read the Secret again",
+        )
+        for order in orders
+        if (users := order.status.get(CONNECTED_USERS))
+    ]
