@@ -101,6 +101,22 @@ leaderElection:
     enabled: false
     priorityLevel: leader-election
 
+# A CronJob that runs `c5c3-orders audit` with each plane's own login (docs/audit.md).
+audit:
+  enabled: false
+  schedule: "17 3 * * *"
+  # For the NetworkPolicy.
+  keystonePorts: [443, 5000]
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {cpu: "1", memory: 1Gi}
+  # With BAO_ADDR, BAO_TOKEN and the files of a client certificate, OpenBao is compared too.
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  podAnnotations: {}
+  podLabels: {}
+
 # A Job before `helm uninstall` that refuses it while orders exist. (`--no-hooks` leaves it out.)
 uninstallGuard:
   enabled: true

@@ -315,6 +315,16 @@ _COMMANDS = (
             _output(),
         ],
     ),
+    _Verb(
+        "audit",
+        "Compare Keystone and OpenBao with the orders. Read-only.\n\nOpenBao is reached as `bao` reaches it, by"
+        " BAO_ADDR and BAO_TOKEN. The exit code is 1 after a finding or an error.",
+        [
+            Option(["--plane"], metavar="[NAMESPACE/]NAME", help="Only this ControlPlane."),
+            Option(["--os-cloud"], metavar="NAME", help="An admin's cloud in clouds.yaml. Default: the plane's login."),
+            _output(),
+        ],
+    ),
     _plane,
     _server("worker", "Run the worker, which reconciles orders."),
     _server("watcher", "Run the watcher, which signals changes to the workflows."),

@@ -157,6 +157,14 @@ async def _doctor(reach: Reach, *, service_account: str, stuck_after: float, out
     return 0 if found.healthy else 1
 
 
+async def _audit(reach: Reach, *, plane: str | None, os_cloud: str | None, output: str) -> int:
+    from worker.cli.audit import audit
+
+    found = await audit.audited(reach, plane, os_cloud)
+    show.json(found) if output == "json" else audit.shown(show.console(), found)
+    return 0 if found.clean else 1
+
+
 _FUNCTIONS: dict[str, Callable[..., Awaitable[object]]] = {
     "list": _list,
     "names": _names,
@@ -168,4 +176,5 @@ _FUNCTIONS: dict[str, Callable[..., Awaitable[object]]] = {
     "pause": partial(_pause, paused=True),
     "unpause": partial(_pause, paused=False),
     "doctor": _doctor,
+    "audit": _audit,
 }

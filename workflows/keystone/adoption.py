@@ -91,8 +91,13 @@ def renamed_to(child: Child, wanted: Mapping[str, Any], probe: Child) -> str:
 def only_ours(child: Child) -> bool:
     """True if K-ORC can find nothing but the order's own resource for the child."""
     if child.kind == KORC_PROJECT:
-        return any(str(tag).startswith(_TAG) for tag in _resource(child).get("tags") or ())
+        return any(map(is_tag, _resource(child).get("tags") or ()))
     return child.kind in BY_NAME and name_of(child).startswith(INTERIM)
+
+
+def is_tag(tag: object) -> bool:
+    """True for the tag with which an order creates its project."""
+    return str(tag).startswith(_TAG)
 
 
 def gets_name(child: Child) -> bool:

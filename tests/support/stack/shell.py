@@ -12,11 +12,16 @@ import pytest
 
 from deploy.local import kube
 from deploy.local.environment import write_command
-from deploy.local.parts import external_plane, temporal
+from deploy.local.parts import external_plane, openbao, temporal
 from tests import ROOT
 from tests.support.stack.stage import Stage
 
 SECONDS = 180.0
+
+
+def for_openbao(stage: Stage) -> dict[str, str]:
+    """The variables with which `bao` reaches OpenBao as its administrator."""
+    return {**openbao.OpenBao().exports(stage.stack), "BAO_TOKEN": openbao.connection(stage.stack).token}
 
 
 class Shell:

@@ -81,6 +81,13 @@ def load(name: str | None) -> AdminCloud:
     return AdminCloud(auth_url, _with_secret(auth), str(config.get("region_name") or ""), interface, ca_file)
 
 
+def of_entry(entry: Mapping[str, Any], ca_file: str) -> AdminCloud:
+    """The login of one cloud in a Secret's clouds.yaml. Its paths, plugins and profiles are ignored."""
+    auth = _auth(entry)
+    auth_url = _versioned(auth.pop("auth_url", ""))
+    return AdminCloud(auth_url, auth, region="", interface="", ca_file=ca_file)
+
+
 def _config(name: str | None) -> dict[str, Any]:
     """The loader's errors are not quoted unless they are its own, because they may contain a password."""
     # An openrc with CRLF line ends leaves a carriage return in every value.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, cast
 
 from keystoneauth1 import exceptions
 from keystoneauth1.access import AccessInfoV3
@@ -33,7 +33,7 @@ class Admin:
 
 def log_in(cloud: AdminCloud) -> Admin:
     """Raises NotDone unless the login works as an administrator's in the cloud's region."""
-    token = _token(cloud)
+    _, token = connect(cloud)
     if not token.project_scoped:
         raise NotDone(f"the login of {token.username!r} has no project: add project_name, such as admin")
     if "admin" not in map(str.lower, token.role_names or ()):
@@ -55,11 +55,12 @@ def log_in(cloud: AdminCloud) -> Admin:
     )
 
 
-def _token(cloud: AdminCloud) -> AccessInfoV3:
-    """The certificate is verified even with `verify: false`, because K-ORC and all tenants will verify it."""
-    session, url = Session(verify=cloud.ca_file or True, timeout=_SECONDS), cloud.auth_url
+def connect(cloud: AdminCloud) -> tuple[Session, AccessInfoV3]:
+    """Logs in, or raises NotDone. The certificate is verified even with `verify: false`, as K-ORC will verify it."""
+    plugin, url = _plugin(cloud), cloud.auth_url
+    session = Session(plugin, verify=cloud.ca_file or True, timeout=_SECONDS)
     try:
-        return _plugin(cloud).get_auth_ref(session)
+        return session, cast(AccessInfoV3, plugin.get_access(session))
     except exceptions.SSLError as error:
         raise NotDone(f"the certificate of {url} is not trusted ({_cause(error)}): {_NAME_CA}") from None
     except exceptions.ConnectionError as error:

@@ -1,0 +1,100 @@
+"""`c5c3-orders audit` after changes by hand in the real Keystone and OpenBao."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+
+import pytest
+
+from deploy.local.parts import openbao
+from tests.support.stack.services import whole
+from tests.support.stack.shell import Shell, for_openbao
+from tests.support.stack.stage import unique, until
+
+pytestmark = pytest.mark.timeout(900)
+
+
+@pytest.fixture
+def shell(real_stack, tmp_path):
+    return Shell(real_stack, tmp_path, **for_openbao(real_stack))
+
+
+async def findings(shell, *about, options="--plane openstack/cp"):
+    """The findings that name one of these words. Other tests may have left resources on purpose."""
+    said = await shell.run(f"c5c3-orders audit {options} -o json && echo 0 || echo $?")
+    document, _, code = said.rstrip().rpartition("\n")
+    found = json.loads(document)
+    assert (found["errors"], int(code)) == ([], 0 if found["clean"] else 1)
+    assert found["clean"] == (not found["findings"])
+    return [each for each in found["findings"] if any(word in str(each) for word in about)]
+
+
+async def test_each_change_by_hand_is_named_and_its_remedy_works(real_stack, tenants, register, shell):
+    keystone, tenant, service = real_stack.keystone, tenants("audited"), whole(register, "audited")
+    await asyncio.gather(tenant.ready(), service.place())
+    await service.is_ready()
+    (user,), (project,) = await keystone.users(name=tenant.name), await keystone.projects(name=tenant.name)
+    (row,), (account,) = await service.service_rows(), await service.user_rows()
+    role = {each["name"]: each["id"] for each in await keystone.roles()}
+    urls = {each["interface"]: each["id"] for each in await keystone.endpoints(row["id"])}
+    group = await keystone.create("groups", name=unique("theirs"), domain_id="default")
+    foreign = await keystone.create("projects", name=unique("audited-foreign"), domain_id="default", enabled=False)
+    assert await findings(shell, "audited") == []
+
+    for path, body in (
+        (f"/users/{account['id']}", {"user": {"enabled": False}}),
+        (f"/projects/{project['id']}", {"project": {"name": unique("it's $(renamed)")}}),
+        (f"/services/{row['id']}", {"service": {"type": "other"}}),
+        (f"/endpoints/{urls['public']}", {"endpoint": {"url": "https://elsewhere.example.org"}}),
+    ):
+        await keystone.request("PATCH", path, body)
+    await keystone.delete("endpoints", urls["internal"])
+    await keystone.create("endpoints", service_id=row["id"], interface="admin", url="https://added.example.org")
+    await keystone.request("DELETE", f"/projects/{project['id']}/users/{user['id']}/roles/{role['member']}")
+    await keystone.delete(f"users/{user['id']}/application_credentials", (await tenant.credentials())[0]["id"])
+    await keystone.assign(user["id"], foreign["id"], role["admin"])
+    await keystone.request("PUT", f"/system/users/{user['id']}/roles/{role['reader']}")
+    await keystone.request("PUT", f"/projects/{project['id']}/groups/{group['id']}/roles/{role['reader']}")
+    await keystone.request("PUT", f"/groups/{group['id']}/users/{user['id']}")
+    await keystone.create("projects", name=unique("audited-left"), domain_id="default", tags=["c5c3-order-1"])
+    await keystone.create("users", name=unique("c5c3-new-audited"), domain_id="default")
+    bao = openbao.connection(real_stack.stack).client()
+    left = f"openstack/keystone/openstack/{unique('audited')}/service-accounts/credentials"
+    await asyncio.to_thread(bao.write_data, f"kv-v2/data/{left}", data={"data": {"a": "b"}})
+    await asyncio.to_thread(bao.delete, f"kv-v2/metadata/{service.remote_key}")
+
+    found = await findings(shell, "audited")
+    assert sorted((each["problem"], each["order"].partition(":")[0]) for each in found) == [
+        *[("changed", "KeystoneService")] * 2,
+        ("disabled", "KeystoneService"),
+        ("granted without an order", "KeystoneProject"),
+        ("granted without an order", "KeystoneService"),
+        *[("granted without an order", "KeystoneUser")] * 3,
+        *[("left over", "")] * 3,
+        ("missing", "KeystoneApplicationCredential"),
+        ("missing", "KeystoneRoleAssignment"),
+        *[("missing", "KeystoneService")] * 2,
+        ("renamed", "KeystoneProject"),
+    ]
+    for each in reversed(found):
+        command = each["remedy"].rpartition(": ")[2]
+        if command.startswith("bao "):  # the stack has no such command on its path
+            await asyncio.to_thread(bao.delete, f"kv-v2/metadata/{command.split()[-1]}")
+        else:
+            await shell.run(f"OS_CLOUD=admin {command}")
+    await until(lambda: findings(shell, "audited"), lambda left: not left)
+    await keystone.delete("groups", group["id"])
+    await keystone.delete("projects", foreign["id"])
+
+
+async def test_a_deleted_user_is_one_finding_also_with_an_admins_own_login(real_stack, tenants, shell):
+    tenant = tenants("audited")
+    await tenant.ready(tenant.user, tenant.project, tenant.role)
+    (user,) = await real_stack.keystone.users(name=tenant.name)
+    await real_stack.keystone.delete("users", user["id"])
+    (found,) = await findings(shell, tenant.name, options="--plane openstack/cp --os-cloud admin")
+    assert (found["problem"], found["order"]) == ("missing", tenant.user.workflow_id)
+    said = await shell.run("c5c3-orders audit --os-cloud admin || echo $?; c5c3-orders audit --plane none || echo $?")
+    assert re.search(r"add --plane with one of .*\n2\n.*there is no ControlPlane none.*\n1\n", said, re.DOTALL)
