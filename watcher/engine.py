@@ -1,7 +1,7 @@
 """The active replica's work: the streams on every cluster, and the work queue that they feed.
 
-An engine needs no state and signals every order once, so it is always safe to start or stop. Each target cluster
-runs in its own task, so its failures do not affect the others.
+An engine signals what it cannot prove unchanged (`watcher.queue.start`), so it is always safe to start or stop. Each
+target cluster runs in its own task, so its failures do not affect the others.
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ import hashlib
 import json
 import logging
 import random
-import time
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
@@ -33,26 +32,26 @@ from watcher.events.mapping import Source
 from watcher.events.sources import sources_of
 from watcher.index.orders import Index
 from watcher.informer.registrations import Registrations
-from watcher.informer.stream import Pace, Stream, cluster_name
+from watcher.informer.stream import Pace, Stream
 from watcher.metrics import Snapshot
 from watcher.queue.checkpoint import Checkpoint
 from watcher.queue.probes import Probes
 from watcher.queue.recovery import Recovery
 from watcher.queue.signals import Signaller
+from watcher.queue.start import Start
 from watcher.queue.workqueue import Rates, WorkQueue
-from workflows.api.kinds import SECRET
+from workflows.api.kinds import CONTROL_PLANE, SECRET
 from workflows.declaration.kind import Registry
 from workflows.reconcile.order import OrderRef
 
 _log = logging.getLogger(__name__)
 
 
-HELD_SECONDS = 10.0
-"""How long existing orders wait at a start for the first lists of all other kinds."""
-
-
 class Engine:
-    """Runs until it is cancelled. `stale` and `snapshot` report its state. `namespace` holds its checkpoint."""
+    """Runs until it is cancelled. `stale` and `snapshot` report its state.
+
+    `namespace` and `release` are those of its `Checkpoint`.
+    """
 
     def __init__(
         self,
@@ -64,19 +63,23 @@ class Engine:
         rates: Rates | None = None,
         pace: Pace | None = None,
         namespace: str = "",
+        release: str = "",
     ) -> None:
         self._sources = sources_of(registry)
         self.index = Index(registry)
         self.queue = WorkQueue(signaller, self.index, rates)
         self.streams: list[Stream] = []
         self.engaged: dict[str, bool] = {}
-        self._management = management
         self._clusters = {"": management}
-        self._checkpoint = Checkpoint(management, namespace, self.index, self.queue)
+        self._checkpoint = Checkpoint(management, namespace, release, self.index, self.queue)
+        self._start = Start(self.index, self.queue, self._checkpoint)
         self._recovery = Recovery(signaller, self.index, self.queue)
         self._clusters_namespace = clusters_namespace
         self._pace = pace or Pace()
-        self._held: dict[str, tuple[list[OrderRef], list[OrderRef]]] = {}
+
+    @property
+    def _management(self) -> Cluster:
+        return self._clusters[""]
 
     async def run(self) -> None:
         await self._checkpoint.load()
@@ -89,7 +92,7 @@ class Engine:
             streams = self._streams(self._management, None, None)
             group.create_task(self._cold_start(streams))
             for stream in streams:
-                group.create_task(stream.run())
+                group.create_task(self._run(stream))
             secrets = Stream(
                 self._management, SECRET, registrations, namespace=self._clusters_namespace,
                 labels=REGISTRATION_LABEL, metadata_only=True, pace=self._pace,
@@ -165,16 +168,12 @@ class Engine:
             for namespace in (placed if source.is_child and source.kind != SECRET else namespaces) or (None,)
         ]
         self.streams += made
-        self._held[cluster.name] = [], []
+        self._start.begin(cluster.name)
         return made
 
     def _stream(self, source: Source, cluster: Cluster, namespace: str | None) -> Stream:
-        def cold(unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
-            if (held := self._held.get(cluster.name)) is None:
-                self.queue.cold(unconverged, converged)
-            else:
-                held[0].extend(unconverged)
-                held[1].extend(converged)
+        def cold(unconverged: Sequence[OrderRef]) -> None:
+            self._start.listed(cluster.name, unconverged)
             self._recovery.listed(source.kind.kind, cluster.name, namespace)
 
         def recovered() -> None:
@@ -192,32 +191,23 @@ class Engine:
             recovered=recovered,
         )  # fmt: skip
 
+    async def _run(self, stream: Stream) -> None:
+        """Secrets are listed after the planes, because only those that concern a plane or an order are remembered."""
+        if stream.kind == SECRET:
+            for planes in [each for each in self.streams if each.kind == CONTROL_PLANE]:
+                await planes.answered.wait()
+        await stream.run()
+
     async def _cold_start(self, streams: Sequence[Stream]) -> None:
         await self._enqueue_when_listed(streams)
-        await self._checkpoint.keep()
+        await self._checkpoint.keep(self._start.undecided)
 
     async def _enqueue_when_listed(self, streams: Sequence[Stream]) -> None:
-        """Enqueues the cluster's orders once all related kinds have been listed.
-
-        An order reconciled earlier could lose a child before its list, and no event would report that. A slow list
-        delays the orders by `HELD_SECONDS` at most. They are then enqueued again when it arrives.
-        """
-        began, name = time.monotonic(), streams[0].cluster.name
-        every = [each for each in self.streams if each in streams or each.counts]
-        in_time = await _answered(every, HELD_SECONDS)
-        self.queue.cold(*self._held.pop(name))
-        again = self.index.with_keystone_on(name) if name else frozenset[OrderRef]()
-        if not in_time:
-            await _answered(every)
-            here = (self.index.names.served(ref) for ref in self.index if name in ("", ref.cluster))
-            again = again.union(here)
-        self.queue.cold((), sorted(again, key=lambda ref: ref.workflow_id))
-        self.queue.prefer(
-            self._checkpoint.changed(ref for ref in self.index if name in ("", ref.cluster) or ref in again)
+        """Orders on any cluster have children on the management cluster."""
+        await self._start.run(
+            streams[0].cluster.name, [each for each in self.streams if each in streams or each.counts]
         )
-        served = sum(stream.served is True for stream in streams)
-        where, took = cluster_name(name), time.monotonic() - began
-        _log.info("watching %s: %d of %d kinds are served there, listed in %.1f s", where, served, len(streams), took)
+        self._recovery.search_soon()
 
     async def _engage(self, name: str, changed: asyncio.Event) -> None:
         """Watches a target cluster until its registration Secret is gone."""
@@ -254,11 +244,12 @@ class Engine:
         """Runs the streams of a target cluster until its Secret's content changes."""
         name = cluster.name
         self.index.names.register(Registration.of(secret))
+        self.index.registrations[name] = secret["metadata"].get("uid", "").encode() + _content(secret)
         streams = self._streams(cluster, namespaces_of(secret), placed_namespaces_of(secret))
         self.engaged[name], self._clusters[name] = True, cluster
         try:
             async with asyncio.TaskGroup() as group:
-                tasks = [group.create_task(stream.run()) for stream in streams]
+                tasks = [group.create_task(self._run(stream)) for stream in streams]
                 tasks.append(group.create_task(self._enqueue_when_listed(streams)))
                 await self._until_different(secret, changed)
                 for task in tasks:
@@ -266,6 +257,7 @@ class Engine:
         finally:
             self.streams = [stream for stream in self.streams if stream not in streams]
             del self._clusters[name]
+            self._start.end(name)
             for stream in streams:
                 if isinstance(stream.listener, EventHandler):
                     stream.listener.close()
@@ -286,17 +278,6 @@ class Engine:
             if now is None or _content(now) != _content(secret):
                 changed.set()
                 return
-
-
-async def _answered(streams: Sequence[Stream], seconds: float | None = None) -> bool:
-    """Waits until each stream has listed its kind or found it unserved. Returns False on a timeout."""
-    try:
-        async with asyncio.timeout(seconds):
-            for stream in streams:
-                await stream.answered.wait()
-    except TimeoutError:
-        return False
-    return True
 
 
 def _content(secret: Object) -> bytes:

@@ -19,7 +19,7 @@ from temporalio.client import Client
 from temporalio.service import RPCError
 
 from activities.clients.kube.clusters import BadKubeconfig, connect_management
-from watcher import metrics
+from watcher import changes, metrics
 from watcher.checks import CannotStart, check_cluster
 from watcher.engine import Engine
 from watcher.health import Health, serve
@@ -27,6 +27,7 @@ from watcher.leader import Leader
 from watcher.queue.signals import TemporalSignaller
 from watcher.queue.workqueue import Rates
 from watcher.settings import WatcherSettings
+from worker.runtime.release import code_digest, version
 from worker.runtime.telemetry.providers import Telemetry, start
 from worker.runtime.temporal import TemporalUnusable, beside, check_search_attributes, connect, follow_credentials
 from workflows.declaration.kind import Registry
@@ -85,6 +86,7 @@ async def _work(settings: WatcherSettings, registry: Registry, telemetry: Teleme
             registry,
             rates=rates,
             namespace=settings.operator_namespace,
+            release=_release(settings),
         )
         health.engine = engine
         try:
@@ -104,6 +106,12 @@ async def _work(settings: WatcherSettings, registry: Registry, telemetry: Teleme
         finally:
             await leader.release()
             await elections.close()
+
+
+def _release(settings: WatcherSettings) -> str:
+    """After a change of any of these, a start reconciles every order."""
+    shared = (settings.serve_planes, settings.backup, settings.planes_openbao_url)
+    return f"{version()} {changes.digest([code_digest(), *shared]).hex()[:16]}"
 
 
 async def _check_search_attributes(client: Client) -> None:

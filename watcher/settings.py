@@ -17,3 +17,7 @@ class WatcherSettings(ConnectionSettings):
         10.0, ge=0.1, le=1000, description="the number of Ready orders signalled per second after a start"
     )
     ring_concurrency: int = Field(10, ge=1, le=200, description="the maximum number of signals in flight")
+    backup: bool = Field(True, description="the worker's setting; after a change, a start reconciles every order")
+    planes_openbao_url: str | None = Field(
+        None, description="the worker's setting; after a change, a start reconciles every order"
+    )

@@ -190,4 +190,5 @@ def _options(settings: WorkerSettings) -> Options:
         openbao_url=settings.planes_openbao_url or "",
         shared_types=frozenset(settings.shared_service_types.replace(",", " ").split()),
         vhost_limits={name: limit for name, limit in limits.items() if limit},
+        target_check=settings.target_check_seconds,
     )

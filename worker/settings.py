@@ -195,6 +195,9 @@ class WorkerSettings(ConnectionSettings):
     shared_service_types: str = Field(
         "", description="the service types, separated by commas, that a KeystoneCatalogEntry may share with others"
     )
+    target_check_seconds: int = Field(
+        600, ge=60, le=7200, description="how often a Ready order on a target cluster is checked without an event"
+    )
     vhost_connection_limit: int = Field(0, ge=0, le=2**31 - 1, description="of each new vhost; 0 sets no limit")
     vhost_queue_limit: int = Field(0, ge=0, le=2**31 - 1, description="of each new vhost; 0 sets no limit")
     service_account_token_file: Path = Field(
@@ -202,7 +205,7 @@ class WorkerSettings(ConnectionSettings):
         description="the file with the ServiceAccount token that logs in to OpenBao, read at each login",
     )
     # K-ORC and this process both work serially, so more activities would only wait, time out and restart. Waiting in
-    # Temporal's queue is free, and that queue is fair between control planes.
+    # Temporal's queue is free, and that queue is fair between tenants.
     max_concurrent_activities: int = Field(16, ge=1, le=10_000, description="how many steps run at once")
     max_concurrent_workflow_tasks: int = Field(50, ge=2, le=1000, description="how many workflow tasks run at once")
     max_cached_workflows: int = Field(1000, ge=0, le=100_000, description="how many orders are kept in memory")

@@ -30,14 +30,10 @@ class Running:
     """A running activity.
 
     weight      its share of the window; 0 if it only reads
-    last_event  when it last received an event from a controller
-    peers       the highest load of the window during its run
     stalled_by  for each backend that it has used, a test for whether that backend stalls it now
     """
 
     weight: int = 0
-    last_event: float = 0.0
-    peers: int = 1
     stalled_by: set[Callable[[Running], bool]] = field(default_factory=set)
 
     @property
@@ -147,7 +143,6 @@ async def wait_for(controller: str, event: asyncio.Event, seconds: float) -> boo
     except TimeoutError:
         backend.record(slow=True)
         return False
-    user.last_event = time.monotonic()
     return True
 
 

@@ -217,7 +217,7 @@ class Orders:
         if not self._kinds.serves(ref.kind, raw):
             _log.info("skipped: it is not served by this installation", extra={"order": ref.workflow_id})
             return Admitted(state=State.GONE, unknown=True), None, home
-        order = _seen(raw, kind.finalizer)
+        order = _seen(raw, kind.finalizer, self._runner.options.target_check)
         names = await self._registered.names(ref, order.uid) if ref.cluster else [ref.cluster]
         served = names[0]
         if served != ref.cluster:
@@ -299,7 +299,7 @@ def _summary(status: Object) -> str:
     return ", ".join(f"{c['type']} {c['status']} {c['reason']}" for c in status.get("conditions") or ())
 
 
-def _seen(raw: Object, finalizer: str) -> OrderSeen:
+def _seen(raw: Object, finalizer: str, check_every: float) -> OrderSeen:
     meta, spec = raw["metadata"], raw.get("spec") or {}
     paused = (meta.get("annotations") or {}).get(PAUSED) == "true"
     refresh = (meta.get("annotations") or {}).get(REFRESH, "")
@@ -313,6 +313,7 @@ def _seen(raw: Object, finalizer: str) -> OrderSeen:
         deleted=meta.get("deletionTimestamp"),
         inherited=Inherited.of(meta),
         refresh=refresh if len(refresh) <= _LONGEST_REFRESH else fingerprint(refresh.encode()),
+        check_every=check_every,
         spec=spec,
         status=raw.get("status") or {},
     )

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from workflows.reconcile.verdict import REFRESH_SECONDS
+
 
 @dataclass(frozen=True, kw_only=True)
 class Options:
@@ -15,6 +17,7 @@ class Options:
     openbao_url          the address in the stores of served planes; empty if they get no stores
     shared_types         the service types of which the catalog may have several
     vhost_limits         `spec.limits` of new Vhosts
+    target_check         the seconds between two checks of an order on a target cluster
     """
 
     backup: bool = True
@@ -22,3 +25,4 @@ class Options:
     openbao_url: str = ""
     shared_types: frozenset[str] = frozenset()
     vhost_limits: Mapping[str, int] = field(default_factory=dict)
+    target_check: float = REFRESH_SECONDS

@@ -51,7 +51,7 @@ class StepRunner:
         options: Options | None = None,
     ) -> None:
         self.registry = registry
-        self._options = options or Options()
+        self.options = options or Options()
         self._clusters = clusters
         self._openbao = openbao
         self._functions = functions
@@ -124,7 +124,7 @@ class StepRunner:
     async def _context(self, inputs: StepInput) -> StepContext:
         home = await self._clusters.get(inputs.ref.cluster)
         return StepContext(
-            self.registry[inputs.ref.kind], inputs, self._clusters, home, self._openbao, self, options=self._options
+            self.registry[inputs.ref.kind], inputs, self._clusters, home, self._openbao, self, options=self.options
         )
 
     async def _writing(self, inputs: StepInput, *, deleting: bool = False) -> StepContext:

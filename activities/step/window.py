@@ -2,10 +2,10 @@
 
 K-ORC handles the objects of a kind one after another, so a step takes longer the more steps run beside it. A step that
 misses its deadline costs a status write and another reconciliation. The worker therefore takes activities from Temporal
-only while its window has room. The others stay in Temporal's queue, where waiting is free and planes take turns.
+only while its window has room. The others stay in Temporal's queue, where waiting is free and tenants take turns.
 
-Each step that received events yields an estimate: the number of concurrent steps at which it would have taken
-`TARGET_SECONDS`. The window is the lowest recent estimate, between a quarter of the slots and all of them.
+The window is a quarter of the slots. Its size is fixed, so the pressure on K-ORC has a known bound, and a tenant whose
+turn has come finds few objects before its own in K-ORC's queues.
 
 Read-only activities do not count, and neither do steps whose backend does not respond.
 
@@ -17,8 +17,6 @@ database write and a poll.
 from __future__ import annotations
 
 import asyncio
-import time
-from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -40,11 +38,8 @@ from temporalio.worker import (
 )
 
 from activities.clients.slots import Backends, Running
-from workflows.reconcile.payloads import ADMIT, EXAMINE, FINISHING, STEP_DEADLINE
+from workflows.reconcile.payloads import ADMIT, EXAMINE, FINISHING
 
-TARGET_SECONDS = STEP_DEADLINE.total_seconds() / 2
-
-_ESTIMATES = 16
 _RECHECK_SECONDS = 0.5
 """How often a full window is checked for steps that have stalled."""
 
@@ -58,7 +53,6 @@ class Window(CustomSlotSupplier, Interceptor):
         self._backends = Backends(slots)
         self._reserved: set[SlotPermit] = set()  # a set, because the SDK's threads change it too
         self._running: set[Running] = set()
-        self._estimates = deque([slots / 2], _ESTIMATES)
         self._changed = asyncio.Event()
         self._next = asyncio.Lock()
         self._loop = asyncio.get_running_loop()
@@ -67,7 +61,7 @@ class Window(CustomSlotSupplier, Interceptor):
     @property
     def size(self) -> int:
         """At least two, because the steps of one order run side by side."""
-        return min(self.slots, max(2, self.slots // 4, round(min(self._estimates))))
+        return min(self.slots, max(2, self.slots // 4))
 
     def intercept_activity(self, next: ActivityInboundInterceptor) -> ActivityInboundInterceptor:
         return _Counted(next, self)
@@ -78,20 +72,15 @@ class Window(CustomSlotSupplier, Interceptor):
     @contextmanager
     def running(self) -> Iterator[Running]:
         """Wraps the execution of an activity."""
-        running, begun = self._backends.enter(), time.monotonic()
+        running = self._backends.enter()
         self._running.add(running)
         self._report(self.slots - len(self._running))
         self._changed.set()
         try:
             yield running
         finally:
-            load = sum(each.load for each in self._running)
-            for each in self._running:
-                each.peers = max(each.peers, load)
             self._running.remove(running)
             self._report(self.slots - len(self._running))
-            if running.last_event > begun:
-                self._estimates.append(running.peers * TARGET_SECONDS / (running.last_event - begun))
 
     async def reserve_slot(self, ctx: SlotReserveContext) -> SlotPermit:
         async with self._next:

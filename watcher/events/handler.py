@@ -1,7 +1,7 @@
 """The event handler of a stream: keeps a snapshot of each object and enqueues the orders that a change affects.
 
 Each list is compared with the snapshots, so an object that vanished between two watches counts as deleted. The first
-list of orders is a cold start: all orders go to the work queue's rate-limited backlog, unconverged ones first.
+list signals nothing, because `watcher.engine` decides which orders need a signal at a start.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class EventHandler:
     """The listener for one kind on one cluster.
 
     enqueue  called with the orders that an event affects
-    cold     called once, after the first list of orders, with the unconverged and the converged orders
+    cold     called once, after the first list of orders, with the unconverged ones
     """
 
     def __init__(
@@ -65,7 +65,7 @@ class EventHandler:
         cluster: str,
         index: Index,
         enqueue: Enqueue,
-        cold: Callable[[Sequence[OrderRef], Sequence[OrderRef]], None],
+        cold: Callable[[Sequence[OrderRef]], None],
     ) -> None:
         self._source = source
         self._cluster = cluster
@@ -112,7 +112,7 @@ class EventHandler:
         if not first:
             self._enqueue(changed)
         elif self._source.is_order:
-            self._cold(_sorted(unfinished & changed), _sorted(changed - unfinished))
+            self._cold(_sorted(unfinished & changed))
 
     def on_event(self, type_: str, found: Object) -> None:
         event = self._parsed(found)
@@ -157,7 +157,8 @@ class EventHandler:
         """Updates the snapshot. If the object moved between orders, the result includes the previous ones."""
         key, found, before = event.key, event.found, self._known.get(event.key)
         former = before.orders if before else frozenset()
-        if not (event.named or event.looked_up or self._source.kept(key[1])):
+        is_kept = self._source.kept(key[1]) or self._index.is_named((self._source.kind, self._cluster, *key))
+        if not (event.named or event.looked_up or is_kept):
             self._forget(key)
             for ref in former if self._source.is_order else ():  # it is no longer served
                 self._drop(ref)

@@ -23,6 +23,9 @@ Plane = tuple[str, str]
 Place = tuple[str, str]
 """A cluster's name and a namespace there."""
 
+Tenant = tuple[Plane | None, str, str]
+"""Plane, cluster and namespace of the orders that share a turn."""
+
 Dependency = tuple[Kind, str, str, str]
 """Kind, cluster, namespace and name of an object that a plane names."""
 
@@ -46,6 +49,9 @@ class Index:
         self.tally = Tally()
         self.planes: dict[Plane, PlaneViews] = {}
         self.registry = registry
+        self.registrations: dict[str, bytes] = {}
+        """A digest of each watched target cluster's Secret."""
+        self._followed = frozenset(registry.followed_kinds)
         self._waiting: dict[str, set[OrderRef]] = {}
         self._keystones: dict[Plane, Place] = {}
         self._references: dict[Plane, frozenset[Dependency]] = {}
@@ -57,6 +63,9 @@ class Index:
 
     def __iter__(self) -> Iterator[OrderRef]:
         return iter(self._entries)
+
+    def __len__(self) -> int:
+        return len(self._entries)
 
     def waiting(self, dependency: Awaited | Server) -> set[OrderRef]:
         """The orders that report a reason with which their kind waits for this dependency."""
@@ -70,10 +79,22 @@ class Index:
         """True if the order had a False condition with this reason at its last event."""
         return ref in self._waiting.get(reason, ())
 
-    def view(self, ref: OrderRef) -> bytes:
-        """A digest of a known order's view of its plane; empty without the plane."""
-        views = self.planes.get(self._entries[ref].plane)
-        return views.view(ref) if views else b""
+    def surroundings(self, ref: OrderRef) -> bytes:
+        """A digest of what a known order depends on, besides itself and its children.
+
+        That is its view of the plane, the objects that the plane names, the orders at the other end of its references,
+        and the registrations of its own and of Keystone's cluster.
+        """
+        plane, use = self._entries[ref].plane, self.registry[ref.kind].plane
+        views = self.planes.get(plane)
+        named = sum(
+            self.tally.at((cluster, namespace, name)).digest
+            for kind, cluster, namespace, name in self._references.get(plane, ())
+            if kind not in self._followed or (use is not None and kind in use.follows)
+        )
+        clusters = (ref.cluster, self._keystones.get(plane, ("", ""))[0])
+        registrations = b"".join(self.registrations.get(name, b"") for name in clusters)
+        return f"{named} {self.links.digest(ref)} ".encode() + (views.view(ref) if views else b"") + registrations
 
     def edit(self, plane: Plane, found: Object) -> frozenset[OrderRef]:
         """Records a new version of a plane, and returns the orders that it changes."""
@@ -91,6 +112,9 @@ class Index:
     def plane(self, ref: OrderRef) -> Plane | None:
         """The plane that a known order names."""
         return self._entries[ref].plane if ref in self._entries else None
+
+    def tenant(self, ref: OrderRef) -> Tenant:
+        return self.plane(ref), ref.cluster, ref.namespace
 
     def is_ready(self, ref: OrderRef) -> bool:
         """True if the order was Ready at its last event. The run of any other order polls by itself."""
@@ -149,6 +173,7 @@ class Index:
     def drop_cluster(self, cluster: str) -> list[OrderRef]:
         """Forgets the cluster's orders; returns those that are served under another name of it from now on."""
         freed = self.names.deregister(cluster)
+        self.registrations.pop(cluster, None)
         for ref in [ref for ref in self._entries if ref.cluster == cluster]:
             self.drop(ref)
         return freed
@@ -174,6 +199,10 @@ class Index:
         """The orders of all planes that name the object."""
         planes = (plane for plane, references in self._references.items() if reference in references)
         return frozenset(ref for plane in planes for ref in self.of_plane(plane))
+
+    def is_named(self, reference: Dependency) -> bool:
+        """True if a plane names the object."""
+        return any(reference in references for references in self._references.values())
 
     def has_keystone(self, cluster: str, namespace: str) -> bool:
         """Whether some plane has its Keystone, and so the database that its orders share, in this namespace."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -20,9 +21,10 @@ class _End(NamedTuple):
 
 
 class References:
-    """The ends that each known order has."""
+    """The ends that each known order has. `edits` counts their changes."""
 
     def __init__(self, references: Sequence[Reference]) -> None:
+        self.edits = 0
         self._references = references
         self._ends: dict[OrderRef, frozenset[tuple[_End, bytes]]] = {}
         self._orders: dict[_End, set[OrderRef]] = {}
@@ -31,6 +33,7 @@ class References:
         """Records an order, or with None its deletion. Returns the orders at the other end of what changed."""
         now = frozenset(self._ends_of(ref, found) if found else ())
         before = self._ends.pop(ref, frozenset())
+        self.edits += before != now
         for end, _ in before:
             self._orders[end].discard(ref)
             if not self._orders[end]:
@@ -41,6 +44,16 @@ class References:
             self._ends[ref] = now
         opposite = (end._replace(is_target=not end.is_target) for end, _ in before ^ now)
         return {other for end in opposite for other in self._orders.get(end, ())} - {ref}
+
+    def digest(self, ref: OrderRef) -> int:
+        """Changes whenever `update` would return the order for another one."""
+        total = 0
+        for end, _ in self._ends.get(ref, ()):
+            opposite = end._replace(is_target=not end.is_target)
+            for other in self._orders.get(opposite, ()):
+                states = (state for each, state in self._ends[other] if each == opposite)
+                total += sum(zlib.crc32(other.workflow_id.encode() + state) for state in states)
+        return total
 
     def _ends_of(self, ref: OrderRef, found: Object) -> Iterator[tuple[_End, bytes]]:
         spec, place = found.get("spec") or {}, (ref.cluster, ref.namespace)

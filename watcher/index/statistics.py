@@ -88,6 +88,11 @@ class OrderStatistics:
         self._rotations.pop(ref, None)
         self._unfinished.discard(ref)
 
+    def is_pressing(self, ref: OrderRef) -> bool:
+        """True if the order is being deleted, or its rotation is due."""
+        deleting = ref in self._states and self._states[ref].deleting
+        return deleting or (ref in self._rotations and self._rotations[ref] <= time.time())
+
     def counts(self) -> Counter[tuple[str, bool, str]]:
         """Counts orders by kind, readiness and reason. A kind without orders reports zero."""
         none = Counter({(kind, True, ALL_READY): 0 for kind in self._registry.resources})

@@ -35,10 +35,14 @@ class Tally:
             if not total.objects:
                 del self._totals[owner]
 
+    def at(self, place: tuple[str, str, str]) -> Total:
+        """The objects with this cluster, namespace and name that name no order."""
+        return self._totals.get(place, Total())
+
     def of(self, ref: OrderRef) -> Total:
         """The order, its children, and its delivered Secret even if that has no labels."""
         delivered = ref.cluster, ref.namespace, delivered_name(ref)
-        return _sum(self._totals.get(ref, Total()), self._totals.get(delivered, Total()))
+        return _sum(self._totals.get(ref, Total()), self.at(delivered))
 
 
 def _sum(one: Total, other: Total) -> Total:

@@ -1,7 +1,9 @@
-"""Finds the orders that changed while no watcher ran, so that a cold start signals them first.
+"""Finds the orders that changed while no watcher ran, so that a start signals no other Ready order.
 
-The active replica stores a fingerprint of each order in a Lease. It covers the order, its children and its view of the
-plane. The checkpoint only decides the sequence, because a cold start signals every order. It may be stale or lost.
+The active replica stores a fingerprint of each order in a Lease. It covers everything whose event would signal the
+order. An order that still awaits a signal is left out, so a stale or lost checkpoint only causes more signals.
+
+The Lease also names the release that wrote it. Another release signals every order, the changed ones first.
 """
 
 from __future__ import annotations
@@ -11,7 +13,7 @@ import hashlib
 import logging
 from base64 import b64decode, b64encode
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Set
 from itertools import chain
 
 from activities.clients.errors import ClusterError
@@ -24,6 +26,7 @@ from workflows.reconcile.order import OrderRef
 
 NAME = f"{WATCHER_LEASE}-checkpoint"
 FINGERPRINTS = "c5c3.io/fingerprints"
+RELEASE = "c5c3.io/release"
 SAVE_SECONDS = 60.0
 
 _SIZE = 4
@@ -34,26 +37,33 @@ _log = logging.getLogger(__name__)
 
 
 class Checkpoint:
-    """The checkpoint in a namespace of the management cluster. Without a namespace none is kept."""
+    """The checkpoint in a namespace of the management cluster. Without a namespace none is kept.
 
-    def __init__(self, cluster: Cluster, namespace: str, index: Index, queue: WorkQueue) -> None:
+    release  identifies the product's version, and the settings that change what an order gets
+    """
+
+    def __init__(self, cluster: Cluster, namespace: str, release: str, index: Index, queue: WorkQueue) -> None:
         self._cluster = cluster
         self._namespace = namespace
+        self._release = release
         self._index = index
         self._queue = queue
         self._loaded = frozenset[bytes]()
-        self._stored = ""
-        self._changed: set[OrderRef] = set()
+        self._stored: dict[str, str] = {}
+        self.is_current = False
+        """Whether the loaded checkpoint is from this release."""
 
     async def load(self) -> None:
         try:
             lease = await self._cluster.get(LEASE, self._namespace, NAME) if self._namespace else None
-            self._stored = (lease["metadata"].get("annotations") or {}).get(FINGERPRINTS, "") if lease else ""
-            raw = b64decode(self._stored)
+            annotations = (lease["metadata"].get("annotations") or {}) if lease else {}
+            self._stored = {key: annotations.get(key, "") for key in (FINGERPRINTS, RELEASE)}
+            raw = b64decode(self._stored[FINGERPRINTS])
         except (ClusterError, ValueError) as error:
             _log.warning("starting without the checkpoint in Lease %s/%s: %s", self._namespace, NAME, error)
         else:
             self._loaded = frozenset(raw[at : at + _SIZE] for at in range(0, len(raw), _SIZE))
+            self.is_current = self._stored[RELEASE] == self._release
 
     def changed(self, orders: Iterable[OrderRef]) -> list[OrderRef]:
         """The orders that differ from the checkpoint, which may be all.
@@ -64,18 +74,19 @@ class Checkpoint:
         totals = {ref: self._index.tally.of(ref) for ref in orders}
         alike = Counter((ref.kind, total.objects) for ref, total in totals.items())
         changed = [ref for ref in totals if self._fingerprint(ref) not in self._loaded]
-        self._changed.update(changed if self._loaded else ())
         latest = sorted(changed, key=lambda ref: -totals[ref].version)
         unusual = sorted(latest, key=lambda ref: alike[ref.kind, totals[ref].objects])
         return list(dict.fromkeys(chain.from_iterable(zip(latest, unusual, strict=True))))
 
-    async def keep(self) -> None:
-        """Stores the fingerprints whenever they have changed, at most once in `SAVE_SECONDS`."""
+    async def keep(self, undecided: Callable[[], Set[OrderRef]]) -> None:
+        """Stores the fingerprints whenever they have changed, at most once in `SAVE_SECONDS`.
+
+        undecided  the orders that have yet to be compared with the loaded checkpoint
+        """
         saved = None
         while self._namespace:
-            self._changed = set(filter(self._queue.in_backlog, self._changed))
-            owed = self._changed | self._queue.unsent
-            if (state := (self._index.tally.edits, owed)) != saved:
+            owed = {*undecided(), *self._queue.unsent, *filter(self._queue.in_backlog, self._index)}
+            if (state := (self._index.tally.edits, self._index.links.edits, owed)) != saved:
                 try:
                     await self._save(ref for ref in self._index if ref not in owed)
                     saved = state
@@ -85,11 +96,12 @@ class Checkpoint:
 
     async def _save(self, orders: Iterable[OrderRef]) -> None:
         text = b64encode(b"".join(sorted(map(self._fingerprint, orders))[:_MOST])).decode()
-        if text != self._stored:
-            meta = {"name": NAME, "namespace": self._namespace, "annotations": {FINGERPRINTS: text}}
+        annotations = {FINGERPRINTS: text, RELEASE: self._release}
+        if annotations != self._stored:
+            meta = {"name": NAME, "namespace": self._namespace, "annotations": annotations}
             await self._cluster.apply(LEASE, {"metadata": meta}, force=True)
-            self._stored = text
+            self._stored = annotations
 
     def _fingerprint(self, ref: OrderRef) -> bytes:
-        own = f"{ref.workflow_id} {self._index.tally.of(ref).digest}".encode()
-        return hashlib.blake2b(own + self._index.view(ref), digest_size=_SIZE).digest()
+        own = f"{ref.workflow_id} {self._index.tally.of(ref).digest} ".encode()
+        return hashlib.blake2b(own + self._index.surroundings(ref), digest_size=_SIZE).digest()

@@ -6,6 +6,8 @@ import asyncio
 import itertools
 import logging
 import random
+from collections.abc import Iterable
+from contextlib import suppress
 
 from watcher.index.orders import Index
 from watcher.queue.signals import NotTaken, Signaller
@@ -14,12 +16,14 @@ from workflows.reconcile.order import OrderRef
 
 MISSED_SECONDS = 300.0
 """Interval of the search for orders without a run. An order is signalled when two searches in a row find it."""
+CONFIRMED_SECONDS = 5.0
+"""The time between those two searches."""
 
 _LISTED_EVERY = 12
 """Every twelfth search lists all runs, because a run without an order hides a missing run in a count."""
 
 STOPPED_SECONDS = 10.0
-"""Interval of the query for cancelled and terminated runs."""
+"""Interval of the query for cancelled and terminated runs, which also shows whether Temporal has its data."""
 
 _log = logging.getLogger(__name__)
 
@@ -32,6 +36,7 @@ class Recovery:
         self._index = index
         self._queue = queue
         self._first_lists: asyncio.Queue[tuple[str, str, str | None]] = asyncio.Queue()
+        self._suspected = asyncio.Event()
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
@@ -42,6 +47,10 @@ class Recovery:
     def listed(self, kind: str, cluster: str, namespace: str | None) -> None:
         """Reports the first list of a kind's orders."""
         self._first_lists.put_nowait((kind, cluster, namespace))
+
+    def search_soon(self) -> None:
+        """Requests a search for orders without a run."""
+        self._suspected.set()
 
     async def _enqueue_orphans(self) -> None:
         """After each first list of orders, signals the open runs whose order was deleted while unwatched."""
@@ -65,7 +74,11 @@ class Recovery:
                 pause = min(30.0, pause * 2)
 
     async def _enqueue_stopped(self) -> None:
-        """Starts a new run for each order whose run a person has cancelled or terminated."""
+        """Starts a new run for each order whose run a person has cancelled or terminated.
+
+        Temporal may have lost runs if it answers again after a failure. If it was replaced between two queries, most
+        runs are missing.
+        """
         level = logging.WARNING
         while True:
             await asyncio.sleep(STOPPED_SECONDS)
@@ -75,11 +88,18 @@ class Recovery:
                 _log.log(level, "cancelled and terminated runs cannot be listed: %s", error)
                 level = logging.DEBUG
                 continue
+            if level == logging.DEBUG or await self._lacks_most_runs():
+                self.search_soon()
             level = logging.WARNING
             if stopped:
                 text = "signalling %d orders whose run was cancelled or terminated, %s first. To stop one, pause it"
                 _log.info(text, len(stopped), stopped[0].workflow_id)
                 self._queue.enqueue(stopped)
+
+    async def _lacks_most_runs(self) -> bool:
+        started = len(self._index) - self._queue.backlog - self._queue.pending
+        count = await self._signaller.count_open_runs() if started > 0 else None
+        return count is not None and count < started / 2
 
     async def _enqueue_without_run(self) -> None:
         """Signals orders whose run was deleted or lost, because no event may ever restart it.
@@ -90,21 +110,29 @@ class Recovery:
 
         Counting runs is 200 times cheaper than listing them, so a kind with as many runs as orders is rarely listed.
         """
-        before = frozenset[OrderRef]()
         for search in itertools.count(1):
-            await asyncio.sleep(MISSED_SECONDS)
-            missing = frozenset[OrderRef]()
-            for kind in self._index.registry.resources:
-                orders = {ref for ref in self._index.of_kind(kind) if not self._queue.in_backlog(ref)}
-                may_count = search % _LISTED_EVERY and orders.isdisjoint(before)
-                if not orders or (may_count and await self._signaller.count_open_runs(kind) == len(orders)):
-                    continue
-                try:
-                    missing |= orders - {ref async for ref in self._signaller.open_runs(kind)}
-                except NotTaken as error:
-                    _log.warning("the open runs of %s cannot be listed: %s", kind, error)
-            runless = sorted((ref for ref in missing & before if ref in self._index), key=lambda ref: ref.workflow_id)
-            if runless:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(MISSED_SECONDS):
+                    await self._suspected.wait()
+            self._suspected.clear()
+            kinds = self._index.registry.resources
+            if not (missing := await self._without_run(kinds, may_count=bool(search % _LISTED_EVERY))):
+                continue
+            await asyncio.sleep(CONFIRMED_SECONDS)
+            missing &= await self._without_run({ref.kind for ref in missing}, may_count=False)
+            if runless := sorted((ref for ref in missing if ref in self._index), key=lambda ref: ref.workflow_id):
                 _log.warning("%d orders have no run and are signalled, %s first", len(runless), runless[0].workflow_id)
-                self._queue.cold((), runless)
-            before = missing.difference(runless)
+                self._queue.cold([ref for ref in runless if not self._index.is_ready(ref)], runless)
+
+    async def _without_run(self, kinds: Iterable[str], *, may_count: bool) -> set[OrderRef]:
+        missing: set[OrderRef] = set()
+        for kind in kinds:
+            orders = {ref for ref in self._index.of_kind(kind) if not self._queue.in_backlog(ref)} - self._queue.unsent
+            served = len(self._index.of_kind(kind))
+            if not orders or (may_count and await self._signaller.count_open_runs(kind) == served):
+                continue
+            try:
+                missing |= orders - {ref async for ref in self._signaller.open_runs(kind)}
+            except NotTaken as error:
+                _log.warning("the open runs of %s cannot be listed: %s", kind, error)
+        return missing

@@ -64,8 +64,8 @@ class Signaller(Protocol):
     def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
         """The orders of a kind that have a run open. Raises NotTaken."""
 
-    async def count_open_runs(self, kind: str) -> int | None:
-        """The number of a kind's open runs, or None if it is unknown."""
+    async def count_open_runs(self, kind: str = "") -> int | None:
+        """The number of open runs, of one kind or of all, or None if it is unknown."""
 
     async def stopped_runs(self) -> list[OrderRef]:
         """The orders with a run that was cancelled or terminated since the last call. Raises NotTaken."""
@@ -114,7 +114,7 @@ class TemporalSignaller:
             start_signal=CHANGED,
             id_reuse_policy=WorkflowIDReusePolicy.ALLOW_DUPLICATE,
             retry_policy=REBIRTH,
-            priority=Priority(fairness_key=fairness_key("/".join(plane))),
+            priority=Priority(fairness_key=fairness_key("/".join(plane), ref)),
             search_attributes=TypedSearchAttributes(
                 [
                     SearchAttributePair(search.KIND, ref.kind),
@@ -131,7 +131,7 @@ class TemporalSignaller:
         async for ref, _ in self._runs(_open(kind)):
             yield ref
 
-    async def count_open_runs(self, kind: str) -> int | None:
+    async def count_open_runs(self, kind: str = "") -> int | None:
         try:
             return (await self._client.count_workflows(_open(kind), rpc_timeout=RPC_TIMEOUT)).count
         except RPCError:
@@ -176,7 +176,8 @@ class TemporalSignaller:
 
 
 def _open(kind: str) -> str:
-    return f'{search.KIND.name} = "{kind}" AND ExecutionStatus = "Running"'
+    which = f'= "{kind}"' if kind else "IS NOT NULL"
+    return f'{search.KIND.name} {which} AND ExecutionStatus = "Running"'
 
 
 def _text(error: RPCError) -> str:

@@ -7,7 +7,8 @@ Events of children are folded for longer, because a step that has just written a
 reason they are held while the order has no status for its current generation. A signal is dropped if the order is Ready
 when it is due and all its events are irrelevant to a Ready order.
 
-Planes take turns among the signals that are due, so an edit of a large plane does not delay the others.
+Tenants take turns among the signals that are due, so one tenant's batch does not delay the others. Among a tenant's
+own orders, deletions and due rotations go first.
 """
 
 from __future__ import annotations
@@ -109,7 +110,7 @@ class WorkQueue:
         self._queue: list[tuple[float, int, OrderRef]] = []
         self._count = itertools.count()
         self._due = Turns()
-        self._backlog = Backlog()
+        self._backlog = Backlog(index)
         self._wake = asyncio.Event()
         self._refused = ""
         self._taken_at = 0.0
@@ -178,12 +179,11 @@ class WorkQueue:
                     self._want(ref, wanted)
 
     def cold(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
-        """Adds a first list's orders to the backlog. Unconverged ones go first, the others at `Rates.cold`."""
-        urgent = sorted(unconverged, key=lambda ref: not self._index.is_unreported(ref))
-        self._backlog.add({ref: self._index.plane(ref) for ref in urgent}, converged)
+        """Adds orders to the backlog. Unconverged ones go first, the others at `Rates.cold`."""
+        self._backlog.add(unconverged, converged)
 
     def prefer(self, orders: Sequence[OrderRef]) -> None:
-        """Moves these orders to the front of the converged ones in the backlog."""
+        """Moves these orders ahead of their tenant's other converged ones in the backlog."""
         self._backlog.prefer(orders)
 
     async def run(self) -> None:
@@ -225,7 +225,7 @@ class WorkQueue:
             due, _, ref = heapq.heappop(self._queue)
             wanted = self._wanted.get(ref)
             if wanted is not None and wanted.due == due and ref not in self._in_flight:  # otherwise it is stale
-                self._due.add(ref, self._index.plane(ref))
+                self._due.add(ref, self._index.tenant(ref), first=self._index.statistics.is_pressing(ref))
 
     def _waits(self, ref: OrderRef, wanted: _Wanted) -> bool:
         held = time.monotonic() - wanted.since < self._rates.hold
@@ -308,8 +308,8 @@ class WorkQueue:
                 if time.monotonic() - asked_at >= 1:
                     busy, asked_at = await self._signaller.queued_tasks() > _BUSY_TASKS, time.monotonic()
                 await asyncio.sleep(max(1 / self._rates.cold, 1 if busy else 0))
-                if self._backlog.converged:
-                    self.enqueue([self._backlog.converged.popitem(last=False)[0]])
+                if ref := self._backlog.converged.pop():
+                    self.enqueue([ref])
 
 
 class _Bucket:

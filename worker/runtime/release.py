@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
 import importlib.metadata
+from pathlib import Path
 
 
 def version() -> str:
@@ -11,3 +13,12 @@ def version() -> str:
         return importlib.metadata.version("c5c3-orders")
     except importlib.metadata.PackageNotFoundError:
         return "source"
+
+
+def code_digest() -> str:
+    """A digest of the code that decides what an order gets. Builds with one version number may differ in it."""
+    digest, root = hashlib.sha256(), Path(__file__).parents[2]
+    for package in ("workflows", "activities"):
+        for file in sorted((root / package).rglob("*.py")):
+            digest.update(file.read_bytes())
+    return digest.hexdigest()

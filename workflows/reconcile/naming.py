@@ -83,9 +83,13 @@ def claim_name(plane: str, kind: str, scope: str, name: str, *, exact: bool = Fa
     return f"c5c3-claim-{hashlib.sha256(identity.encode()).hexdigest()[:40]}"
 
 
-def fairness_key(plane: str) -> str:
-    """Temporal's fairness key for a ControlPlane (`namespace/name`). The server's limit is 64 bytes."""
-    return shortened(plane, 64)
+def fairness_key(plane: str, order: OrderRef) -> str:
+    """Temporal's fairness key for the order's tenant: its plane (`namespace/name`), cluster and namespace.
+
+    The server's limit is 64 bytes, and two long names must not share a key.
+    """
+    key = f"{plane}:{order.namespace}" + (f"@{order.cluster}" if order.cluster else "")
+    return key if len(key.encode()) <= 64 else hashlib.sha256(key.encode()).hexdigest()
 
 
 def shortened(text: str, limit: int = 180) -> str:

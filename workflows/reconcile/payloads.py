@@ -15,7 +15,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.meta import Model
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.verdict import Outcome, Verdict
+from workflows.reconcile.verdict import REFRESH_SECONDS, Outcome, Verdict
 
 STEP_DEADLINE = timedelta(seconds=15)
 """A step begins no write after this deadline.
@@ -69,6 +69,7 @@ class OrderSeen(Model):
     paused         the reason why writes are suspended, or empty
     deleted        its deletion timestamp
     refresh        value of the annotation that requests a new database credential
+    check_every    on a target cluster, the seconds between two checks without an event
     spec, status   as stored by the API server
     """
 
@@ -82,6 +83,7 @@ class OrderSeen(Model):
     deleted: datetime | None = None
     inherited: Inherited = Inherited()
     refresh: str = ""
+    check_every: float = REFRESH_SECONDS
     spec: dict[str, Any] = Field(default_factory=dict)
     status: dict[str, Any] = Field(default_factory=dict)
 

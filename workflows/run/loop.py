@@ -184,7 +184,7 @@ class Run:
             pause=pause,
             woken=woken,
             paused=bool(self.order.paused),
-            on_target=bool(self.ref.cluster),
+            check_every=self.order.check_every if self.ref.cluster else None,
         )
         self._show()
 
@@ -326,8 +326,8 @@ class Run:
     # -- inner parts --------------------------------------------------------------------------------------------
 
     def _priority(self, *, finishes: bool = False) -> Priority:
-        """Workers alternate between control planes, and finish a reconciliation before they begin another."""
-        key = fairness_key(self.order.plane_key or self.ref.namespace)
+        """Workers alternate between tenants, and finish a reconciliation before they begin another."""
+        key = fairness_key(self.order.plane_key, self.ref)
         return Priority(priority_key=payloads.FINISHING if finishes else None, fairness_key=key)
 
     def _reports_pause(self) -> bool:

@@ -18,7 +18,7 @@ from enum import Enum
 
 from workflows.reconcile import pace
 from workflows.reconcile.times import doubled
-from workflows.reconcile.verdict import FROZEN_SECONDS, REFRESH_SECONDS, UNREADY_REFRESH_SECONDS, Verdict
+from workflows.reconcile.verdict import FROZEN_SECONDS, UNREADY_REFRESH_SECONDS, Verdict
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -144,14 +144,14 @@ def next_wait(
     pause: float | None = None,
     woken: Woken = Woken.EVENT,
     paused: bool = False,
-    on_target: bool = False,
+    check_every: float | None = None,
 ) -> tuple[NextWait, Backoff]:
     """The wait after a reconciliation, and the back-off with that reconciliation recorded.
 
-    pause      the back-off in seconds if the reconciliation ended early
-    woken      what began the reconciliation
-    paused     the order or its plane is paused
-    on_target  the order lives on a target cluster
+    pause        the back-off in seconds if the reconciliation ended early
+    woken        what began the reconciliation
+    paused       the order or its plane is paused
+    check_every  the longest wait of an order on a target cluster
     """
     delays = [verdict.requeue_after for verdict in result.verdicts if verdict.requeue_after is not None]
     if result.left:
@@ -164,8 +164,8 @@ def next_wait(
         return NextWait(pause, blind=True, refresh=refresh), backoff
     if result.failed:
         return NextWait(min(delays), blind=True, refresh=refresh), backoff
-    if on_target and not result.final:
-        delays.append(REFRESH_SECONDS)
+    if check_every is not None and not result.final:
+        delays.append(check_every)
     backoff = _with_progress(result, backoff, now, woken)
     if not delays:
         return NextWait(), backoff

@@ -33,6 +33,7 @@ class Etcd(Part):
                 f"--initial-cluster=default={peer}",
                 "--unsafe-no-fsync",
                 "--backend-batch-interval=2s",  # the write-ahead log has every write at once
+                "--watch-progress-notify-interval=5s",  # as kubeadm sets it; quiet watches then get bookmarks
                 "--log-level=warn",
             )
         )

@@ -18,6 +18,7 @@ from activities.clients.kube.clusters import Clusters, Registration
 from activities.clients.kube.reads import SharedReads
 from activities.orders.shared import Orders
 from activities.step.errors import at_boundary
+from activities.step.options import Options
 from activities.step.runner import CheckResult, StepRunner
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, Kind
 from workflows.keystoneproject import reasons
@@ -263,6 +264,7 @@ class Dictated(StepRunner):
     """Base of every kind's fake steps. Gates, conditions and finalizers are the product's."""
 
     registry = REGISTRY
+    options = Options()
     _world: FakeWorld
 
     def looked(self, outcome: Outcome, *, due: bool = False) -> CheckResult:

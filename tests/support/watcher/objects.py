@@ -150,8 +150,8 @@ class Recorder:
             if found.kind == kind:
                 yield found
 
-    async def count_open_runs(self, kind: str) -> int | None:
-        return None if self.refusing else sum(each.kind == kind for each in self.open)
+    async def count_open_runs(self, kind: str = "") -> int | None:
+        return None if self.refusing else sum(kind in ("", each.kind) for each in self.open)
 
     async def queued_tasks(self) -> int:
         return self.queued

@@ -50,8 +50,8 @@ async def test_a_missing_run_is_started_and_an_open_one_is_signalled(
     assert run.typed_search_attributes[search.KIND] == "KeystoneProject"
     assert run.typed_search_attributes[search.NAMESPACE] == "team-a"
     assert run.task_queue == QUEUE
-    assert run.raw_description.workflow_execution_info.priority.fairness_key == "openstack/cp", (
-        "one plane's storm delays no other's"
+    assert run.raw_description.workflow_execution_info.priority.fairness_key == "openstack/cp:team-a@edge-1", (
+        "one tenant's storm delays no other's"
     )
 
 

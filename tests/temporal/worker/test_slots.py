@@ -7,10 +7,9 @@ import re
 import time
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import asynccontextmanager
 from datetime import timedelta
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 from temporalio import activity, workflow
@@ -22,7 +21,6 @@ from temporalio.testing import WorkflowEnvironment
 from activities.clients import slots
 from activities.clients.errors import ClusterError, OpenBaoError
 from activities.clients.openbao.sessions import OpenBao
-from activities.step.window import Window
 from tests.support.fakes.scripted_apiserver import client, mute
 from tests.support.fakes.scripted_openbao import LOGIN, serving
 from worker import assembly
@@ -139,7 +137,7 @@ async def test_a_burst_of_steps_stays_within_the_window(temporal_env: WorkflowEn
     async def work() -> int:
         nonlocal running
         running += 1
-        if running == SLOTS // 2:
+        if running == SHARE:
             full.set()
         await full.wait()
         await asyncio.sleep(0.3)
@@ -147,7 +145,7 @@ async def test_a_burst_of_steps_stays_within_the_window(temporal_env: WorkflowEn
         return running + 1
 
     async with crowd(temporal_env, work, ORDERS) as results:
-        assert set(results) <= set(range(1, SLOTS // 2 + 1))
+        assert set(results) <= set(range(1, SHARE + 1))
 
 
 async def test_only_admissions_and_finishing_activities_pass_a_full_window(temporal_env: WorkflowEnvironment) -> None:
@@ -169,7 +167,7 @@ async def test_only_admissions_and_finishing_activities_pass_a_full_window(tempo
     settings = WorkerSettings(task_queue=queue, max_concurrent_activities=SLOTS)
     async with assembly.build(temporal, settings, [Crowd, Single], [step, admit, short]):
         await temporal.start_workflow(Crowd.run, id=queue, task_queue=queue)
-        for _ in range(SLOTS // 2):
+        for _ in range(SHARE):
             await begun.get()
         first = await temporal.start_workflow(Single.run, args=["short", None], id=f"{queue}-first", task_queue=queue)
         for args in (["admit", None], ["short", FINISHING]):
@@ -178,20 +176,6 @@ async def test_only_admissions_and_finishing_activities_pass_a_full_window(tempo
         assert begun.empty()
         go_on.set()
         await first.result()
-
-
-async def test_the_window_follows_the_speed_of_the_controller(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("activities.step.window.time", SimpleNamespace(monotonic=lambda: 0.0))
-    window, sizes = Window(16, lambda _: None), []
-    for seconds_per_step in (0.1, 1.25, 10, 0.75):
-        for _ in range(5):
-            size = window.size
-            with ExitStack() as stack:
-                for _ in range(size):
-                    step = stack.enter_context(window.running())
-                    step.weight, step.last_event = 1, size * seconds_per_step
-        sizes.append(window.size)
-    assert sizes == [16, 6, 4, 10]
 
 
 async def test_the_free_slots_are_reported_beside_those_of_workflows(temporal_env: WorkflowEnvironment) -> None:

@@ -7,9 +7,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from temporalio.client import WorkflowUpdateFailedError
 
+from activities.step.options import Options
 from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld, RotationWorld, TenantWorld, UserWorld, VhostWorld
+from tests.support.flows.world import Dictated
 from tests.support.waiting import until
 from workflows.credentialrotation.targets import refusal
 from workflows.run.state import Rotated
@@ -112,3 +114,16 @@ async def test_a_rotation_is_checked_while_it_waits_and_rests_afterwards(serve: 
         world.delete()
         await flow.send_signal()
         await flow.ended()
+
+
+async def test_the_check_on_a_target_cluster_follows_the_setting(serve: Serve, monkeypatch) -> None:
+    monkeypatch.setattr(Dictated, "options", Options(target_check=3600))
+    world = UserWorld("seldom", cluster="edge-1")
+    async with serve(world) as flow:
+        await flow.send_signal()
+        await flow.settled()
+        world.plane(assigned=False)
+        await flow.pass_time(minutes=55)
+        assert world.reasons == ("Done", "Done")
+        await flow.pass_time(minutes=6)
+        await until(lambda: world.reasons == ("NamespaceNotAssigned",) * 2, seconds=30)

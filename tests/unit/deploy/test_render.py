@@ -38,6 +38,7 @@ EVERYTHING: Object = {
     "otlp": {"endpoint": "http://collector.telemetry:4318"},
     "metrics": {"port": 9090},
     "leaderElection": {"enabled": False},
+    "audit": {"enabled": True, "extraEnv": [{"name": "BAO_ADDR", "value": "https://openbao:8200"}]},
     "worker": {
         "replicas": 3,
         "settings": {
@@ -50,6 +51,7 @@ EVERYTHING: Object = {
             "sharedServiceTypes": "dns,image",
             "vhostConnectionLimit": 100,
             "vhostQueueLimit": 1000,
+            "targetCheckSeconds": 1800,
         },
         "versioning": {"deploymentName": "c5c3-orders", "buildId": "b1"},
         "openBaoTokenAudience": "openbao",
@@ -177,9 +179,10 @@ def wanted(values: Object, program: str) -> dict[str, Any]:
         "operator_namespace": "c5c3-system",
         "serve_planes": ",".join(values["planes"]["serve"]) or None,
         "serve_credential_rotations": False if values["worker"]["settings"].get("serveBesideReference") else None,
+        "backup": values["backup"]["enabled"],
+        "planes_openbao_url": values["planes"]["openBaoURL"] or None,
     }
     if program == "worker":
-        found |= {"backup": values["backup"]["enabled"], "planes_openbao_url": values["planes"]["openBaoURL"] or None}
         versioning = values["worker"]["versioning"]
         found |= {"deployment_name": versioning["deploymentName"] or None, "build_id": versioning["buildId"] or None}
         names = {
@@ -192,6 +195,7 @@ def wanted(values: Object, program: str) -> dict[str, Any]:
             "shared_service_types": "sharedServiceTypes",
             "vhost_connection_limit": "vhostConnectionLimit",
             "vhost_queue_limit": "vhostQueueLimit",
+            "target_check_seconds": "targetCheckSeconds",
         }
     else:
         found |= {"leader_election": values["leaderElection"]["enabled"]}
@@ -206,12 +210,11 @@ def wanted(values: Object, program: str) -> dict[str, Any]:
 
 
 def test_every_setting_can_be_set_but_those_that_must_not(helm: Helm) -> None:
-    """The watcher also has the worker's settings of planes and backup, so that a change restarts it."""
     variants = [named(helm.render(PRODUCT, values)) for values in (merged(EVERYTHING, ENCRYPTED), SETS["planes"])]
     for program, settings in (("worker", WorkerSettings), ("watcher", WatcherSettings)):
         told = [name for rendered in variants for name in variables(rendered["Deployment", f"c5c3-orders-{program}"])]
         ours = {name.removeprefix(PREFIX).lower() for name in told if name.startswith(PREFIX)}
-        assert ours == {*settings.model_fields, "backup", "planes_openbao_url"} - NEVER.keys()
+        assert ours == settings.model_fields.keys() - NEVER.keys()
 
 
 def test_a_token_for_openbao_alone_is_asked_for_by_its_audience(helm: Helm) -> None:

@@ -20,7 +20,7 @@ OWN = {
         "operator_namespace", "deployment_name", "build_id", "service_account_token_file", "backup",
         "planes_openbao_url",
     },
-    "watcher": {"operator_namespace", "leader_election"},
+    "watcher": {"operator_namespace", "leader_election", "backup", "planes_openbao_url"},
 }  # fmt: skip
 FREE = {
     "global", "imagePullSecrets", "annotations", "labels", "resources", "metricsFrom", "extraEnv", "extraVolumes",

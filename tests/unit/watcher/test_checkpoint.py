@@ -1,7 +1,8 @@
-"""A cold start signals the orders that changed meanwhile before the other Ready orders."""
+"""A start signals only the Ready orders that changed meanwhile. Another release signals all, the changed ones first."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
@@ -10,11 +11,11 @@ import pytest
 from activities.clients.kube.cluster import Cluster
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import ScriptedApiServer, serving
-from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, secret
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.queue.checkpoint import FINGERPRINTS, NAME
+from watcher.queue.signals import NotTaken
 from watcher.queue.workqueue import Rates
 from workflows.registry import REGISTRY
 
@@ -32,38 +33,113 @@ async def installation() -> AsyncIterator[Installation]:
         yield server, cluster
 
 
-async def cold_start(server: ScriptedApiServer, cluster: Cluster) -> list[str]:
+async def start(server: ScriptedApiServer, cluster: Cluster, release: str = "1", seconds: float = 70) -> list[str]:
+    """The signalled orders of a watcher that runs for this long. Temporal has all runs."""
     signaller = Recorder()
-    async with running(Engine(cluster, signaller, "c5c3-clusters", REGISTRY, rates=Rates(cold=200), namespace="own")):
-        await until(lambda: len(signaller.signals) == len(NAMES) and server.of("leases").said)
+    signaller.open = [ref(each["metadata"]["name"], each["metadata"]["namespace"]) for each in server.objects]
+    engine = Engine(
+        cluster, signaller, "c5c3-clusters", REGISTRY, rates=Rates(cold=1), namespace="own", release=release
+    )
+    async with running(engine):
+        await asyncio.sleep(seconds)
     return [each.name for each in signaller.signalled]
 
 
-@clock.virtual
-async def test_every_sort_of_change_goes_first(installation: Installation) -> None:
-    server, _ = installation
+def change_six(server: ScriptedApiServer) -> None:
     server.of("secrets").objects = [secret("g-credentials", namespace="g")]
-    await cold_start(*installation)
-    server.of("secrets").objects = []
     server.of("controlplanes").objects[0]["spec"]["namespaceAssignments"].append({"namespace": "h"})
     server.objects[8]["metadata"]["annotations"] = {"c5c3.io/paused": "true"}
     server.objects[9]["metadata"]["finalizers"] = []
     server.of("projects").objects[10]["metadata"]["generation"] = 2
     del server.of("projects").objects[11]
-    assert set((await cold_start(*installation))[:6]) == set("ghijkl")
 
 
 @clock.virtual
-async def test_an_unchanged_checkpoint_is_not_written(installation: Installation) -> None:
-    await cold_start(*installation)
-    await cold_start(*installation)
-    assert len(installation[0].of("leases").said) == 1
+async def test_only_changed_and_unready_orders_are_signalled(installation: Installation) -> None:
+    server, _ = installation
+    assert sorted(await start(*installation)) == list(NAMES)
+    writes = len(server.of("leases").said)
+    assert (await start(*installation), len(server.of("leases").said)) == ([], writes)
+    change_six(server)
+    server.objects[0]["status"]["conditions"][0]["status"] = "False"
+    assert sorted(await start(*installation)) == list("aghijkl")
+    assert await start(*installation) == ["a"]
 
 
 @clock.virtual
-async def test_without_a_usable_checkpoint_recent_writes_and_lost_children_go_first(installation: Installation) -> None:
+async def test_another_release_signals_all_and_an_interrupted_start_is_continued(installation: Installation) -> None:
+    await start(*installation)
+    first = await start(*installation, release="2", seconds=5.5)
+    assert 0 < len(first) < len(NAMES)
+    assert {*first, *await start(*installation, release="2")} == set(NAMES)
+
+
+@pytest.mark.parametrize("changed", ["secretstores", "secrets"])
+@clock.virtual
+async def test_a_changed_store_or_authority_reaches_the_planes_orders(installation: Installation, changed: str) -> None:
+    server, _ = installation
+    external = {"authURL": "https://keystone/v3", "caBundleSecretRef": {"name": "authority"}}
+    server.of("controlplanes").objects[0]["spec"]["services"] = {"keystone": {"mode": "External", "external": external}}
+    for plural, name in (("secretstores", "openbao-tenant-store"), ("secrets", "authority")):
+        server.of(plural).objects = [secret(name, namespace="openstack")]
+    await start(*installation)
+    assert await start(*installation) == []
+    server.of(changed).objects[0]["metadata"] |= {"resourceVersion": "99", "generation": 2}
+    assert sorted(await start(*installation)) == list(NAMES)
+
+
+@clock.virtual
+async def test_a_change_of_a_referred_order_reaches_the_one_that_refers_to_it(installation: Installation) -> None:
+    server, _ = installation
+    assignment = ready(order("role", "a", finalizers=["c5c3.io/keystoneroleassignment-teardown"]))
+    assignment["spec"] |= {"userRef": {"name": "a"}, "projectRef": {"name": "a"}, "role": "member"}
+    server.of("keystoneroleassignments").objects = [assignment]
+    await start(*installation)
+    server.objects[0]["status"]["projectID"] = "another"
+    assert (await start(*installation, seconds=3)) == ["role"]
+
+
+@clock.virtual
+async def test_a_usable_checkpoint_is_not_needed(installation: Installation) -> None:
     server, _ = installation
     server.of("leases").objects = [{"metadata": {"name": NAME, "annotations": {FINGERPRINTS: "x"}}}]
+    assert sorted(await start(*installation)) == list(NAMES)
+
+
+@clock.virtual
+async def test_among_a_tenants_orders_recent_writes_and_lost_children_go_first(installation: Installation) -> None:
+    server, _ = installation
+    server.objects = [ready(order(name, "a", finalizers=["c5c3.io/keystoneproject-teardown"])) for name in NAMES]
+    server.of("projects").objects = [child(name, of=ref(name, "a"), status="True") for name in NAMES]
     server.of("projects").objects[10]["metadata"]["resourceVersion"] = "99"
     del server.of("projects").objects[11]
-    assert (await cold_start(*installation))[:2] == ["k", "l"]
+    assert (await start(*installation))[:2] == ["k", "l"]
+
+
+@clock.virtual
+async def test_runs_that_temporal_has_lost_are_started_within_a_minute(installation: Installation) -> None:
+    _, cluster = installation
+    await start(*installation)
+    signaller = Recorder()
+    signaller.open = [ref(name, name) for name in NAMES]
+    async with running(Engine(cluster, signaller, "c5c3-clusters", REGISTRY, namespace="own", release="1")):
+        for lose in (1, len(NAMES)):
+            await asyncio.sleep(30)
+            signaller.signals.clear()
+            signaller.refusing = NotTaken("no answer", everybody=True) if lose == 1 else None
+            await asyncio.sleep(15)
+            lost, signaller.open, signaller.refusing = signaller.open[:lose], signaller.open[lose:], None
+            await asyncio.sleep(20)
+            assert set(signaller.signalled) == set(lost)
+            signaller.open += lost
+
+
+@clock.virtual
+async def test_a_start_finds_an_unchanged_order_without_a_run(installation: Installation) -> None:
+    _, cluster = installation
+    await start(*installation)
+    signaller = Recorder()
+    signaller.open = [ref(name, name) for name in NAMES[1:]]
+    async with running(Engine(cluster, signaller, "c5c3-clusters", REGISTRY, namespace="own", release="1")):
+        await asyncio.sleep(10)
+    assert signaller.signalled == [ref("a", "a")]

@@ -19,7 +19,6 @@ from tests.support.fakes.scripted_apiserver import ScriptedApiServer, refusal, s
 from tests.support.waiting import until
 from tests.support.watcher.objects import Object, Recorder, child, order, part, plane, ready, ref, says, secret, service
 from tests.support.watcher.running import running
-from watcher import engine
 from watcher.engine import Engine
 from watcher.events.sources import sources_of
 from watcher.health import Health
@@ -360,7 +359,8 @@ async def test_an_api_server_that_was_away_is_heard_again(rig: Rig) -> None:
 @clock.virtual
 async def test_orders_are_signalled_again_when_a_kind_is_listed_late(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     """An order may have become Ready and lost its project meanwhile, which no list would show."""
-    monkeypatch.setattr(engine, "HELD_SECONDS", 0.3)
+    monkeypatch.setattr("watcher.queue.start.HELD_SECONDS", 0.1)
+    monkeypatch.setattr("watcher.queue.start.COMPARED_SECONDS", 0.3)
     rig.server.objects = [ready(order("served"))]
     projects = rig.server.of("projects")
     projects.always = lambda: web.Response(status=503)
@@ -496,6 +496,7 @@ async def test_a_storm_of_childrens_events_is_one_signal_in_five_seconds(rig: Ri
     """With the product's own rates."""
     names, projects = [f"child-{number}" for number in range(200)], rig.server.of("projects")
     rig.server.objects = [ready(order())]
+    rig.signaller.open = [ref()]
     projects.objects = [child(name, uid=name, status="True") for name in names]
     for source in sources_of(REGISTRY):
         rig.server.of(source.kind.plural).usual = silent  # no bookmarks

@@ -33,7 +33,7 @@ class House:
         self.index = Index(registry)
         self.signalled: list[OrderRef] = []
         self.irrelevant_when_ready: list[bool] = []
-        self.cold: tuple[Sequence[OrderRef], Sequence[OrderRef]] | None = None
+        self.cold: Sequence[OrderRef] | None = None
         self._handlers: dict[tuple[str, str], EventHandler] = {}
 
     def handler(self, kind: Kind, cluster: str = "") -> EventHandler:
@@ -52,8 +52,8 @@ class House:
         self.signalled += orders
         self.irrelevant_when_ready.append(irrelevant_when_ready)
 
-    def _cold(self, unconverged: Sequence[OrderRef], converged: Sequence[OrderRef]) -> None:
-        self.cold = (unconverged, converged)
+    def _cold(self, unconverged: Sequence[OrderRef]) -> None:
+        self.cold = unconverged
 
 
 @pytest.fixture
@@ -223,7 +223,7 @@ def test_a_cold_start_names_the_unconverged_first() -> None:
     house.handler(KEYSTONE_PROJECT).listed(
         [ready(order("done")), order("young"), ready(leaving), ready(order("bad"), "False")]
     )
-    assert house.cold == ([ref("bad"), ref("leaving"), ref("young")], [ref("done")])
+    assert house.cold == [ref("bad"), ref("leaving"), ref("young")]
     assert house.changed() == set(), "a cold start goes its own, gentle way"
     house.handler(KORC_PROJECT).listed([child(status="True")])
     house.handler(CONTROL_PLANE).listed([plane()])
@@ -309,7 +309,7 @@ def test_a_list_in_pages_is_one_list() -> None:
     assert house.cold is None
     handler.listed([order("a")], ends=False)
     handler.listed([ready(order("c"))], begins=False)
-    assert house.cold == ([ref("a")], [ref("b"), ref("c")])
+    assert house.cold == [ref("a")]
     assert ref("b") not in house.index, "the list that ended has it no more"
     house.changed()
     handler.listed([order("a", generation=2)], ends=False)

@@ -269,18 +269,42 @@ async def test_an_event_of_an_order_of_the_backlog_signals_it_once(tower: Tower)
 
 
 @pytest.mark.parametrize("cold", [False, True])
+@pytest.mark.parametrize(
+    ("plane", "namespace", "cluster"), [("cp-ext", "team-a", ""), ("cp", "team-b", ""), ("cp", "team-a", "edge-1")]
+)
 @clock.virtual
-async def test_planes_take_turns(tower: Tower, cold: bool) -> None:
-    many = [ref(f"o{n}") for n in range(500)]
+async def test_tenants_take_turns(tower: Tower, cold: bool, plane: str, namespace: str, cluster: str) -> None:
+    many, other = (
+        [ref(f"o{n}") for n in range(500)],
+        ref("other").model_copy(update={"namespace": namespace, "cluster": cluster}),
+    )
     for each in many:
         tower.index.put(each, ("openstack", "cp"))
-    tower.index.put(ref("other"), ("openstack", "cp-ext"))
+    tower.index.put(other, ("openstack", plane))
     if cold:
-        tower.queue.cold([*many, ref("other")], [])
+        tower.queue.cold([*many, other], [])
     else:
-        tower.queue.enqueue([*many, ref("other")])
+        tower.queue.enqueue([*many, other])
     await until(lambda: len(tower.signaller.signals) >= 3)
-    assert tower.signaller.signalled[:3] == [many[0], ref("other"), many[1]]
+    assert tower.signaller.signalled[:3] == [many[0], other, many[1]]
+
+
+@pytest.mark.parametrize("cold", [False, True])
+@clock.virtual
+async def test_deletions_and_due_rotations_go_first_only_among_their_tenants_orders(tower: Tower, cold: bool) -> None:
+    new, deleted, other = ref("new"), ref("deleted"), ref("other", "team-b")
+    due = new.model_copy(update={"kind": "KeystoneUser"})
+    for each, found in (
+        (new, {"metadata": {}}),
+        (deleted, {"metadata": {"deletionTimestamp": "2020-01-01T00:00:00Z"}}),
+        (due, {"metadata": {}, "status": {"nextPasswordRotation": "2020-01-01T00:00:00Z"}}),
+        (other, {"metadata": {}}),
+    ):
+        tower.index.put(each, ("openstack", "cp"))
+        tower.index.statistics.put(each, found)
+    tower.queue.cold([new, deleted, other], [due]) if cold else tower.queue.enqueue([new, due, deleted, other])
+    await until(lambda: len(tower.signaller.signals) == 4)
+    assert tower.signaller.signalled == [due, other, deleted, new]
 
 
 @pytest.mark.parametrize("tower", [Rates(cold=40)], indirect=True)

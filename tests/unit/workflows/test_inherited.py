@@ -9,7 +9,7 @@ from workflows.reconcile.payloads import OrderSeen
 
 
 def seen(**metadata: dict[str, str]) -> OrderSeen:
-    return _seen({"metadata": {"uid": "u", "resourceVersion": "1", **metadata}}, "finalizer")
+    return _seen({"metadata": {"uid": "u", "resourceVersion": "1", **metadata}}, "finalizer", 600)
 
 
 def test_the_largest_annotations_are_not_inherited() -> None:

@@ -210,7 +210,8 @@ def _head(out: Console, found: Explained) -> None:
     if order.deleting:
         state = f"being deleted for {age(order.deleting)}"
     out.print(show.said(f"{found.workflow_id} is {state}: {order.reason if order.reasons else order.message}", "bold"))
-    origin = "created" if order.kind == CONTROL_PLANE.kind else f"plane {order.control_plane}, ordered"
+    names_plane = order.control_plane and order.kind != CONTROL_PLANE.kind
+    origin = f"plane {order.control_plane}, ordered" if names_plane else "created"
     out.print(show.said(f"{origin} {age(order.created)} ago, on {order.cluster}"))
     if credential := found.credential:
         dates = {"last rotation": credential.last_rotation, "next rotation": credential.next_rotation}
@@ -247,17 +248,21 @@ def _shown_run(out: Console, run: Run) -> None:
         doing = "waits" if step.name == "settle" else f"is at {step.name}"
         reason = step.outcome or step.summary
         text = f"{doing} for {age(step.at)} (try {step.attempts}{again}): {reason}"
+        if step.queued and step.name != "settle":
+            text = f"{step.name} is queued for {age(step.at)}, until a worker has room. Tenants take turns."
         out.print(show.said(text), soft_wrap=False)
     if run.untaken is not None:
         out.print(f"no worker has taken up what is next, for {age(run.untaken)} now: see `c5c3-orders doctor`")
     elif not run.pending and run.status == "Running":
         out.print("idle until a dependency changes or a date is due")
+    queued = {step.name for step in run.pending if step.queued}
     for one in run.passes:
         _section(out, f"Reconciliation {age(one.at)} ago, triggered by: {', '.join(one.causes) or 'polling'}")
         table = show.grid("", "", "", last="", fold=True)
         for step in one.steps:
+            unfinished = "queued" if step.name in queued else "running"
             tries = f"{step.attempts} tries" if step.attempts > 1 else ""
-            took = "running" if step.seconds is None else f"{step.seconds:.2f} s"
+            took = unfinished if step.seconds is None else f"{step.seconds:.2f} s"
             style = "red" if step.failed else ""
             table.add_row(show.said(f"{step.at:%H:%M:%S}Z {step.name}"), show.said(took), show.said(tries),
                           show.said(_result(step), style))  # fmt: skip

@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from google.protobuf.timestamp_pb2 import Timestamp
-from temporalio.api.enums.v1 import PendingWorkflowTaskState, TaskQueueType
+from temporalio.api.enums.v1 import PendingActivityState, PendingWorkflowTaskState, TaskQueueType
 from temporalio.api.failure.v1 import Failure
 from temporalio.api.history.v1 import HistoryEvent
 from temporalio.api.taskqueue.v1 import PollerInfo, TaskQueue
@@ -38,6 +38,7 @@ class Step(Model):
     seconds   from the first scheduling to the end; None while it runs
     outcome   its result as text, or its last failure
     next_try  the time of the next retry or poll
+    queued    no worker has begun it yet
     """
 
     name: str
@@ -48,6 +49,7 @@ class Step(Model):
     failed: bool = False
     outcome: str = ""
     next_try: datetime | None = None
+    queued: bool = False
 
 
 class Reconciliation(Model):
@@ -211,8 +213,9 @@ async def _pending(client: Client, each: PendingActivityInfo, steps: Sequence[St
     step = known or Step(name=name, summary="", at=_time(each.scheduled_time))
     failure = await _failure(client, each.last_failure) if each.HasField("last_failure") else ""
     due = each.next_attempt_schedule_time if each.HasField("next_attempt_schedule_time") else None
+    queued = each.state == PendingActivityState.PENDING_ACTIVITY_STATE_SCHEDULED and each.attempt == 1
     return step.model_copy(
-        update={"attempts": each.attempt, "outcome": failure, "next_try": _time(due) if due else None}
+        update={"attempts": each.attempt, "outcome": failure, "next_try": _time(due) if due else None, "queued": queued}
     )
 
 

@@ -1,0 +1,106 @@
+"""Decides which orders are signalled when the watcher begins to watch a cluster.
+
+An order that is not Ready always is. A Ready order is signalled if it differs from the checkpoint. Both wait for the
+first lists of all kinds: an order that is reconciled earlier could lose a child before its list, and no event would
+report that.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Sequence
+
+from watcher.index.orders import Index
+from watcher.informer.stream import Stream, cluster_name
+from watcher.queue.checkpoint import Checkpoint
+from watcher.queue.workqueue import WorkQueue
+from workflows.reconcile.order import OrderRef
+
+HELD_SECONDS = 10.0
+"""How long orders that are not Ready wait for the lists."""
+COMPARED_SECONDS = 120.0
+"""How long Ready orders wait. An order whose children are not listed by then differs from the checkpoint."""
+
+_log = logging.getLogger(__name__)
+
+
+class Start:
+    """The starts on all clusters."""
+
+    def __init__(self, index: Index, queue: WorkQueue, checkpoint: Checkpoint) -> None:
+        self._index = index
+        self._queue = queue
+        self._checkpoint = checkpoint
+        self._held: dict[str, list[OrderRef]] = {}
+        self._listing: set[str] = set()
+        self._compared: set[str] = set()
+
+    def begin(self, cluster: str) -> None:
+        """Is called before the cluster's streams run."""
+        self._held[cluster] = []
+        self._listing.add(cluster)
+
+    def listed(self, cluster: str, unconverged: Sequence[OrderRef]) -> None:
+        """Receives the unconverged orders of a first list."""
+        if cluster in self._held:
+            self._held[cluster] += unconverged
+        else:
+            self._queue.cold(unconverged, ())
+
+    def undecided(self) -> set[OrderRef]:
+        """The orders that depend on a cluster whose lists are not complete."""
+        return {ref for cluster in self._listing for ref in self._orders(cluster)}
+
+    def end(self, cluster: str) -> None:
+        """Is called when the cluster's streams have ended."""
+        self._listing.discard(cluster)
+
+    async def run(self, cluster: str, streams: Sequence[Stream]) -> None:
+        """Returns once all these streams have answered and the orders are enqueued."""
+        began = time.monotonic()
+        is_again = cluster in self._compared  # the loaded checkpoint is outdated by now
+        self._compared.add(cluster)
+        in_time = await _answered(streams, HELD_SECONDS)
+        early = self._held.pop(cluster)
+        self._queue.cold(early, ())
+        if not await _answered(streams, COMPARED_SECONDS - HELD_SECONDS):
+            self._enqueue_ready(cluster, every=is_again)
+            await _answered(streams)
+        waiting = (ref for ref in self._index.with_keystone_on(cluster) if cluster and not self._index.is_ready(ref))
+        self._queue.cold((), [*waiting, *(() if in_time else early)])
+        signalled, orders = self._enqueue_ready(cluster, every=is_again)
+        self._listing.discard(cluster)
+        own = [each for each in streams if each.cluster.name == cluster]
+        _log.info(
+            "watching %s: %d of %d kinds are served there, listed in %.1f s; %d of %d Ready orders are to be checked",
+            cluster_name(cluster), sum(each.served is True for each in own), len(own), time.monotonic() - began,
+            signalled, orders,
+        )  # fmt: skip
+
+    def _orders(self, cluster: str) -> list[OrderRef]:
+        """The orders on the cluster, and those whose Keystone is there. The management cluster concerns all."""
+        beside = self._index.with_keystone_on(cluster)
+        return [ref for ref in self._index if cluster in ("", ref.cluster) or ref in beside]
+
+    def _enqueue_ready(self, cluster: str, *, every: bool) -> tuple[int, int]:
+        """Returns how many Ready orders were enqueued, and of how many. Each cluster's start compares its own."""
+        others = self._listing - {cluster}
+        ready = [ref for ref in self._orders(cluster) if self._index.is_ready(ref) and ref.cluster not in others]
+        changed = self._checkpoint.changed(ready)
+        wanted = changed if self._checkpoint.is_current and not every else ready
+        self._queue.cold((), sorted(map(self._index.names.served, wanted), key=lambda ref: ref.workflow_id))
+        self._queue.prefer(changed)
+        return len(wanted), len(ready)
+
+
+async def _answered(streams: Sequence[Stream], seconds: float | None = None) -> bool:
+    """Waits until each stream has listed its kind or found it unserved. Returns False on a timeout."""
+    try:
+        async with asyncio.timeout(seconds):
+            for stream in streams:
+                await stream.answered.wait()
+    except TimeoutError:
+        return False
+    return True
