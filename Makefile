@@ -5,7 +5,7 @@ RUN = .venv/bin/python
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-all test-rest check docs prove bench scale up down status logs clean
+.PHONY: demo test test-all test-rest check docs prove bench scale chaos up down status logs clean
 
 demo: .venv/ready                 ## the stack, the product, sample orders; ARGS=--once takes it all back and exits
 	$(RUN) -m deploy.local.demo --instance $(INSTANCE) $(ARGS)
@@ -34,6 +34,9 @@ bench: .venv/ready                ## order to Ready against the same children ap
 
 scale: .venv/ready                ## 100 to 10,000 orders beside simulated controllers; ARGS="--sizes 100 300" is short
 	$(RUN) -m tests.scale $(ARGS)
+
+chaos: .venv/ready                ## random orders and faults on the real stack; ARGS="--seeds 1 2 3 --minutes 10"
+	$(RUN) -m tests.chaos $(ARGS)
 
 up: .venv/ready
 	$(RUN) -m deploy.local up --instance $(INSTANCE)

@@ -63,6 +63,7 @@ REST = (
     Phase("whole-stack", ("e2e",), processes=2, repeats=True),
     Phase("outages", ("e2e/outages",), processes=2, repeats=True),
     Phase("bare-stack", ("e2e/bare",), processes=1, repeats=True),
+    Phase("chaos", ("e2e/chaos",), processes=1),
     Phase("audit", ("e2e/audit",), processes=1),
 )
 TIERS = {"check": (PURE,), "quick": QUICK, "rest": REST, "all": (*QUICK, *REST)}
