@@ -29,6 +29,7 @@ from activities.clients.kube.clusters import (
 )
 from watcher.events.handler import EventHandler
 from watcher.events.mapping import Source
+from watcher.events.named import remember_named_secrets
 from watcher.events.sources import sources_of
 from watcher.index.orders import Index
 from watcher.informer.registrations import Registrations
@@ -87,6 +88,7 @@ class Engine:
             group.create_task(self.queue.run())
             group.create_task(self._recovery.run())
             group.create_task(Probes(self.index, self._clusters, self.queue.enqueue).run())
+            group.create_task(remember_named_secrets(self.index, lambda: self.streams))
             registrations = Registrations(self._engage)
             group.create_task(registrations.run())
             streams = self._streams(self._management, None, None)
@@ -174,6 +176,8 @@ class Engine:
     def _stream(self, source: Source, cluster: Cluster, namespace: str | None) -> Stream:
         def cold(unconverged: Sequence[OrderRef]) -> None:
             self._start.listed(cluster.name, unconverged)
+            if self._start.is_over(cluster.name):  # the kind was not served at the start
+                self._recovery.search_soon()
             self._recovery.listed(source.kind.kind, cluster.name, namespace)
 
         def recovered() -> None:

@@ -133,6 +133,11 @@ class EventHandler:
         if waiting := self._orders(event.key, lambda: self._source.awaited_by(self._cluster, found, self._index)):
             self._enqueue(waiting)
 
+    def remember(self, found: Object) -> None:
+        """Records an object without signalling, unless an event has brought it meanwhile."""
+        if (event := self._parsed(found)) is not None and event.key not in self._known:
+            self._remember(event)
+
     def close(self) -> None:
         """Takes the snapshots out of the index's tally when the stream ends."""
         for key in list(self._known):

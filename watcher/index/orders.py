@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -51,7 +52,7 @@ class Index:
         self.registry = registry
         self.registrations: dict[str, bytes] = {}
         """A digest of each watched target cluster's Secret."""
-        self._followed = frozenset(registry.followed_kinds)
+        self.named_changed = asyncio.Event()
         self._waiting: dict[str, set[OrderRef]] = {}
         self._keystones: dict[Plane, Place] = {}
         self._references: dict[Plane, frozenset[Dependency]] = {}
@@ -86,11 +87,11 @@ class Index:
         and the registrations of its own and of Keystone's cluster.
         """
         plane, use = self._entries[ref].plane, self.registry[ref.kind].plane
-        views = self.planes.get(plane)
+        views, followed = self.planes.get(plane), self.registry.followed_kinds
         named = sum(
             self.tally.at((cluster, namespace, name)).digest
             for kind, cluster, namespace, name in self._references.get(plane, ())
-            if kind not in self._followed or (use is not None and kind in use.follows)
+            if kind not in followed or (use is not None and kind in use.follows)
         )
         clusters = (ref.cluster, self._keystones.get(plane, ("", ""))[0])
         registrations = b"".join(self.registrations.get(name, b"") for name in clusters)
@@ -194,14 +195,19 @@ class Index:
         self._references[plane] = references
         if not references:
             del self._references[plane]
+        self.named_changed.set()
 
     def built_from(self, reference: Dependency) -> frozenset[OrderRef]:
         """The orders of all planes that name the object."""
         planes = (plane for plane, references in self._references.items() if reference in references)
         return frozenset(ref for plane in planes for ref in self.of_plane(plane))
 
+    @property
+    def named(self) -> frozenset[Dependency]:
+        """The objects that any plane names. `named_changed` is set when they may have changed."""
+        return frozenset[Dependency]().union(*self._references.values())
+
     def is_named(self, reference: Dependency) -> bool:
-        """True if a plane names the object."""
         return any(reference in references for references in self._references.values())
 
     def has_keystone(self, cluster: str, namespace: str) -> bool:

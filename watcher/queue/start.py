@@ -49,6 +49,9 @@ class Start:
         else:
             self._queue.cold(unconverged, ())
 
+    def is_over(self, cluster: str) -> bool:
+        return cluster not in self._listing
+
     def undecided(self) -> set[OrderRef]:
         """The orders that depend on a cluster whose lists are not complete."""
         return {ref for cluster in self._listing for ref in self._orders(cluster)}

@@ -48,5 +48,5 @@ async def test_the_doctor_reports_servers_workloads_and_unknown_versions(world: 
         f"cert-manager v1.21.0 (Deployment {namespace}/certs) is supported": "ok",
         f"External Secrets v9.0.0 (Deployment {namespace}/eso) is newer than supported": "warn",
         f"OpenBao 2.6.1 (StatefulSet {namespace}/bao) is older than supported": "warn",
-        "unknown versions: K-ORC, mariadb-operator": "warn",
+        "unknown versions: K-ORC, mariadb-operator, RabbitMQ topology operator": "warn",
     }

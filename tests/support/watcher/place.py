@@ -162,6 +162,8 @@ class Mine(Recorder):
         self.namespaces = namespaces
 
     async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
+        if plane is not None and ref not in self.open:
+            self.open.append(ref)
         return await super().send_signal(ref, plane) if ref.namespace in self.namespaces else "rung"
 
     def take(self) -> list[OrderRef]:

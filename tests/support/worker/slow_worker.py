@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+from copy import copy
 from pathlib import Path
 from typing import Any, cast
 
@@ -34,8 +35,9 @@ async def touch() -> None:
 
 
 if __name__ == "__main__":
-    REGISTRY.workflows = cast(Any, (Toy,))
+    registry = copy(REGISTRY)
+    registry.workflows = cast(Any, (Toy,))
     assembly.activities_over = lambda *_, **__: [touch]
     if os.environ.get("TOY_STUBBORN"):
         program._AFTER_GRACE_SECONDS = -24  # 26 seconds are the shortest grace that can be set
-    main()
+    main(registry=registry)

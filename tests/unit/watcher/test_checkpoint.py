@@ -143,3 +143,18 @@ async def test_a_start_finds_an_unchanged_order_without_a_run(installation: Inst
     async with running(Engine(cluster, signaller, "c5c3-clusters", REGISTRY, namespace="own", release="1")):
         await asyncio.sleep(10)
     assert signaller.signalled == [ref("a", "a")]
+
+
+@clock.virtual
+async def test_a_secret_that_is_older_than_its_plane_is_no_change(installation: Installation) -> None:
+    server, _ = installation
+    server.of("secrets").objects = [secret("authority", namespace="openstack")]
+    running_watcher = asyncio.create_task(start(*installation, seconds=130))
+    await asyncio.sleep(20)
+    (edited,) = server.of("controlplanes").objects
+    external = {"authURL": "https://keystone/v3", "caBundleSecretRef": {"name": "authority"}}
+    edited["spec"]["services"] = {"keystone": {"mode": "External", "external": external}}
+    edited["metadata"]["generation"] = 2
+    await server.of("controlplanes").say("MODIFIED", edited)
+    await running_watcher
+    assert await start(*installation) == []

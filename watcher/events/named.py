@@ -1,0 +1,44 @@
+"""Looks up the Secrets that a plane begins to name.
+
+Unrelated Secrets are not remembered, so one that is older than its plane is unknown. The checkpoint would lack it, and
+the next start would take it for a change.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Sequence
+
+from activities.clients.errors import ClusterError
+from watcher.events.handler import EventHandler
+from watcher.index.orders import Dependency, Index
+from watcher.informer.stream import Stream
+from workflows.api.kinds import SECRET
+
+_log = logging.getLogger(__name__)
+
+
+async def remember_named_secrets(index: Index, streams: Callable[[], Sequence[Stream]]) -> None:
+    """Runs until it is cancelled. A stream that has yet to list will find the Secret by itself."""
+    known = frozenset[Dependency]()
+    while True:
+        await index.named_changed.wait()
+        index.named_changed.clear()
+        known, new = index.named, index.named - known
+        for kind, cluster, namespace, name in new:
+            for stream in streams():
+                covers = stream.cluster.name == cluster and stream.namespace in (None, namespace)
+                if kind == SECRET == stream.kind and covers and isinstance(stream.listener, EventHandler):
+                    await _remember(stream, stream.listener, namespace, name)
+
+
+async def _remember(stream: Stream, handler: EventHandler, namespace: str, name: str) -> None:
+    if not stream.served:
+        return
+    try:
+        listed = await stream.cluster.list(SECRET, namespace, name=name, metadata_only=True)
+    except ClusterError as error:
+        _log.debug("Secret %s/%s stays out of the checkpoint: %s", namespace, name, error)
+        return
+    for found in listed["items"]:
+        handler.remember(found)
