@@ -119,7 +119,13 @@ class ServiceContext(StepContext):
         ):
             return Found(begins=begins)
         held = await projection.held(self.plane.namespace, self._deciding_claims(block, projection))
-        return Found(lambda seen: identity.replaced(block.name, self.order, self.spec, seen, held), begins=True)
+
+        def replaced(seen: Seen) -> Replaced:
+            """The step may get as far as claiming the new identity, whose children must not count as former ones."""
+            claimed = {name for name, holder in seen.claims.items() if holder == self.inputs.ref.workflow_id}
+            return identity.replaced(block.name, self.order, self.spec, seen, held | claimed)
+
+        return Found(replaced, begins=True)
 
     def decide_sweep(self, children: Sequence[Children], found: Found, seen: Seen) -> Removing:
         """The removal of those children that the spec does not declare."""

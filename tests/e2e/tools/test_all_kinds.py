@@ -16,6 +16,7 @@ from tests.support.stack.tenants import CHILD_RESOURCES, Ordered
 from tests.support.stack.vhosts import needs_broker
 
 pytestmark = [pytest.mark.timeout(900), needs_broker]
+WITH_BACKUP = ("KeystoneUser", "KeystoneApplicationCredential", "RabbitMQVhost")
 
 
 async def everything(stage):
@@ -52,7 +53,7 @@ async def test_one_apply_makes_every_kind_ready_and_one_delete_leaves_nothing(re
         await kubectl("apply")
         await kubectl("wait --for=condition=Ready --timeout=150s")
         assert await places_of(orders) >= {"users", "projects", "services", "broker's users", "secrets on target"}
-        backed_up = [order for order in orders if isinstance(order, Ordered) and await order.delivered()]
+        backed_up = [order for order in orders if order.body["kind"] in WITH_BACKUP]
         assert all([await order.stored("metadata") for order in backed_up])
 
         await kubectl("delete --timeout=150s")
