@@ -109,7 +109,6 @@ def _left_over(name: str, places: Places) -> list[Violation]:
 
 
 def _as_ordered(bundle: Bundle, places: Places) -> Iterator[Violation]:
-    """A KeystoneService's previous application credential may still be in its grace period."""
     spec = bundle.first.body["spec"]
     counts = {
         "tenant": {"users": 1, "projects": 1, "application credentials": 1, "backups": 2},

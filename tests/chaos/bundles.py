@@ -64,8 +64,8 @@ def bundles(stage: Stage, stem: str) -> list[Bundle]:
             tenant.credential.spec["rotation"] = _ROTATION
             return tenant.orders
         if sort == "service":
-            credential = "ApplicationCredential" if number == 1 else "Password"
-            login = account(name, "member", credentialType=credential)
+            credential = {"credentialType": "ApplicationCredential", "rotation": _ROTATION} if number == 1 else {}
+            login = account(name, "member", **credential)
             request = {"target": "serviceAccountPassword", "keystoneService": name, "reMint": True}
             service = Service(stage, name, "team-a", CP, catalog("public", type_=name), login)
             return [service, Ordered(stage, "CredentialRotation", *place, request)]

@@ -106,5 +106,5 @@ def account(service: Body, plane: ControlPlane, marks: Marks, user: Child | None
         works=ready is not None and ready.status == "True",
         missing=unmade if user is None else None,
         barred=barred or (None if generation else unmade),
-        cause=f"Its AccountReady reads {ready.reason}." if ready else "",
+        cause=f"Its AccountReady reads: {ready.message}" if ready else "",
     )

@@ -237,7 +237,7 @@ async def test_each_of_many_troubles_at_once_is_found_with_a_remedy(
         ("orders", (f"claim Lease openstack/{orphan}", "is gone"), f"leases.coordination.k8s.io {orphan}"),
         ("orders", (f"Database team-b/{orphan} on cluster edge-1", "is gone"), f"databases.k8s.mariadb.com {orphan}"),
         ("orders", (f"team-a/{held.name}", "is being deleted for"), f"explain KeystoneProject team-a/{held.name}"),
-        ("planes", (f"{namespace}/broken", "AdminCredentialReady is not True"), "describe controlplane"),
+        ("planes", (f"{namespace}/broken", "AdminCredentialReady is not True"), "start its operator"),
         ("planes", (f"{namespace}/broken", f"SecretStore {namespace}/lost is not Ready"), "OpenBao"),
         ("planes", (f"{namespace}/broken", f"Secret {namespace}/none", "is missing"), "operator"),
         ("planes", (f"{namespace}/broken", "Domain broken-domain-default"), "K-ORC"),

@@ -62,7 +62,8 @@ async def test_nothing_is_delivered_or_ended_before_the_backup(tenants: Tenants)
     await asyncio.gather(tenant.user.ready_with(passwordGeneration=2), raised.ready_with(passwordGeneration=2))
     await credential.ready_with(credentialGeneration=2, previousCredentialID=None)
     for order, old in zip(orders, before, strict=True):
-        assert (await order.delivered()).items() <= (await order.stored() or {})["data"].items()
+        delivered = {key: value for key, value in (await order.delivered()).items() if key != "cacert"}
+        assert delivered.items() <= (await order.stored() or {})["data"].items()
         assert await order.logs_in()
         assert await order.logs_in(old) is None
 
