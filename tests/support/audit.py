@@ -38,6 +38,8 @@ class Request:
     name: str
     uri: str
     code: int
+    authorized: bool
+    """True if RBAC allowed it. Admission may still have answered 403."""
 
     @property
     def kind(self) -> str:
@@ -139,4 +141,5 @@ def _request(entry: dict[str, Any]) -> Request:
         name=target.get("name", ""),
         uri=uri,
         code=(entry.get("responseStatus") or {}).get("code", 0),
+        authorized=(entry.get("annotations") or {}).get("authorization.k8s.io/decision") == "allow",
     )

@@ -82,6 +82,8 @@ async def test_each_source_wakes_exactly_its_orders_and_our_own_writes_nobody(
         plane = await place.create_plane()
         everyone = {home, away, place.ref("bystander")}
         await woken(signaller, *everyone)
+        await place.status(CONTROL_PLANE, plane, {"conditions": [condition("False", "AdminCredentialReady")]})
+        await woken(signaller, *everyone)
         other = [condition("False", "AdminCredentialReady", message="other words"), condition("True", "Ready")]
         await place.status(CONTROL_PLANE, plane, {"conditions": other})
         assert await quiet(signaller) == [], "a status of the plane's that no gate reads"

@@ -36,6 +36,9 @@ pytestmark = [
 CLUSTERS = ("management", "target")
 # Asked for on clusters that run OwnerReferencesPermissionEnforcement; the local stack's do not.
 UNUSED = {(f"{kind.resource.plural}/finalizers.c5c3.io", "update") for kind in REGISTRY}
+# The stack's K-ORC is older than the kind Region.
+UNUSED |= {("regions/status.openstack.k-orc.cloud", "patch")}
+UNUSED |= {("regions.openstack.k-orc.cloud", verb) for verb in ("get", "list", "watch", "create", "patch", "delete")}
 EVERYBODY = ("selfsubjectreviews", "selfsubjectaccessreviews", "selfsubjectrulesreviews")
 """Resources that every ServiceAccount may use."""
 REFUSED = (401, 403)
@@ -132,8 +135,8 @@ def test_nothing_is_done_that_the_chart_does_not_grant(asked: dict[str, list[Req
 @pytest.mark.row("O02")
 @pytest.mark.parametrize("cluster", CLUSTERS)
 def test_no_request_of_the_programs_was_refused(asked: dict[str, list[Request]], cluster: str) -> None:
-    """They run as their ServiceAccount; the only refusals are those that a test provoked by taking a right away."""
-    assert [request for request in asked[cluster] if request.code in REFUSED] == []
+    """RBAC refuses only what a test provoked. The topology operator's webhook refuses a Secret it has not seen yet."""
+    assert [request for request in asked[cluster] if request.code in REFUSED and not request.authorized] == []
 
 
 # -- OpenBao ---------------------------------------------------------------------------------------------------------

@@ -49,7 +49,7 @@ async def test_the_product_asks_about_itself_and_a_stranger_may_not_ask(real_sta
     real_stack.provoke(began, time.time())  # it asks for more than the product does, and is refused
     assert found(said, "the API server answers")["text"].endswith("system:serviceaccount:c5c3-system:c5c3-operator")
     assert found(said, "ServiceAccount c5c3-system/c5c3-operator has all")["state"] == "ok"
-    assert found(said, "kinds are served at the versions")["state"] == "ok"
+    assert found(said, "other kinds are served at the versions")["state"] == "ok"
     assert found(said, "you may not list leases in all namespaces")["state"] == "warn"
 
     read = [{"apiGroups": ["c5c3.io"], "resources": ["*"], "verbs": ["get", "list"]}]
