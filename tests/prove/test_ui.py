@@ -1,4 +1,4 @@
-"""Temporal's UI in a browser: a service's reconciliation and a waiting database.
+"""Temporal's UI in a browser: the steps of Ready orders, and a waiting database.
 
 C5C3_E2E_PICTURES   a folder for the screenshots; the source of those in `docs/images`
 """
@@ -16,6 +16,7 @@ from tests.support.stack import browser
 from tests.support.stack.databases import estate
 from tests.support.stack.services import Service, account, catalog
 from tests.support.stack.stage import Stage, unique, until
+from tests.support.stack.tenants import Tenants
 
 pytestmark = pytest.mark.timeout(900)
 Register = Callable[..., Service]
@@ -33,21 +34,28 @@ async def page(stage: Stage, workflow_id: str) -> str:
 
 
 @pytest.mark.row("T08")
-async def test_the_timeline_of_a_new_service_shows_every_step(
-    real_stack: Stage, register: Register, tmp_path: Path
+async def test_the_timeline_of_a_ready_order_shows_the_steps_that_made_it(
+    real_stack: Stage, register: Register, tenants: Tenants, tmp_path: Path
 ) -> None:
     order = register("registry", catalog=catalog("public"), account=lambda name: account(name, "reader"))
     await order.place()
     await order.is_ready()
+    tenant = tenants()
+    await tenant.ready()
+    await tenant.user.edit(passwordGeneration=2)
+    await tenant.user.ready_with(passwordGeneration=2)
     async with browser.opened() as window:
-        where = await page(real_stack, order.workflow_id)
-        words = ("admit", "provision the catalog", "provision the account", "publish the account", "report")
-        await window.shows(f"{where}/timeline", *words)
+        for made, steps in (
+            (tenant.user, ("provision_user", "deliver_password")),
+            (tenant.credential, ("provision_credential", "deliver_credential")),
+            (order, ("provision_catalog", "provision_account", "publish_account")),
+        ):
+            await window.shows(f"{await page(real_stack, made.workflow_id)}/timeline", "admit", *steps, "report")
         await window.picture(images(tmp_path) / "temporal-service.png")
 
 
 @pytest.mark.row("T08")
-async def test_a_database_that_waits_shows_what_for(real_stack: Stage, tmp_path: Path) -> None:
+async def test_a_database_that_waits_shows_what_for(real_stack: Stage) -> None:
     """A foreign Secret has the delivery's name. It is left alone until the test deletes it."""
     async with estate(real_stack) as ground, browser.opened() as window:
         order = ground.database(unique("reports"), policy="Delete")
@@ -64,8 +72,7 @@ async def test_a_database_that_waits_shows_what_for(real_stack: Stage, tmp_path:
         await until(waits, bool)
         where = await page(real_stack, order.workflow_id)
         words = ("DatabaseReady True DatabaseProvisioned", "DeliveryReady False DeliveryRefused")
-        await window.shows(f"{where}/user-metadata", "is serving", *words, "next look in 600 s")
-        await window.picture(images(tmp_path) / "temporal-database-waiting.png")
+        await window.shows(f"{where}/user-metadata", "Not Ready", *words, "next look in 600 s")
         await real_stack.delete("management", "secrets", order.namespace, name)
         await order.resync()  # a foreign Secret signals no order
         await order.is_ready()

@@ -37,7 +37,7 @@ class Step:
     """One activity of a reconciliation.
 
     name     the activity type. Histories store it, so it never changes
-    summary  its line in the Temporal UI, with `{order}` for namespace and name
+    summary  its name in the message of a failure, with `{order}` for namespace and name
     after    the step whose condition has to be True first. Steps without one run side by side
     skipped  its verdict while that step is not True; not needed if both report on one condition
     despite  True if it runs although that step is not True

@@ -8,7 +8,8 @@ from typing import Any
 
 from temporalio import workflow
 
-from workflows.reconcile import conditions
+from workflows.declaration.kind import OrderKind
+from workflows.reconcile import conditions, payloads
 from workflows.reconcile.naming import shortened
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.times import rfc3339
@@ -47,6 +48,20 @@ def headline(result: Result) -> str:
     return plain(result.note, 170) if result.note else "Ready"
 
 
+def label(kind: OrderKind, activity: str, result: Result) -> str:
+    """The words that the UI shows after an activity's name."""
+    if activity == payloads.REPORT.name:
+        return shortened(headline(result))
+    if activity in (payloads.ADMIT.name, payloads.EXAMINE.name):
+        # After a reconciliation without a change, this is the first line of the timeline.
+        return "check the Ready order" if result.ready else "read order and plane"
+    if activity == payloads.RELEASE.name:
+        return "remove the finalizer"
+    if kind.removal and activity == kind.removal.activity:
+        return "delete the children"
+    return next((f"for {step.condition.type}" for step in kind.steps if step.name == activity), "on request")
+
+
 def set_search_attributes(ref: OrderRef, plane_key: str, reason: str) -> None:
     """Adds an event to the history only if a value has changed."""
     wanted: Mapping[Any, str] = {
@@ -63,10 +78,12 @@ def set_search_attributes(ref: OrderRef, plane_key: str, reason: str) -> None:
         workflow.upsert_search_attributes(updates)
 
 
-def details(ref: OrderRef, reason: str, result: Result, wait: NextWait, *, in_grace: bool) -> str:
+def details(reason: str, result: Result, wait: NextWait, *, in_grace: bool) -> str:
     """The run's current details, in Markdown."""
     title = "Ready" if reason == conditions.ALL_READY else f"Not Ready: {reason}"
-    lines = [f"## {title}", "", f"`{ref.key}` is {phase(result)}", ""]
+    lines = [f"## {title}", ""]
+    if result.tearing_down:
+        lines += ["The order is being deleted.", ""]
     for verdict in result.verdicts:
         lines.append(f"- **{verdict.type}** {verdict.status} `{verdict.reason}`: {plain(verdict.message)}")
     lines += [f"- waits for {plain(obstacle)}" for obstacle in result.left]

@@ -17,7 +17,7 @@ from temporalio.exceptions import ActivityError
 with workflow.unsafe.imports_passed_through():
     from workflows.declaration.kind import OrderKind
     from workflows.reconcile import conditions, pace, payloads
-    from workflows.reconcile.naming import fairness_key, shortened
+    from workflows.reconcile.naming import fairness_key
     from workflows.reconcile.order import OrderRef
     from workflows.reconcile.times import rfc3339
     from workflows.reconcile.verdict import Outcome, Verdict
@@ -225,16 +225,21 @@ class Run:
         return (
             length > LONG_HISTORY
             or self.requests.received > MANY_SIGNALS
-            or (self.result.ready and not self._backoff.moves and length > CONVERGED_HISTORY)
             or workflow.info().is_continue_as_new_suggested()
+            or self._was_cut_when_ready(length)
         )
+
+    def _was_cut_when_ready(self, length: int) -> bool:
+        """Earlier releases left a Ready order's history sooner, which hid its steps. True only in their replays."""
+        is_converged = self.result.ready and not self._backoff.moves and length > CONVERGED_HISTORY
+        return is_converged and not self.patched("ready-keeps-its-steps")
 
     # -- for the phases -----------------------------------------------------------------------------------------
 
     async def step(
         self, activity: payloads.Activity[Answer], argument: object, summary: str, retry: RetryPolicy | None = None
     ) -> Answer:
-        """Runs one activity. Raises `Moved` or `StepFailed`."""
+        """Runs one activity. Raises `Moved`, or `StepFailed` with the summary in its text."""
         begun = workflow.now()
         follows = any(step.name == activity.name and step.after for step in self.kind.steps)
         try:
@@ -244,7 +249,7 @@ class Run:
                 result_type=activity.result,
                 start_to_close_timeout=payloads.START_TO_CLOSE,
                 retry_policy=retry or (payloads.ONCE if self._attempt.tries_once else payloads.RETRY),
-                summary=shortened(summary),
+                summary=display.label(self.kind, activity.name, self.result),
                 priority=self._priority(finishes=follows or activity in (payloads.REPORT, payloads.RELEASE)),
             )
         except ActivityError as error:
@@ -380,4 +385,4 @@ class Run:
         else:
             reason = display.unready_reason(self.result)
         display.set_search_attributes(self.ref, self.order.plane_key, reason)
-        workflow.set_current_details(display.details(self.ref, reason, self.result, self._wait, in_grace=in_grace))
+        workflow.set_current_details(display.details(reason, self.result, self._wait, in_grace=in_grace))

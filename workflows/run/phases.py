@@ -60,7 +60,6 @@ class Serving(Run):
     async def _admit(self) -> payloads.Admitted:
         """Reads the order. If it is deleted, the run continues as its teardown."""
         teardown = f"{self.kind.name}Teardown"
-        # After a reconciliation without a change, this is the first line of the UI's timeline.
         state = " (Ready)" if self.result.ready else ""
         found = await self.step(payloads.ADMIT, self.ref, f"admit {self.ref.key}{state}")
         self.observe(found)

@@ -167,7 +167,7 @@ async def test_the_ui_shows_what_an_order_waits_for(real_stack: Stage, place: Pl
             await window.shows(f"{where}/pending-activities", "settle", f"ProbingForCollision: {words}", "next look in")
             # In Markdown the name's quotes are typographic ones.
             waits = (
-                "is serving",
+                "Not Ready",
                 "ProjectReady False ProbingForCollision",
                 order.name,
                 "has no result yet",
@@ -179,5 +179,4 @@ async def test_the_ui_shows_what_an_order_waits_for(real_stack: Stage, place: Pl
         where = f"http://127.0.0.1:{page}/{browser.quoted(run.id)}/{run.run_id}"
         await until(order.describe, lambda found: bool(found["ready"]))
         await window.shows(f"{where}/search-attributes", "OrderReason", "AllReady", "openstack/cp")
-        await window.shows(f"{where}/user-metadata", "is serving", "ProjectReady True ProjectProvisioned", order.name)
-        await window.picture(images / "temporal-ready.png")
+        await window.shows(f"{where}/user-metadata", "ProjectReady True ProjectProvisioned", order.name)

@@ -460,6 +460,13 @@ async def stays_ready_and_is_paused(flow: Flow) -> None:
     await flow.settled()
 
 
+async def keeps_its_steps(flow: Flow) -> None:
+    """Stays in one run although it is Ready with more than a hundred events."""
+    for passes in range(1, 13):
+        await flow.send_signal()
+        await flow.idle(passes)
+
+
 DATABASE_WAYS = (orders_a_database, drops_a_database)
 SERVICE_WAYS = (registers_and_rotates, looks_at_every_block, registers_with_trouble, is_unregistered)
 WAYS: tuple[Callable[[Flow], Awaitable[None]], ...] = (
@@ -467,6 +474,7 @@ WAYS: tuple[Callable[[Flow], Awaitable[None]], ...] = (
     is_frozen_and_troubled,
     stays_ready_and_is_paused,
     is_rung_without_end,
+    keeps_its_steps,
     is_deleted,
     is_deleted_after_a_late_step,
     is_replaced_in_teardown,

@@ -130,7 +130,7 @@ async def test_search_attributes_and_details_say_what_an_order_waits_for(serve: 
         }
         details = await flow.details()
         assert details.startswith("## Not Ready: WaitingForProject\n")
-        assert "`team-a/searched` is serving" in details
+        assert "serving" not in details
         assert "- **ProjectReady** False `WaitingForProject`: K-ORC is creating it" in details
         assert "next look in 10 s" in details
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 
 import pytest
 from temporalio.api.enums.v1 import EventType, WorkflowTaskFailedCause
@@ -107,7 +108,7 @@ async def test_a_signal_between_two_runs_starts_the_second(serve: Serve) -> None
 async def test_bursts_of_signals_are_folded_and_begin_new_runs(serve: Serve) -> None:
     """Each burst arrives during one reconciliation, so the counts do not depend on the machine's speed."""
     world, size = FakeWorld("bursts"), MANY_SIGNALS // 2 + 1
-    world.find = waiting("it", requeue_after=None)  # a Ready order would begin a new run earlier
+    world.find = waiting("it", requeue_after=None)
     async with serve(world) as flow:
         for bursts in range(1, 5):
             world.hold = {"admit": (stop := Stop())}
@@ -147,7 +148,7 @@ async def test_a_storm_is_folded_and_leaves_bounded_histories(serve: Serve) -> N
 _SIGNALED = EventType.EVENT_TYPE_WORKFLOW_EXECUTION_SIGNALED
 
 
-async def test_an_order_that_converges_with_a_long_history_starts_anew_at_once(serve: Serve) -> None:
+async def test_the_run_of_a_ready_order_keeps_the_steps_that_made_it(serve: Serve) -> None:
     world = FakeWorld("long-way")
     world.find = waiting("it")
     async with serve(world) as flow:
@@ -161,7 +162,10 @@ async def test_an_order_that_converges_with_a_long_history_starts_anew_at_once(s
         await flow.send_signal()
         await until(lambda: world.condition("Ready").get("status") == "True")
         await flow.idle(1)
-        assert [len(events) > 100 for events in await flow.runs()] == [True, False]
+        (events,) = await flow.runs()
+        scheduled = [each for each in events if each.HasField("activity_task_scheduled_event_attributes")]
+        labels = [json.loads(each.user_metadata.summary.data) for each in scheduled]
+        assert labels[-3:] == ["read order and plane", "for ProjectReady", "Ready"]
 
 
 @pytest.mark.row("T16")
