@@ -46,7 +46,7 @@ def decide_answer(probe: Body, message: str, marks: Marks, seen: Seen) -> ChildS
     if not found.ready or found.child is None:
         return replace(found, message=f"{message}: {found.message}", child=None)
     if not _answered(found.child):
-        message = f"{message} (K-ORC: {korc.words(found.child)})"
+        message = f"{message} ({korc.quoted(found.child)})"
         return ChildState(phase=Phase.WAITING, message=message, child=found.child)
     if seen.now - (korc.latched_since(found.child) or seen.now) > TRUST:
         return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, probe),))
@@ -77,7 +77,7 @@ def decide_absent(searches: Sequence[Body], answer: Body, message: str, seen: Se
 
 def waiting(message: str, child: Child | None, *do: Write) -> ChildState:
     """A wait, with K-ORC's latest message on the child."""
-    words = f"{message} (K-ORC: {korc.words(child)})" if child else message
+    words = f"{message} ({korc.quoted(child)})" if child else message
     return ChildState(phase=Phase.WAITING, message=words, do=do)
 
 

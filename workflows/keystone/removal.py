@@ -75,7 +75,7 @@ class _Korc(Controller):
         return tuple(do)
 
     def describe(self, child: Child) -> str:
-        cause = f"K-ORC: {korc.words(child)}"
+        cause = korc.quoted(child)
         for finalizer, setter in _restored_finalizers(child).items():
             cause += (
                 f"; {setter} has set the finalizer {finalizer}, which K-ORC does not remove. Remove it once the"
