@@ -12,6 +12,7 @@ spec:
     listKind: CredentialRotationList
     plural: credentialrotations
     singular: credentialrotation
+    categories: [c5c3]
   versions:
     - name: v1alpha1
       served: true

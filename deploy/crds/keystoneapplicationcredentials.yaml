@@ -12,6 +12,7 @@ spec:
     listKind: KeystoneApplicationCredentialList
     plural: keystoneapplicationcredentials
     singular: keystoneapplicationcredential
+    categories: [c5c3]
     shortNames: [ksappcred]
   versions:
     - name: v1alpha1

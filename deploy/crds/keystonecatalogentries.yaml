@@ -12,6 +12,7 @@ spec:
     listKind: KeystoneCatalogEntryList
     plural: keystonecatalogentries
     singular: keystonecatalogentry
+    categories: [c5c3]
     shortNames: [kscatalog]
   versions:
     - name: v1alpha1

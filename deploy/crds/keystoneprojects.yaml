@@ -12,6 +12,7 @@ spec:
     listKind: KeystoneProjectList
     plural: keystoneprojects
     singular: keystoneproject
+    categories: [c5c3]
     shortNames: [ksproj]
   versions:
     - name: v1alpha1

@@ -12,6 +12,7 @@ spec:
     listKind: KeystoneRoleAssignmentList
     plural: keystoneroleassignments
     singular: keystoneroleassignment
+    categories: [c5c3]
     shortNames: [ksrole]
   versions:
     - name: v1alpha1

@@ -13,6 +13,7 @@ spec:
     listKind: KeystoneServiceList
     plural: keystoneservices
     singular: keystoneservice
+    categories: [c5c3]
     shortNames: [kssvc]
   versions:
     - name: v1alpha1

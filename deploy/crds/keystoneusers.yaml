@@ -12,6 +12,7 @@ spec:
     listKind: KeystoneUserList
     plural: keystoneusers
     singular: keystoneuser
+    categories: [c5c3]
     shortNames: [ksuser]
   versions:
     - name: v1alpha1

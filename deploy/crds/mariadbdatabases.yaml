@@ -12,6 +12,7 @@ spec:
     listKind: MariaDBDatabaseList
     plural: mariadbdatabases
     singular: mariadbdatabase
+    categories: [c5c3]
     shortNames: [mdbdb]
   versions:
     - name: v1alpha1

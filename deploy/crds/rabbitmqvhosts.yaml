@@ -12,6 +12,7 @@ spec:
     listKind: RabbitMQVhostList
     plural: rabbitmqvhosts
     singular: rabbitmqvhost
+    categories: [c5c3]
     shortNames: [rmqvhost]
   versions:
     - name: v1alpha1

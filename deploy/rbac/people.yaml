@@ -1,7 +1,7 @@
-# Roles for people, on the management cluster and on target clusters. The first two aggregate to Kubernetes' view, edit and admin, so
-# a namespace's existing bindings cover orders. An order still needs the ControlPlane's consent (spec.namespaceAssignments).
+# Roles for people, on the management cluster and on target clusters. All but the last aggregate to Kubernetes' view, edit and admin,
+# so a namespace's existing bindings cover orders. An order still needs the ControlPlane's consent (spec.namespaceAssignments).
 #
-# KeystoneService does not aggregate, because its author can request any role on any project and so become Keystone's administrator.
+# Writing a KeystoneService does not aggregate, because its author can request any role on any project and so become Keystone's administrator.
 # Grant it separately, on the management cluster:
 #   kubectl -n team-b create rolebinding services --clusterrole=c5c3-orders-services-edit --group=team-b
 apiVersion: rbac.authorization.k8s.io/v1
@@ -47,7 +47,10 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: c5c3-orders-services-view
+  labels:
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
+  # `kubectl get c5c3` lists these kinds too, and fails if one is forbidden.
   - apiGroups: [c5c3.io]
     resources: [keystoneservices, credentialrotations]
     verbs: [get, list, watch]

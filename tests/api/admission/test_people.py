@@ -14,9 +14,9 @@ READ = {"get", "list", "watch"}
 NAMES = dict.fromkeys(each["metadata"]["name"] for each in definitions())
 OURS = [name.removesuffix(".c5c3.io") for name in NAMES if name.endswith(".c5c3.io")]
 GRANTED = {
-    "view": dict.fromkeys(ORDERS, READ),
-    "edit": {plural: set(VERBS) for plural in ORDERS},
-    "admin": {plural: set(VERBS) for plural in ORDERS},
+    "view": dict.fromkeys((*ORDERS, SERVICES, ROTATIONS), READ),
+    "edit": {plural: set(VERBS) for plural in ORDERS} | {SERVICES: READ, ROTATIONS: READ},
+    "admin": {plural: set(VERBS) for plural in ORDERS} | {SERVICES: READ, ROTATIONS: READ},
     "c5c3-orders-services-view": {SERVICES: READ, ROTATIONS: READ},
     "c5c3-orders-services-edit": {SERVICES: set(VERBS), ROTATIONS: set(VERBS)},
 }
