@@ -1,4 +1,4 @@
-"""What a program needs to call the workflows of orders: docs/temporal-client.md shows how.
+"""What a program needs to call the workflows of orders: docs/how-to/temporal-client.md shows how.
 
 This module and the classes in `workflows.<kind>.workflow` and `.teardown` are stable. Other modules are internal.
 """

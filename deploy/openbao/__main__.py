@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from activities.clients import saved
@@ -102,10 +102,10 @@ def _read(file: str, parse: Callable[[bytes], str] = saved.token) -> str:
         raise BootstrapError(f"{'standard input' if file == '-' else file} {error}") from None
 
 
-def main(program: str = PROGRAM) -> int:
+def main(argv: Sequence[str] | None = None, prog: str = PROGRAM) -> int:
     """Runs one step and reports a failure in one sentence."""
     try:
-        run(parser(program).parse_args())
+        run(parser(prog).parse_args(argv))
     except (BootstrapError, ValueError, OSError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1

@@ -13,18 +13,22 @@ from importlib.util import module_from_spec
 
 def main() -> None:
     """`c5c3-orders`"""
-    sys.path[:0] = __path__
+    _come_first()
     from worker.cli.__main__ import main
 
     main(prog_name="c5c3-orders")
 
 
 def openbao() -> int:
-    """`c5c3-orders-openbao`"""
+    """`c5c3-orders-openbao`, the earlier name of `c5c3-orders openbao`."""
+    _come_first()
+    from deploy.openbao.__main__ import main
+
+    return main(prog="c5c3-orders-openbao")
+
+
+def _come_first() -> None:
     sys.path[:0] = __path__
     # The wheel's `deploy` is a namespace package, which would lose to a regular package anywhere on the path.
     if spec := PathFinder.find_spec("deploy", __path__):
         sys.modules["deploy"] = module_from_spec(spec)
-    from deploy.openbao.__main__ import main
-
-    return main("c5c3-orders-openbao")

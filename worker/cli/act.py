@@ -192,7 +192,8 @@ def show_reconciliation(out: Console, found: Resynced) -> None:
         out.print(f"{found.order}: reconciliation requested")
         return
     described = found.found
-    out.print(f"{found.order} is {described.phase}; the reconciliation found:")
+    state = "Ready" if described.ready else "not Ready"
+    out.print(f"{found.order} is {state if described.phase == 'serving' else 'being deleted'}")
     table = show.grid("", "", last="", fold=True)
     for each in described.verdicts:
         table.add_row(*map(show.said, (each.type, str(each.status), f"{each.reason}: {each.message}")))

@@ -31,6 +31,8 @@ SHORT_NAMES = {
 """The short names of the CustomResourceDefinitions."""
 
 FORMS = "KIND/NAME -n NAMESPACE, or KIND NAMESPACE/NAME[@CLUSTER]"
+_EVERY_KIND = ("c5c3", "all", "orders")
+_ALSO = {"plane": CONTROL_PLANE.plural, "planes": CONTROL_PLANE.plural}
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
 
 
@@ -41,6 +43,23 @@ class OrderName(NamedTuple):
     namespace: str
     name: str
     cluster: str = ""
+
+
+class Selection(NamedTuple):
+    """Orders by their properties. An empty field selects all.
+
+    names    pairs of a kind and a name
+    cluster  `all`, `management`, or a target cluster's name
+    labels   a label selector
+    plane    NAMESPACE/NAME, or NAME
+    """
+
+    kinds: frozenset[str] = frozenset()
+    names: frozenset[tuple[str, str]] = frozenset()
+    namespace: str = ""
+    cluster: str = "all"
+    labels: str = ""
+    plane: str = ""
 
 
 class Assignment(NamedTuple):
@@ -69,12 +88,27 @@ def _spellings(known: Sequence[Kind]) -> dict[str, str]:
 
 def kind(known: Sequence[Kind], text: str) -> str:
     """The kind's name, from any spelling that kubectl accepts."""
-    spellings, word = _spellings(known), text.lower()
+    spellings, word = _spellings(known), _ALSO.get(text.lower(), text.lower())
     if word in spellings:
         return spellings[word]
     near = [each for each in spellings if len(word) > 2 and word in each] or difflib.get_close_matches(word, spellings)
     hint = f" Did you mean {spellings[near[0]]}?" if near else ""
     raise click.UsageError(f"{text!r} is not a kind of order.{hint} The kinds are {', '.join(k.kind for k in known)}.")
+
+
+def kinds_of(known: Sequence[Kind], text: str) -> frozenset[str]:
+    """Parses `KIND[,KIND]...`. The result is empty for all kinds."""
+    words = [word for word in text.split(",") if word]
+    if any(word.lower() in _EVERY_KIND for word in words):
+        return frozenset()
+    return frozenset(kind(known, word) for word in words)
+
+
+def each_order(words: Sequence[str]) -> list[Sequence[str]]:
+    """Splits `KIND PLACE PLACE...` or `KIND/PLACE KIND/PLACE...` into the words of each order."""
+    if len(words) == 1 or re.search("[:/]", words[0]):
+        return [(word,) for word in words]
+    return [(words[0], word) for word in words[1:]]
 
 
 def order(
@@ -84,16 +118,18 @@ def order(
     cluster_flag: str | None,
     context_namespace: Callable[[], str],
     default_kind: str = "",
+    *,
+    any_namespace: bool = False,
 ) -> OrderName:
     """Parses `KIND PLACE`, `KIND/PLACE` or `KIND:PLACE`, where PLACE is `[NAMESPACE/]NAME[@CLUSTER]`.
 
     With a `default_kind`, PLACE alone is enough. `A/B` then means KIND/NAME only if A is a kind and the flag or the
-    kubeconfig's context gives a namespace.
+    kubeconfig's context gives a namespace. With `any_namespace`, the order need not have one.
     """
     invalid = click.UsageError(f"{' '.join(words)!r} does not name one order. Write {FORMS}.")
     first, *rest = words if len(words) > 1 else re.split("[:/]", words[0], maxsplit=1)
     if len(words) == 1 and ":" not in words[0] and words[0].count("/") < 2:
-        is_kind = first.lower() in _spellings(known)
+        is_kind = first.lower() in _spellings(known) or (first.lower() in _ALSO and not default_kind)
         names_kind = rest and (first != namespace_flag if namespace_flag else is_kind and context_namespace())
         if default_kind and not names_kind:
             first, rest = default_kind, [*words]
@@ -103,7 +139,7 @@ def order(
         raise invalid
     found = kind(known, first)
     within = agreed("namespace", place[1], namespace_flag) or context_namespace()
-    if not within:
+    if not within and not any_namespace:
         raise click.UsageError(f"{found} {place[2]!r} lacks the namespace. Add -n NAMESPACE.")
     cluster = agreed("cluster", place[3], cluster_flag)
     return OrderName(found, namespace(within), place[2], "" if cluster == MANAGEMENT else cluster)

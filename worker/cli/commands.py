@@ -4,20 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
 from temporalio.service import RPCError
 
-from worker.cli import act, orders, show, wait, watch
-from worker.cli.arguments import MANAGEMENT, Goal
+from worker.cli import act, credentials, orders, show
+from worker.cli.arguments import MANAGEMENT
 from worker.cli.errors import NotDone
 from worker.cli.explain import report
+from worker.cli.listing import listing
 from worker.cli.reach import Reach, cause, settings
+from worker.cli.waiting import wait
 from worker.runtime.start import allow_deep_objects
 from worker.settings import BadSettings
-from workflows.api.kinds import CONTROL_PLANE, MARIADB_DATABASE
+from workflows.api.kinds import MARIADB_DATABASE
 from workflows.declaration.kind import Registry
 from workflows.reconcile.order import OrderRef
 from workflows.registry import with_planes
@@ -57,45 +59,6 @@ def run(name: str, registry: Registry | None, given: dict[str, Any]) -> Any:
         raise NotDone(cause(error)) from None
 
 
-async def _list(
-    reach: Reach,
-    *,
-    kinds: Collection[str],
-    namespace: str | None,
-    cluster: str,
-    not_ready: bool,
-    reason: str | None,
-    follow: bool,
-    output: str,
-) -> int:
-    def wanted(order: orders.Order) -> bool:
-        reasons = map(str.lower, (order.reason, *order.reasons))
-        if not kinds and order.foreign:
-            return False
-        return not (not_ready and order.ready) and (not reason or reason.lower() in reasons)
-
-    clusters = await reach.clusters()
-    scope = [kind for kind in reach.registry if not kinds or kind.name in kinds], namespace or None, cluster
-    every = await orders.listed(clusters, *scope)
-    # Service owners have no right to list planes, and have not asked for them.
-    unread = tuple(each for each in every.unread if kinds or not (each.forbidden and each.what == CONTROL_PLANE.plural))
-    found = every.model_copy(update={"orders": tuple(filter(wanted, every.orders)), "unread": unread})
-    if follow and found.answered:
-        show.unread(found)
-        lines = watch.Lines(found.orders, output)
-        await watch.Watch(clusters, found, wanted, lines.show).run(partial(orders.sources, clusters, *scope))
-    elif output == "json":
-        show.json(found)
-    else:
-        if found.orders:
-            show.orders(show.console(uncut=output == "wide"), found)
-        elif found.answered:
-            filtered = any(kinds or not each.foreign for each in every.orders)
-            print("no orders" + (f" in namespace {namespace}" if namespace else "") + " match" * filtered)
-        show.unread(found)
-    return 1 if found.failed else 0
-
-
 async def _names(reach: Reach, *, kind: str, namespace: str, cluster: str | None) -> list[str]:
     """The names for tab completion."""
     async with asyncio.timeout(_COMPLETION_SECONDS):
@@ -106,19 +69,13 @@ async def _names(reach: Reach, *, kind: str, namespace: str, cluster: str | None
 
 async def _explain(reach: Reach, *, ref: OrderRef, output: str) -> int:
     found = await report.explained(reach, ref)
-    show.json(found) if output == "json" else report.shown(show.console(), found)
+    show.data(found, output) if output in show.DATA else report.shown(show.console(), found)
     return 0 if found.order and not found.failed else 1
-
-
-async def _wait(reach: Reach, *, ref: OrderRef, goal: Goal, timeout: float, output: str) -> int:
-    found = await wait.waited(reach, ref, goal, timeout)
-    show.json(found) if output == "json" else print(f"{found.order}: {found.state}")
-    return 0
 
 
 async def _resync(reach: Reach, *, ref: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
     found = await act.resynced(reach, ref, None if no_wait else timeout)
-    show.json(found) if output == "json" else act.show_reconciliation(show.console(), found)
+    show.data(found, output) if output in show.DATA else act.show_reconciliation(show.console(), found)
     return 0
 
 
@@ -129,7 +86,7 @@ async def _rotate(reach: Reach, *, ref: OrderRef, timeout: float, output: str) -
         others = ", ".join(kind.name for kind in reach.registry if kind.rotation or kind.resource == MARIADB_DATABASE)
         raise NotDone(f"a {ref.kind} has no credential to rotate. These kinds have one: {others}", 2)
     found = await act.rotated(reach, ref, timeout)
-    show.json(found) if output == "json" else act.show_rotation(show.console(), found)
+    show.data(found, output) if output in show.DATA else act.show_rotation(show.console(), found)
     return 0
 
 
@@ -138,14 +95,14 @@ async def _refresh(reach: Reach, *, ref: OrderRef, timeout: float, output: str) 
         raise NotDone("refresh is for a MariaDBDatabase. `c5c3-orders rotate` replaces other credentials", 2)
     found = await act.refreshed(reach, ref, timeout)
     text = f"{found.order}: the credential of {found.credentials_refreshed_at} is delivered"
-    show.json(found) if output == "json" else print(show.said(text))
+    show.data(found, output) if output in show.DATA else print(show.said(text))
     return 0
 
 
 async def _pause(reach: Reach, *, ref: OrderRef, paused: bool, output: str) -> int:
     found = await act.set_paused(reach, ref, paused)
     state = ("already paused", "paused") if paused else ("was not paused", "unpaused")
-    show.json(found) if output == "json" else print(f"{found.order}: {state[found.changed]}")
+    show.data(found, output) if output in show.DATA else print(f"{found.order}: {state[found.changed]}")
     return 0
 
 
@@ -153,7 +110,9 @@ async def _doctor(reach: Reach, *, service_account: str, stuck_after: float, out
     from worker.cli.doctor import doctor
 
     found = await doctor.examined(reach, service_account, stuck_after)
-    show.json(found) if output == "json" else doctor.shown(show.console(), found)
+    show.data(found, output) if output in show.DATA else doctor.shown(
+        show.console(), found, everything=output == "wide"
+    )
     return 0 if found.healthy else 1
 
 
@@ -161,15 +120,18 @@ async def _audit(reach: Reach, *, plane: str | None, os_cloud: str | None, outpu
     from worker.cli.audit import audit
 
     found = await audit.audited(reach, plane, os_cloud)
-    show.json(found) if output == "json" else audit.shown(show.console(), found)
+    show.data(found, output) if output in show.DATA else audit.shown(show.console(), found)
     return 0 if found.clean else 1
 
 
 _FUNCTIONS: dict[str, Callable[..., Awaitable[object]]] = {
-    "list": _list,
+    "list": listing.run,
+    "get": listing.run,
     "names": _names,
     "explain": _explain,
-    "wait": _wait,
+    "describe": _explain,
+    "wait": wait.run,
+    "credentials": credentials.run,
     "resync": _resync,
     "rotate": _rotate,
     "refresh": _refresh,

@@ -5,15 +5,17 @@ from __future__ import annotations
 import json
 import re
 import sys
+from collections.abc import Sequence
 
 import click
 
 
 class NotDone(click.ClickException):
-    """The command failed. The message gives the reason."""
+    """The command failed. The message gives the reason, and `more` has further reasons."""
 
-    def __init__(self, message: str, exit_code: int = 1) -> None:
-        super().__init__(message)
+    def __init__(self, message: str, exit_code: int = 1, more: Sequence[str] = ()) -> None:
+        self.lines = (message, *more)
+        super().__init__("\n".join(self.lines))
         self.code = exit_code
 
 
@@ -23,7 +25,8 @@ def report(error: click.ClickException, *, as_json: bool) -> int:
     if as_json:
         print(json.dumps({"error": {"message": error.format_message(), "exitCode": code}}), flush=True)
     if isinstance(error, NotDone):
-        complain(f"error: {error.message}")
+        for line in error.lines:
+            complain(f"error: {line}")
     else:
         error.show()
     return code

@@ -17,6 +17,7 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, Unregistered, namespaces_of
 from worker.cli.arguments import MANAGEMENT
+from worker.cli.errors import NotDone
 from worker.cli.reach import cause, forbidden
 from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.api.meta import Condition, Meta, Model, find
@@ -100,11 +101,12 @@ class Listed(Model):
 
 
 class Source(NamedTuple):
-    """The orders of one kind on one cluster, in one namespace or in all (None)."""
+    """The orders of one kind on one cluster, in one namespace or in all (None), that match a label selector."""
 
     cluster: str
     kind: Kind
     namespace: str | None
+    selector: str = ""
 
     async def connect(self, clusters: Clusters) -> Cluster:
         return await clusters.get("" if self.cluster == MANAGEMENT else self.cluster)
@@ -118,7 +120,7 @@ class Source(NamedTuple):
 
 
 async def sources(
-    clusters: Clusters, kinds: Sequence[OrderKind], namespace: str | None, cluster: str
+    clusters: Clusters, kinds: Sequence[OrderKind], namespace: str | None, cluster: str, selector: str = ""
 ) -> tuple[list[Source], list[Unread]]:
     """The sources of these orders, and the registrations that cannot be used.
 
@@ -146,20 +148,25 @@ async def sources(
             return []
         if namespace is not None:
             served = (namespace,) if served == (None,) or namespace in served else ()
-        return [Source(name, kind.resource, each) for kind in kinds if kind.on_targets or not target for each in served]
+        here = [kind.resource for kind in kinds if kind.on_targets or not target]
+        return [Source(name, resource, each, selector) for resource in here for each in served]
 
     return [source for found in await asyncio.gather(*map(on, dict.fromkeys(names))) for source in found], unread
 
 
-async def listed(clusters: Clusters, kinds: Sequence[OrderKind], namespace: str | None, cluster: str) -> Listed:
+async def listed(
+    clusters: Clusters, kinds: Sequence[OrderKind], namespace: str | None, cluster: str, selector: str = ""
+) -> Listed:
     """The orders of all `sources`. A cluster that fails as a whole is reported once."""
-    found, unread = await sources(clusters, kinds, namespace, cluster)
+    found, unread = await sources(clusters, kinds, namespace, cluster, selector)
 
     async def read(source: Source) -> list[Order] | Unread:
         try:
-            items = (await (await source.connect(clusters)).list(source.kind, source.namespace))["items"]
-            return [source.order(item) for item in items]
+            answer = await (await source.connect(clusters)).list(source.kind, source.namespace, labels=selector)
+            return [source.order(item) for item in answer["items"]]
         except Exception as error:
+            if selector and isinstance(error, ClusterError) and error.status == 400:
+                raise NotDone(f"{selector!r} is not a label selector: {error}", 2) from None
             of_kind = forbidden(error) or isinstance(error, NotServed)
             return unread_of(source.cluster, source.kind.plural if of_kind else "the cluster", error)
 

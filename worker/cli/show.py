@@ -1,4 +1,4 @@
-"""Output as JSON or as tables, which are truncated only on a terminal.
+"""Output as data or as tables, which are truncated only on a terminal.
 
 Text from a cluster is never interpreted as markup or control sequences.
 """
@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import sys
 
+import yaml
 from pydantic import BaseModel
 from rich.console import Console
 from rich.table import Table
@@ -16,12 +17,14 @@ from rich.text import Text
 from worker.cli.arguments import SHORT_NAMES
 from worker.cli.errors import complain, plain
 from worker.cli.orders import TARGETS, Listed, Order, age
+from workflows.api.kinds import CONTROL_PLANE
 
+DATA = ("json", "yaml")
 _UNCUT = 100_000
 _WIDE = 120
 TITLES = ("KIND", "ORDER", "READY", "REASON", "AGE", "PLANE", "MESSAGE")
 _SHORTEST_MESSAGE = 20
-COLOURS = {"ok": "green", "warn": "yellow", "fail": "red", "True": "green", "False": "yellow"}
+COLOURS = {"ok": "green", "warn": "yellow", "fail": "red", "skip": "dim", "True": "green", "False": "yellow"}
 
 
 def console(*, uncut: bool = False) -> Console:
@@ -35,9 +38,18 @@ def console(*, uncut: bool = False) -> Console:
     return Console(width=width, highlight=False, markup=False, soft_wrap=False)
 
 
-def json(model: BaseModel) -> None:
-    """The documented shape: camel-cased, every field, in one object."""
-    print(model.model_dump_json(by_alias=True, indent=2))
+def data(model: BaseModel, output: str) -> None:
+    """The documented shape, as JSON or YAML: camel-cased, every field, in one object."""
+    if output == "yaml":
+        print(yaml.safe_dump(model.model_dump(mode="json", by_alias=True), sort_keys=False), end="", flush=True)
+    else:
+        print(model.model_dump_json(by_alias=True, indent=2))
+
+
+def name(order: Order, namespace: str) -> str:
+    """The order as kubectl names it. The name includes a namespace other than the given one, and a target cluster."""
+    place = order.ref.workflow_id.partition(":")[2].removeprefix(f"{namespace}/")
+    return plain(f"{order.kind.lower()}.{CONTROL_PLANE.group}/{place}")
 
 
 def said(text: str, style: str = "") -> Text:

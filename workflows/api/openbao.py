@@ -61,4 +61,4 @@ TAKEN = 1242
 """MariaDB's error "Subquery returns more than 1 row". A role's statements raise it to answer no."""
 
 
-ONBOARDING = "setup-database-tenant.sh (here: python -m deploy.openbao setup-database-tenant)"
+ONBOARDING = "`c5c3-orders openbao setup-database-tenant`"

@@ -69,7 +69,7 @@ def taken(order: DatabaseOrder) -> Decision:
     message = (
         f"Schema {order.schema_name!r} is taken on the shared MariaDB, by something that this order did not create. It"
         " is never taken over: order under another databaseName. If a deleted order retained the schema, recreate that"
-        " order under its former name, or have the plane's operator release the claim by deleting Lease"
+        " order under its former name, or have the platform team release the claim by deleting Lease"
         f" {order.plane.namespace}/{manifests.claim(order)}."
     )
     return _refuse(reasons.COLLISION, message)

@@ -92,7 +92,7 @@ class Cluster:
         kind: Kind,
         namespace: str | None = None,
         *,
-        labels: Mapping[str, str | None] | None = None,
+        labels: Mapping[str, str | None] | str | None = None,
         name: str | None = None,
         fields: Mapping[str, str] | None = None,
         metadata_only: bool = False,
@@ -110,7 +110,7 @@ class Cluster:
         kind: Kind,
         namespace: str | None = None,
         *,
-        labels: Mapping[str, str | None] | None = None,
+        labels: Mapping[str, str | None] | str | None = None,
         name: str | None = None,
         fields: Mapping[str, str] | None = None,
         metadata_only: bool = False,
@@ -198,7 +198,7 @@ class Cluster:
         namespace: str | None,
         resource_version: str,
         *,
-        labels: Mapping[str, str] | None = None,
+        labels: Mapping[str, str] | str | None = None,
         name: str | None = None,
         seconds: int,
         silence: float = 70.0,
@@ -269,8 +269,10 @@ def _escape(code: int) -> str:
     return f"\\u{code:04x}" if code <= 0xFFFF else f"\\U{code:08x}"
 
 
-def selector(labels: Mapping[str, str | None]) -> str:
-    """A label selector. Each value must match exactly, even if it is empty. None matches any value."""
+def selector(labels: Mapping[str, str | None] | str) -> str:
+    """A label selector, or its text. Each value must match exactly, even if it is empty. None matches any value."""
+    if isinstance(labels, str):
+        return labels
     return ",".join(key if value is None else f"{key}={value}" for key, value in labels.items())
 
 

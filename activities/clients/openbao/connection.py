@@ -36,17 +36,17 @@ _NO_ROUTE = "no handler for route"
 _ASK_THERE = (307, 308)
 """The redirects that preserve the method. Others may turn a write into a read, so they are not followed."""
 _BOOTSTRAP = (
-    "Access to OpenBao is granted by setup-auth.sh, setup-policies.sh and setup-database-tenant.sh (here: python -m"
-    " deploy.openbao): "
+    "Access to OpenBao is granted by `c5c3-orders openbao`, with the steps setup-auth, setup-policies and"
+    " setup-database-tenant: "
 )
 
 _NO_REVIEW = (
     "Every login also fails while the API server does not review tokens for OpenBao, for example after its reviewer's"
-    " token has expired (python -m deploy.openbao setup-auth --reviewer-token-file). "
+    " token has expired (c5c3-orders openbao setup-auth --reviewer-token-file). "
 )
 _OLD_POLICY = (
-    "Policy c5c3-operator in OpenBao does not let the product check a schema's owner on the MariaDB: run `python -m"
-    " deploy.openbao setup-policies` once more. "
+    "Policy c5c3-operator in OpenBao does not let the product check a schema's owner on the MariaDB: run"
+    " `c5c3-orders openbao setup-policies` once more. "
 )
 
 _NOT_ALLOWED = "not an allowed role"

@@ -99,7 +99,7 @@ async def store_named(ctx: DatabaseContext) -> AsyncIterator[None]:
             and not await stored_bao(ctx.management, ctx.plane.store_ref, namespace)
         ):
             error.args = (
-                f"{await store_fault(ctx, namespace)} It has OpenBao's address: create it with `c5c3-orders-openbao"
+                f"{await store_fault(ctx, namespace)} It has OpenBao's address: create it with `c5c3-orders openbao"
                 f" setup-eso-tenant {namespace}`. The default address has failed: {error}",
             )
         raise

@@ -12,6 +12,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
 import pytest
+import yaml
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 from click.testing import CliRunner
@@ -100,6 +101,46 @@ async def test_wait_needs_a_current_condition_or_the_deletion(world: World) -> N
     assert (await cli(world, f"{wait} --for=delete -o json")).json["state"] == "deleted"
 
 
+async def test_wait_for_several_orders_names_each_that_is_late(world: World) -> None:
+    early, *late = [await world.order(f"order-{number:02}") for number in range(13)]
+    await report(world, early, "True", "AllReady")
+    wait = f"wait --all -n {world.order_ns}"
+    said = await cli(world, f"{wait} --timeout 1")
+    assert (said.code, said.out) == (1, f"{early.workflow_id}: Ready=True\n")
+    errors = [line.split()[1] for line in said.err.splitlines() if line.startswith("error:")]
+    assert errors == [each.workflow_id for each in late]
+    for ref in late:
+        await report(world, ref, "True", "AllReady")
+    assert len((await cli(world, f"{wait} -o json")).json["orders"]) == 13
+    assert (await cli(world, f"{wait} -l no=such")).code == 1
+    assert (await cli(world, f"{wait} -l no=such --for delete")).code == 0
+
+
+async def test_a_list_is_filtered_by_label_plane_and_name(world: World) -> None:
+    near, afar = await world.order("near"), await world.order("afar", cluster=TARGET)
+    await world.admin.patch(KEYSTONE_PROJECT, near.namespace, near.name, {"metadata": {"labels": {"tier": "gold"}}})
+    plane = (await world.live(near))["spec"]["controlPlaneRef"]
+
+    async def names(words: str) -> list[str]:
+        said = await cli(world, f"{words} -n {world.order_ns} -o name")
+        assert said.code == 0, said
+        return [each.removeprefix("keystoneproject.c5c3.io/") for each in said.out.split()]
+
+    assert await names("list -l 'tier in (gold, silver)'") == await names("get ksproj near") == ["near"]
+    assert await names("list -l '!tier'") == [f"afar@{TARGET}"]
+    assert len(await names(f"list ksproj --plane {plane['namespace']}/{plane['name']}")) == 2
+    assert await names("list --plane another") == []
+    everywhere = (await cli(world, f"list ksproj --plane {plane['namespace']}/{plane['name']} -o name")).out.split()
+    deleted = await cli(world, f"wait {' '.join(everywhere)} --for delete --timeout 0")
+    assert all(ref.workflow_id in deleted.err for ref in (near, afar))
+    as_json, as_yaml = [await cli(world, f"list -n {world.order_ns} -o {form}") for form in ("json", "yaml")]
+    assert yaml.safe_load(as_yaml.out) == as_json.json
+    said = await cli(world, f"get ksproj/naer -n {world.order_ns}")
+    assert (said.code, f"Did you mean {near.workflow_id}" in said.err) == (1, True)
+    said = await cli(world, "list -l 'a in ('")
+    assert (said.code, "is not a label selector" in said.err) == (2, True)
+
+
 async def test_a_watch_reports_each_change_of_a_matching_order_once(world: World) -> None:
     here = await world.order("here")
     async with started(world, f"list ksproj -w --not-ready -n {world.order_ns} -o json") as output:
@@ -185,7 +226,7 @@ async def test_bad_registrations_are_named_and_hide_nothing(world: World) -> Non
             data = {"kubeconfig": base64.b64encode(json.dumps(config).encode()).decode()}
             made = await world.admin.create(SECRET, {"metadata": meta, "data": data})
             cleanup.push_async_callback(world.admin.delete, SECRET, REGISTRATIONS, name, made["metadata"]["uid"])
-        listed, doctor = await cli(world, "list"), await cli(world, "doctor")
+        listed, doctor = await cli(world, "list"), await cli(world, "doctor -o wide")
         for name in bad:
             said = await cli(world, f"explain ksproj {ref.key}@{name}")
             assert (said.code, "could not be read" in said.out) == (1, True), said

@@ -63,7 +63,7 @@ async def test_a_refused_login_names_the_scripts_and_nothing_secret(real_stack: 
     try:
         await order.place()
         said = (await order.reads("DatabaseReady", "OpenBaoError"))["message"]
-        for word in ("403", "setup-auth.sh", "setup-policies.sh", "setup-database-tenant.sh", "auth/kubernetes/mana"):
+        for word in ("403", "setup-auth", "setup-policies", "setup-database-tenant", "auth/kubernetes/mana"):
             assert word in said
         assert stranger not in said
     finally:
@@ -78,7 +78,7 @@ async def test_a_refused_login_names_the_scripts_and_nothing_secret(real_stack: 
     try:
         await unmapped.place()
         said = (await unmapped.reads("DatabaseReady", "OpenBaoError"))["message"]
-        for word in ("c5c3-operator", "setup-auth.sh", "setup-policies.sh", "setup-database-tenant.sh"):
+        for word in ("c5c3-operator", "setup-auth", "setup-policies", "setup-database-tenant"):
             assert word in said
     finally:
         await asyncio.to_thread(ground.bao.write_data, mapping, data=kept)

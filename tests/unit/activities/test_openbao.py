@@ -184,8 +184,8 @@ async def test_whose_a_schema_is_comes_back_as_the_servers_error(
     [
         (500, "dial tcp 10.0.0.1:3306: connect: connection refused", "connection refused", True),
         (500, "Error 1290 (HY000): The MariaDB server is running with the --read-only option", "read-only", True),
-        (403, "permission denied", "python -m deploy.openbao setup-policies", False),
-        (500, '"order.openstack.x" is not an allowed role', "python -m deploy.openbao setup-database-tenant", True),
+        (403, "permission denied", "c5c3-orders openbao setup-policies", False),
+        (500, '"order.openstack.x" is not an allowed role', "c5c3-orders openbao setup-database-tenant", True),
     ],
 )
 async def test_any_other_answer_does_not_tell_whose_a_schema_is(
@@ -297,18 +297,18 @@ async def test_a_403_names_the_scripts_and_an_echo_of_ours_is_cut_out(server: Sc
     text = str(error)
     for word in (
         "reviewer's token",
-        "setup-auth.sh",
-        "setup-policies.sh",
-        "setup-database-tenant.sh",
+        "setup-auth",
+        "setup-policies",
+        "setup-database-tenant",
         "403",
         "permission denied for …",
     ):
         assert word in text
     assert server.calls == [f"POST {LOGIN}"], "there was no token to give back"
     server.says(f"POST {LOGIN}", 400, {"errors": ['invalid role name "c5c3-operator"']})
-    assert "setup-auth.sh" in str(await refusal(client, server)), "so OpenBao says that the role is missing"
+    assert "setup-auth" in str(await refusal(client, server)), "so OpenBao says that the role is missing"
     server.says(f"POST {LOGIN}", 404, {"errors": ["no handler for route 'auth/kubernetes/management/login'"]})
-    assert "setup-auth.sh" in str(await refusal(client, server)), "and so, that the mount is"
+    assert "setup-auth" in str(await refusal(client, server)), "and so, that the mount is"
     server.says(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
     server.says(f"GET {ROLE}", 500, f"the token {TOKEN} is odd".encode())
     assert "the token … is odd" in str(await refusal(client, server))

@@ -14,9 +14,10 @@ from click.testing import CliRunner
 
 from worker.cli import FILES, arguments, commands
 from worker.cli.__main__ import main
+from worker.cli.arguments import Selection
 from workflows.registry import with_planes
 
-VERBS = ("explain", "wait", "resync", "rotate", "refresh", "pause", "unpause")
+VERBS = ("explain", "describe", "wait", "credentials", "resync", "rotate", "refresh", "pause", "unpause")
 
 
 @pytest.fixture(autouse=True)
@@ -30,7 +31,8 @@ def kubeconfig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def parsed(verb: str, words: str) -> object:
-    return main.commands[verb].make_context(verb, words.split()).params["order"]
+    params = main.commands[verb].make_context(verb, words.split()).params
+    return next(params[key] for key in ("order", "named", "selection") if key in params)
 
 
 @pytest.mark.parametrize(
@@ -57,11 +59,98 @@ def test_rotate_and_refresh_need_no_kind() -> None:
     assert parsed("refresh", "a/b@edge") == ("MariaDBDatabase", "a", "b", "edge")
 
 
+def test_wait_takes_several_orders_or_a_selection() -> None:
+    both = [("KeystoneProject", "a", "b", ""), ("KeystoneProject", "a", "c", "")]
+    for words in ("ksproj b c -n a", "ksproj/b keystoneproject.c5c3.io/c -n a", "KeystoneProject:a/b ksproj/a/c"):
+        assert parsed("wait", words) == both
+    assert parsed("wait", "--all --context mine") == Selection(namespace="a", cluster="management")
+    selection = parsed("wait", "ksproj,ksuser -A -l x=y -l z --cluster all")
+    assert selection == Selection(kinds=frozenset({"KeystoneProject", "KeystoneUser"}), labels="x=y,z")
+
+
+def test_get_stays_in_the_namespace_of_the_context_and_list_does_not() -> None:
+    assert parsed("get", "c5c3 --context mine") == Selection(namespace="a")
+    assert parsed("get", "all -A --context mine") == parsed("list", "--context mine") == Selection()
+    assert parsed("get", "planes").kinds == {"ControlPlane"}
+    for words in ("ksproj b c", "ksproj/b ksproj/c"):
+        assert parsed("get", words).names == {("KeystoneProject", "b"), ("KeystoneProject", "c")}
+
+
+@pytest.mark.parametrize("words", ["ksuser/a/b password", "ksuser a/b password", "KeystoneUser:a/b password"])
+def test_a_key_follows_any_form_of_an_order(words: str) -> None:
+    params = main.commands["credentials"].make_context("credentials", words.split()).params
+    assert (params["order"], params["key"]) == (("KeystoneUser", "a", "b", ""), "password")
+
+
+MANIFESTS = """---
+# a tenant
+apiVersion: v1
+kind: Secret
+metadata: {name: other}
+---
+---
+apiVersion: c5c3.io/v1alpha1
+kind: KeystoneProject
+metadata: {name: b, namespace: x}
+---
+kind: List
+items: [{apiVersion: c5c3.io/v1alpha1, kind: KeystoneUser, metadata: {name: c}}]
+"""
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_wait_finds_the_orders_of_a_file_or_a_folder(tmp_path: Path, encoding: str) -> None:
+    (tmp_path / "more").mkdir()
+    (tmp_path / "tenant.yml").write_text(MANIFESTS, encoding, newline="\r\n")
+    role = {"apiVersion": "c5c3.io/v1alpha1", "kind": "KeystoneRoleAssignment", "metadata": {"name": "d"}}
+    (tmp_path / "more" / "role.json").write_text(json.dumps(role, indent="\t"), encoding)
+    tenant = [("KeystoneProject", "x", "b", ""), ("KeystoneUser", "a", "c", "")]
+    for path in (tmp_path, tmp_path / "tenant.yml"):
+        assert parsed("wait", f"-f {path} --context mine") == tenant
+    assert parsed("wait", f"-Rf {tmp_path} --context mine") == [("KeystoneRoleAssignment", "a", "d", ""), *tenant]
+
+
+@pytest.mark.parametrize(
+    ("content", "text"),
+    [
+        ("", "no order in the standard input"),
+        ("a: b\ntoken: s3cret: [", "not valid YAML (line 2)"),
+        ("[" * 5000, "not valid YAML"),
+        ("{apiVersion: c5c3.io/v1alpha1, kind: KeystoneUser}", "without metadata.name"),
+        (MANIFESTS, "given twice"),
+    ],
+    ids=["empty", "broken", "deep", "nameless", "another namespace"],
+)
+def test_a_bad_manifest_is_described_and_not_quoted(content: str, text: str) -> None:
+    result = CliRunner().invoke(main, "wait -f - -n a", input=content)
+    assert (result.exit_code, text in result.stderr, "s3cret" in result.stderr) == (2, True, False), result.stderr
+
+
+def test_version_and_help_are_commands_too() -> None:
+    for command, option in (
+        ("version", "--version"),
+        ("version --client", "--version"),
+        ("help wait", "wait --help"),
+        ("help", "-h"),
+    ):
+        result = CliRunner().invoke(main, command)
+        assert (result.exit_code, result.stdout) == (0, CliRunner().invoke(main, option).stdout)
+
+
+def test_the_bootstrap_gets_its_arguments_and_returns_its_exit_code() -> None:
+    assert "c5c3-orders openbao setup-auth" in CliRunner().invoke(main, "openbao setup-auth --help").stdout
+    result = CliRunner().invoke(
+        main, "openbao all --url=https://b --ca=/no --cert=/no --key=/no --token-file=/no/token"
+    )
+    assert (result.exit_code, "/no" in result.stderr) == (1, True)
+
+
 def test_kinds_and_short_names_are_those_of_registry_and_definitions() -> None:
     assert set(arguments.KINDS) == set(with_planes(()).resources.values())
     objects = (each for file in FILES.glob("deploy/crds/*.yaml") for each in yaml.safe_load_all(file.read_text()))
     names = [each["spec"]["names"] for each in objects if each["kind"] == "CustomResourceDefinition"]
     assert {short: each["kind"] for each in names for short in each.get("shortNames", ())} == arguments.SHORT_NAMES
+    assert all(each["categories"] == ["c5c3"] for each in names)
 
 
 def test_durations() -> None:
@@ -72,8 +161,14 @@ def test_durations() -> None:
     ("words", "code", "text"),
     [
         ("explian", 2, "explain"),
-        ("get ksproj", 2, "Did you mean 'list'?"),
-        ("-n a describe ksproj/b", 2, "Did you mean 'explain'?"),
+        ("-n a delete ksproj/b", 2, "kubectl delete"),
+        ("resume ksproj/b", 2, "Did you mean 'unpause'?"),
+        ("get ksproj a/b c/d", 2, "different namespaces"),
+        ("wait -n a", 2, "--all"),
+        ("wait --all", 2, "-n NAMESPACE"),
+        ("wait ksproj/b --all -n a", 2, "no names"),
+        ("wait ksproj/b -f x.yaml", 2, "excludes ORDER"),
+        ("wait -f no-such.yaml", 2, "no-such.yaml cannot be read"),
         ("explain", 2, "ORDER"),
         ("explain ksproj", 2, "does not name one order"),
         ("explain ksproj a/b c", 2, "does not name one order"),

@@ -24,6 +24,8 @@ from activities.clients.kube.clusters import BadKubeconfig
 from tests import ROOT
 from worker.cli import FILES, kubeconfig, orders, show
 from worker.cli.__main__ import main
+from worker.cli.doctor import doctor
+from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
 from worker.cli.doctor.rights import Right, needed_at_home, needed_on_target
 from worker.cli.explain import children, remedies, report, runs
 from worker.cli.reach import Reach, settings
@@ -145,23 +147,14 @@ def test_a_remedy_is_that_of_the_kind_and_the_condition() -> None:
     text = """
 ## One
 
-| `AReady` | meaning | what to do |
-| --- | --- | --- |
-| `Waits` | a of one | help `me` |
-| `Also` | more | The same. |
-
 ### On `BReady` and on `CReady`
 
 | reason | meaning | who | what to do |
 | --- | --- | --- | --- |
-| `Waits` | b of one | owner | read [this](page.md) |
-| `Like` | As `Also`. | | The same. |
+| `Waits` | b of one | tenant | read [this](page.md) |
 """
-    first, also, second, like = remedies.parse(text)
-    assert (first.kind, first.types, first.reason, first.help) == ("One", ("AReady",), "Waits", "help `me`")
-    assert also.help == "help `me`"
-    assert (second.types, second.help) == (("BReady", "CReady"), f"read this ({FILES}/docs/page.md)")
-    assert (like.meaning, like.help) == ("more", "help `me`")
+    help_ = f"read this ({FILES}/docs/page.md)"
+    assert remedies.parse(text) == (remedies.Remedy("One", ("BReady", "CReady"), "Waits", "b of one", help_, "tenant"),)
     own = remedies.remedy("MariaDBDatabase", "DatabaseReady", "WaitingForCredentials")
     other = remedies.remedy("MariaDBDatabase", "DeliveryReady", "WaitingForCredentials")
     shared = remedies.remedy("KeystoneService", "CatalogReady", "AuthenticationFailed")
@@ -175,9 +168,30 @@ def test_a_remedy_is_that_of_the_kind_and_the_condition() -> None:
 
 def test_commands_in_remedies_name_the_explained_order() -> None:
     rows = remedies.parse((FILES / "docs" / "reasons.md").read_text())
-    text = " ".join(remedies.for_order(row.help, OrderRef.parse("MariaDBDatabase:mine/db")) for row in rows)
-    assert "-n mine delete secret db-credentials" in text
-    assert not re.findall(r"`[^` ][^`]*(?:team-[ab]|reporting)[^`]*`", text)
+    text = " ".join(remedies.for_order(row.help, OrderRef.parse("MariaDBDatabase:mine/db"), "a/b") for row in rows)
+    assert "list ksuser -n mine" in text
+    assert "-n a edit controlplane b" in text
+    assert not re.findall(r"`[^` ][^`]*(?:team-[ab]|reporting|-n openstack|ORDER)[^`]*`", text)
+
+
+@pytest.mark.parametrize(("reason", "remedies_shown"), [("NamespaceNotAssigned", 1), ("ProjectCollision", 0)])
+def test_a_remedy_is_shown_unless_the_message_has_it(reason: str, remedies_shown: int) -> None:
+    conditions = (("ProjectReady", "False", reason, "words"), ("Ready", "False", "NotAllReady", "ProjectReady is not."))
+    explained = report._conditions(order().ref, raw(*conditions))
+    out = io.StringIO()
+    report.shown(Console(file=out), report.Explained(workflow_id="id", order=order(*conditions), conditions=explained))
+    assert out.getvalue().count("What to do") == remedies_shown
+    assert all(each.help for each in explained), "JSON has them in any case"
+
+
+def test_the_doctor_begins_with_problems_and_counts_the_rest() -> None:
+    checks = (ok("a", "fine"), skip("b", "unseen"), ok("a", "good"), warn("b", "odd"), fail("c", "broken", "mend it"))
+    for everything in (False, True):
+        out = io.StringIO()
+        doctor.shown(Console(file=out), Diagnosis(healthy=False, checks=checks), everything=everything)
+        starts = [line.split()[0] for line in out.getvalue().splitlines() if line]
+        assert starts == ["fail", "->", "warn", "skip", *(["ok", "ok"] if everything else ["ok:"]), "1"]
+        assert out.getvalue().endswith("1 fail, 1 warn, 1 skip, 2 ok\n")
 
 
 def test_every_file_in_a_remedy_exists() -> None:
@@ -294,7 +308,7 @@ class Bound:
     async def registration(self, name: str) -> Object:
         return self.secret
 
-    async def list(self, kind: Any, namespace: str | None) -> Object:
+    async def list(self, kind: Any, namespace: str | None, labels: str) -> Object:
         self.asked.append(namespace)
         if namespace not in self.may:
             raise ClusterError("list", 403, "Forbidden", "")

@@ -180,7 +180,7 @@ def test_every_reason_that_the_code_can_write_is_documented_and_no_other() -> No
 
 
 def test_explain_finds_the_row_of_each_kind_and_condition() -> None:
-    for key, (_, meaning, _, advice, _) in documented().items():
+    for key, (_, meaning, _, advice) in documented().items():
         found = remedy(*key)
         assert found is not None, key
         assert found.meaning == meaning, key
@@ -205,10 +205,9 @@ def test_every_row_says_what_it_means_and_every_trouble_who_can_mend_it() -> Non
             "AccountNotDeclared", "DatabaseProvisioned", "Delivered", "UserProvisioned", "RoleAssigned",
             "CredentialMinted", "AdminCredentialReady", "VhostProvisioned", "RotationTriggered", "NoRotationNeeded",
             "BootstrapComplete"}  # fmt: skip
-    for (_, _, reason), (_, meaning, who, advice, again) in documented().items():
+    for (_, _, reason), (_, meaning, who, advice) in documented().items():
         assert meaning
         assert meaning.startswith("True: ") == (reason in true)
         if reason not in true | {"NotAllReady"}:
-            assert who in ("owner", "plane", "operator")
+            assert who in ("tenant", "platform")
             assert advice
-            assert again

@@ -282,7 +282,7 @@ def test_planes_that_do() -> None:
     gate = gates.dynamic(waiting)
     assert gate is not None
     assert (gate.reason, gate.requeue_after) == (reasons.WAITING_FOR_DB_CREDENTIALS, 10)
-    assert "setup-database-tenant.sh" in gate.message
+    assert "setup-database-tenant" in gate.message
 
 
 def test_a_name_that_no_label_carries_reads_as_an_invalid_one() -> None:

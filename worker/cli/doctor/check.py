@@ -25,12 +25,16 @@ class State(Enum):
 
 
 class Check(Model):
-    """One line, grouped by `area`. `remedy` is empty if no action is needed or `text` includes it."""
+    """One line, grouped by `area`. `remedy` is empty if no action is needed or `text` includes it.
+
+    skipped  the check was not possible, and that is no fault
+    """
 
     area: str
     state: State
     text: str
     remedy: str = ""
+    skipped: bool = False
 
 
 class Diagnosis(Model):
@@ -42,6 +46,10 @@ class Diagnosis(Model):
 
 def ok(area: str, text: str) -> Check:
     return Check(area=area, state=State.OK, text=text)
+
+
+def skip(area: str, text: str) -> Check:
+    return Check(area=area, state=State.OK, text=text, skipped=True)
 
 
 def warn(area: str, text: str, remedy: str = "") -> Check:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from contextlib import suppress
 
 from rich.console import Console
@@ -20,6 +21,8 @@ from worker.cli.reach import Reach, cause
 from worker.runtime.temporal import TemporalUnusable
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.declaration.kind import Registry
+
+_RESULTS = ("fail", "warn", "skip", "ok")
 
 
 async def examined(reach: Reach, account: str, stuck_after: float) -> Diagnosis:
@@ -81,15 +84,26 @@ async def _clusters(reach: Reach, account: str, stuck_after: float) -> tuple[Lis
     return found, [*checks, *(leftovers.stuck(found.orders, stuck_after) if found.answered else ())]
 
 
-def shown(out: Console, found: Diagnosis) -> None:
-    """Prints one line per check. Failures come last, nearest to the prompt."""
+def shown(out: Console, found: Diagnosis, *, everything: bool = False) -> None:
+    """Prints failures, warnings and skipped checks, and then the number of passed checks in each area."""
     table = show.grid("", "", last="", fold=True)
-    for check in sorted(found.checks, key=lambda each: [*State].index(each.state)):
+    passed = Counter(each.area for each in found.checks if _result(each) == "ok")
+    for check in sorted(found.checks, key=lambda each: _RESULTS.index(_result(each))):
+        if _result(check) == "ok" and not everything:
+            break
         text = show.said(check.text)
         if check.remedy:
             text.append(f"\n  -> {plain(check.remedy)}", style="bold")
-        table.add_row(show.said(check.state.value), show.said(check.area), text)
-    show.put(out, table)
-    counts = {state: sum(each.state is state for each in found.checks) for state in State}
-    out.print()
-    out.print(", ".join(f"{number} {state.value}" for state, number in counts.items()))
+        table.add_row(show.said(_result(check)), show.said(check.area), text)
+    if table.rows:
+        show.put(out, table)
+        out.print()
+    if passed and not everything:
+        areas = ", ".join(f"{area} ({number})" for area, number in passed.items())
+        out.print(f"ok: {areas}; -o wide lists them")
+    counts = Counter(map(_result, found.checks))
+    out.print(", ".join(f"{counts[result]} {result}" for result in _RESULTS))
+
+
+def _result(check: Check) -> str:
+    return "skip" if check.skipped else check.state.value

@@ -18,7 +18,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.stores import bao_of
 from worker.cli.doctor import systems, versions
-from worker.cli.doctor.check import ASK, Check, asked, fail, ok, warn
+from worker.cli.doctor.check import ASK, Check, asked, fail, ok, skip, warn
 from worker.cli.orders import Order, conditions_of
 from worker.cli.reach import cause, forbidden
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, ControlPlane
@@ -41,7 +41,7 @@ AREA = "planes"
 _SECONDS = 5.0
 _NO_STORE = (
     "a served plane creates it with the chart's planes.openBaoURL, and any other plane's operator in each namespace"
-    " that may register; or run c5c3-orders-openbao setup-eso-tenant NAMESPACE"
+    " that may register; or run c5c3-orders openbao setup-eso-tenant NAMESPACE"
 )
 
 
@@ -143,7 +143,7 @@ async def _database(clusters: Clusters, plane: ControlPlane) -> list[Check]:
         return [ok(AREA, f"{plane.key}: issues no database credentials, so there is nothing to onboard")]
     found = []
     if not plane.db_credentials_ready:
-        remedy = "onboard its database: python -m deploy.openbao setup-database-tenant"
+        remedy = "onboard its database: c5c3-orders openbao setup-database-tenant"
         found.append(fail(AREA, f"{plane.key}: DBCredentialsReady is not True", remedy))
     name = plane.database.cluster_ref.name
     try:
@@ -182,7 +182,7 @@ async def _openbao(management: Cluster, planes: list[ControlPlane]) -> list[Chec
     return [*unusable, *(check for one in found for check in one)]
 
 
-_DECLINES = "OpenBao at {} listens and requires a client certificate"
+_DECLINES = "OpenBao at {} listens and requires a client certificate, so its seal was not checked"
 _UNHEALTHY = {501: "is not initialized", 503: "is sealed"}
 
 
@@ -195,13 +195,13 @@ async def health(server: str) -> list[Check]:
         ):
             status, body = answer.status, await answer.text()
     except aiohttp.ClientSSLError:
-        return [ok(AREA, _DECLINES.format(server))]
+        return [skip(AREA, _DECLINES.format(server))]
     except (aiohttp.ClientConnectorError, TimeoutError) as error:
         where = urlsplit(server).netloc
         text = f"OpenBao at {where} is unreachable from here ({type(error).__name__}); rely on its stores' conditions"
         return [warn(AREA, text, "run this in the worker's pod, where that name is known")]
     except (aiohttp.ClientError, OSError):
-        return [ok(AREA, _DECLINES.format(server))]
+        return [skip(AREA, _DECLINES.format(server))]
     if status in _UNHEALTHY:
         return [
             fail(AREA, f"OpenBao at {server} {_UNHEALTHY[status]}", "bao operator unseal (docs of your installation)")

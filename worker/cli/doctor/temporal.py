@@ -15,7 +15,7 @@ from temporalio.client import Client, WorkflowQueryFailedError
 from temporalio.service import RPCError, RPCStatusCode
 
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.doctor.check import Check, fail, ok, warn
+from worker.cli.doctor.check import Check, fail, ok, skip, warn
 from worker.cli.explain import runs
 from worker.cli.orders import TARGETS, Listed, age
 from worker.cli.reach import PeopleSettings
@@ -72,7 +72,7 @@ async def _workers(client: Client, task_queue: str) -> Check:
         after = [*await runs.pollers(client, task_queue), *await runs.pollers(client, own)]
         names = ", ".join(sorted({_named(each) for each in after if _polled(each) > before}))
         return ok(AREA, f"{text}: {names}" if names else text)
-    return ok(AREA, f"no run is open to test a worker with; {last}")
+    return skip(AREA, f"no run is open to test a worker with; {last}")
 
 
 def _polled(poller: PollerInfo) -> datetime:

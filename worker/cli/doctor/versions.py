@@ -17,7 +17,7 @@ from temporalio.service import RPCError
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from worker.cli.doctor.check import Check, ok, warn
+from worker.cli.doctor.check import Check, ok, skip, warn
 from workflows.api.kinds import Kind
 
 AREA = "versions"
@@ -110,7 +110,7 @@ def unknown(checks: Sequence[Check], *, outside: bool = False) -> list[Check]:
         return []
     names = ", ".join(each.name for each in systems)
     if outside and all(each.images for each in systems):
-        return [ok(AREA, f"not compared, because they run outside the cluster: {names}")]
+        return [skip(AREA, f"not compared, because they run outside the cluster: {names}")]
     ranges = ", ".join(f"{each.name} {each.supported}" for each in systems)
     remedy = f"supported are {ranges}; images are read only if you may list Deployments and StatefulSets"
     return [warn(AREA, f"unknown versions: {names}", remedy)]

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import os
 import re
-from dataclasses import dataclass, replace
+import shlex
+from dataclasses import dataclass
 from functools import cache
 from importlib import resources
 
@@ -24,6 +25,11 @@ class Remedy:
     reason: str
     meaning: str
     help: str
+    who: str = ""
+
+
+IN_THE_MESSAGE = "In the message: "
+"""Begins the remedy of a reason whose messages have the exact one."""
 
 
 def remedy(kind: str, type_: str, reason: str) -> Remedy | None:
@@ -33,12 +39,15 @@ def remedy(kind: str, type_: str, reason: str) -> Remedy | None:
     return min(own or rows, key=lambda row: (type_ not in row.types, bool(row.types)), default=None)
 
 
-def for_order(text: str, ref: OrderRef) -> str:
-    """Replaces the page's example order in commands, so that a copied command does not act on another order."""
-    example = r"(?i:keystoneproject|ksproj)[ /:](?:team-a/)?reporting(?: -n team-a)?"
-    text = re.sub(rf"(c5c3-orders \w+) (?:{example}|ORDER|KIND/NAME -n NAMESPACE)", rf"\1 {ref.workflow_id}", text)
-    text = text.replace("keystoneproject reporting", f"{ref.kind.lower()} {ref.name}")
-    return re.sub(r"-n team-[ab]\b", f"-n {ref.namespace}", text).replace("NAME-credentials", f"{ref.name}-credentials")
+def for_order(text: str, ref: OrderRef, plane: str = "") -> str:
+    """Replaces the page's example order and plane in commands, so that a copied command acts on no other."""
+    text = re.sub(r"(c5c3-orders \w+) ORDER", lambda found: f"{found[1]} {ref.workflow_id}", text)
+    if plane:
+        namespace, _, name = plane.partition("/")
+        named = f"-n {shlex.quote(namespace)} edit controlplane {shlex.quote(name)}"
+        text = text.replace("-n openstack edit controlplane cp", named)
+        text = text.replace("-n openstack describe", f"-n {shlex.quote(namespace)} describe")
+    return text.replace("-n team-a", f"-n {ref.namespace}")
 
 
 @cache
@@ -49,7 +58,7 @@ def _rows() -> tuple[Remedy, ...]:
 def parse(text: str) -> tuple[Remedy, ...]:
     """The rows of every table that has a column for a meaning.
 
-    A heading names the kinds, one below it (or the table's first column) the conditions.
+    A heading names the kinds, and one below it the conditions.
     """
     rows: list[Remedy] = []
     kind, types, columns = "", tuple[str, ...](), list[str]()
@@ -64,17 +73,8 @@ def parse(text: str) -> tuple[Remedy, ...]:
             columns = _cells(line)
         elif "meaning" in columns and (named := _quoted(_cells(line)[0])):
             cells = dict(zip(columns, _cells(line), strict=False))
-            row = Remedy(kind, _quoted(columns[0]) or types, named[0], cells["meaning"], cells.get("what to do", ""))
-            rows.append(_spelled_out(row, rows))
+            rows.append(Remedy(kind, types, named[0], cells["meaning"], cells["what to do"], cells["who"]))
     return tuple(rows)
-
-
-def _spelled_out(row: Remedy, before: list[Remedy]) -> Remedy:
-    """Resolves the references "As `X`." and "The same." to earlier rows."""
-    if named := re.fullmatch(r"As `(\w+)`\.", row.meaning):
-        other = next((each for each in reversed(before) if each.reason == named[1]), row)
-        return replace(row, meaning=other.meaning, help=other.help)
-    return replace(row, help=before[-1].help) if row.help == "The same." and before else row
 
 
 def _quoted(text: str) -> tuple[str, ...]:

@@ -20,7 +20,7 @@ from worker.cli.errors import complain
 from worker.cli.explain import children, runs
 from worker.cli.explain.children import ExplainedChild
 from worker.cli.explain.gaps import Gaps
-from worker.cli.explain.remedies import for_order, remedy
+from worker.cli.explain.remedies import IN_THE_MESSAGE, for_order, remedy
 from worker.cli.explain.runs import Run, Step
 from worker.cli.orders import Order, age
 from worker.cli.reach import Reach
@@ -32,6 +32,7 @@ from workflows.children.declared import Beside
 from workflows.declaration.kind import OrderKind
 from workflows.reconcile.conditions import NOT_ALL_READY
 from workflows.reconcile.order import OrderRef, plane_of
+from workflows.run.display import DELETING
 
 
 class ExplainedCondition(Model):
@@ -45,6 +46,7 @@ class ExplainedCondition(Model):
     stale: bool = False
     meaning: str = ""
     help: str = ""
+    who: str = Field("", exclude=True)
 
 
 class Credential(Model):
@@ -120,6 +122,7 @@ def credential_of(status: Object) -> Credential | None:
 
 def _conditions(ref: OrderRef, raw: Object) -> tuple[ExplainedCondition, ...]:
     generation = raw["metadata"].get("generation") or 0
+    plane = "/".join(plane_of(raw)) if all(plane_of(raw)) else ""
     conditions = []
     for each in orders.conditions_of(raw):
         row = remedy(ref.kind, each.type, each.reason) if each.status != "True" else None
@@ -132,7 +135,8 @@ def _conditions(ref: OrderRef, raw: Object) -> tuple[ExplainedCondition, ...]:
                 since=each.last_transition_time,
                 stale=each.observed_generation is not None and each.observed_generation != generation,
                 meaning=row.meaning if row else "",
-                help=for_order(row.help, ref) if row else "",
+                help=for_order(row.help, ref, plane) if row else "",
+                who=row.who if row else "",
             )
         )
     return tuple(conditions)
@@ -190,7 +194,7 @@ def shown(out: Console, found: Explained) -> None:
         for child in found.children:
             place = f"{child.namespace}/{child.name}" + (f"@{child.cluster}" if child.cluster != MANAGEMENT else "")
             words = "; ".join(each for each in (child.words, child.id and f"id {child.id}") if each)
-            state = show.said(child.state, _colour(child.state))
+            state = show.said("exists" if child.state == "there" else child.state, _colour(child.state))
             table.add_row(show.said(child.kind), state, show.said(age(child.created)), show.beside(out, place, words))
         show.put(out, table)
     if found.run:
@@ -209,7 +213,9 @@ def _head(out: Console, found: Explained) -> None:
     state = "Ready" if order.ready else "not Ready"
     if order.deleting:
         state = f"being deleted for {age(order.deleting)}"
-    out.print(show.said(f"{found.workflow_id} is {state}: {order.reason if order.reasons else order.message}", "bold"))
+    if not order.ready:
+        state += f": {order.reason if order.reasons else order.message}"
+    out.print(show.said(f"{found.workflow_id} is {state}", "bold"))
     names_plane = order.control_plane and order.kind != CONTROL_PLANE.kind
     origin = f"plane {order.control_plane}, ordered" if names_plane else "created"
     out.print(show.said(f"{origin} {age(order.created)} ago, on {order.cluster}"))
@@ -228,15 +234,12 @@ def _date(at: datetime) -> str:
 
 
 def _help(out: Console, found: Explained) -> None:
-    """Prints each reason's meaning and remedy once. NotAllReady is a summary, so it is shown only if alone."""
-    known = {each.reason: each for each in found.conditions if each.meaning}
-    rows = {reason: each for reason, each in known.items() if reason != NOT_ALL_READY} or known
-    if rows:
-        _section(out, "What would help")
-        table = show.grid("", last="", fold=True)
-        for reason, each in rows.items():
-            table.add_row(show.said(reason), show.said(f"{each.meaning} {each.help}".replace("`", "'")))
-        show.put(out, table)
+    """Prints the remedy for the order's main reason, unless the condition's message has the exact one."""
+    reason = found.order.reason if found.order else ""
+    main = next((each for each in found.conditions if each.reason == reason and each.help), None)
+    if main and reason not in (NOT_ALL_READY, DELETING) and not main.help.startswith(IN_THE_MESSAGE):
+        _section(out, "What to do" + (" (for the platform team)" if main.who == "platform" else ""))
+        out.print(show.said(main.help), soft_wrap=True)
 
 
 def _shown_run(out: Console, run: Run) -> None:

@@ -24,6 +24,7 @@ from workflows.api.meta import Model
 
 _FIRST_STEPS = ("admit", "examine")
 _RUNS_BACK = 3
+_STATES = {"present": "gates passed", "deleting": "the order is being deleted", "gone": "the order is gone"}
 RESTART = (
     "The watcher starts a new run within seconds, also after a cancellation or termination. If it does not, see"
     " `c5c3-orders doctor`. To stop an order, use `c5c3-orders pause`."
@@ -203,7 +204,7 @@ def _words(name: str, result: Any) -> str:
     parts = [f"{each['type']} {each['status']} {each['reason']}" for each in verdicts]
     parts += [f"left: {each}" for each in result.get("left") or ()]
     parts += [str(result["trouble"])] if result.get("trouble") else []
-    return "; ".join(parts) or str(result.get("state") or "done")
+    return "; ".join(parts) or _STATES.get(str(result.get("state")), "done")
 
 
 async def _pending(client: Client, each: PendingActivityInfo, steps: Sequence[Step]) -> Step:

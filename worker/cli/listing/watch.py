@@ -32,18 +32,23 @@ class Event(Model):
 class Lines:
     """Prints the first list, and then events. Columns only grow, because printed lines cannot be realigned."""
 
-    def __init__(self, first: Sequence[Order], output: str) -> None:
-        self._json = output == "json"
+    def __init__(self, first: Sequence[Order], output: str, namespace: str) -> None:
+        self._output, self._namespace = output, namespace
         self._out = show.console(uncut=output == "wide")
         self._widths = [max(map(len, column)) for column in zip(show.TITLES, *map(show.cells, first), strict=True)]
-        if not self._json:
+        if output in ("text", "wide"):
             self._row(show.TITLES)
         for order in first:
             self.show(Event(type="ADDED", order=order))
 
     def show(self, event: Event) -> None:
-        if self._json:
+        if self._output == "json":
             print(event.model_dump_json(by_alias=True), flush=True)
+        elif self._output == "yaml":
+            print("---")
+            show.data(event, "yaml")
+        elif self._output == "name":
+            print(show.name(event.order, self._namespace), flush=True)
         else:
             gone = {"ready": False, "reason": "Deleted", "message": ""} if event.type == "DELETED" else {}
             self._row(show.cells(event.order.model_copy(update=gone)))
@@ -92,10 +97,12 @@ class Watch:
             version = ""
             try:
                 cluster = await source.connect(self._clusters)
-                listed = await cluster.list(source.kind, source.namespace)
+                listed = await cluster.list(source.kind, source.namespace, labels=source.selector)
                 version = listed["metadata"]["resourceVersion"]
                 self._relisted(source, [source.order(each) for each in listed["items"]])
-                events = cluster.watch(source.kind, source.namespace, version, seconds=_WATCH_SECONDS)
+                events = cluster.watch(
+                    source.kind, source.namespace, version, labels=source.selector, seconds=_WATCH_SECONDS
+                )
                 if failed and source.cluster in self._failing:
                     self._failing.discard(source.cluster)
                     complain(f"{source.cluster}: connected again")

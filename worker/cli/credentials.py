@@ -1,0 +1,78 @@
+"""`c5c3-orders credentials`: prints one key of an order's delivered Secret.
+
+It reads with the caller's own login, and never with that of a target cluster's registration.
+"""
+
+from __future__ import annotations
+
+import base64
+import sys
+
+from activities.clients.errors import ClusterError
+from activities.clients.kube.cluster import Object
+from worker.cli import lookup, orders
+from worker.cli.arguments import MANAGEMENT
+from worker.cli.errors import NotDone, complain
+from worker.cli.reach import Reach, forbidden
+from workflows.api.kinds import EXTERNAL_SECRET, SECRET
+from workflows.api.meta import Meta
+from workflows.declaration.kind import OrderKind
+from workflows.reconcile.order import OrderRef
+
+MAIN_KEYS = ("clouds.yaml", "transport_url", "url")
+"""The keys that hold a whole login. A Secret has at most one."""
+
+
+async def run(reach: Reach, *, ref: OrderRef, key: str) -> int:
+    data = await _delivered(reach, ref)
+    chosen = key or next((each for each in MAIN_KEYS if each in data), "")
+    keys = ", ".join(sorted(data))
+    if not chosen:
+        raise NotDone(f"name a key after {ref.workflow_id}. Its Secret has {keys}", 2)
+    if chosen not in data:
+        raise NotDone(f"the Secret of {ref.workflow_id} has no key {chosen!r}, only {keys}")
+    value = base64.b64decode(data[chosen])
+    if sys.stdout.isatty() and not value.endswith(b"\n"):
+        value += b"\n"
+    sys.stdout.buffer.write(value)
+    sys.stdout.flush()
+    return 0
+
+
+async def _delivered(reach: Reach, ref: OrderRef) -> dict[str, str]:
+    """The Secret's data. Raises NotDone if the order has delivered none."""
+    kind, name = reach.registry[ref.kind], f"{ref.name}-credentials"
+    if not _delivers(kind, ref, name):
+        others = ", ".join(each.name for each in reach.registry if _delivers(each, ref, name))
+        raise NotDone(f"a {ref.kind} delivers no Secret. These kinds do: {others}", 2)
+    if ref.cluster:
+        remedy = f"leave {ref.cluster} out, and name your own login to that cluster with --context or --kubeconfig"
+        raise NotDone(f"credentials are read with your own rights, not with those of a registration: {remedy}", 2)
+    cluster = await lookup.home(reach, ref)
+    order = orders.order_of(kind.resource, MANAGEMENT, await lookup.existing(reach, cluster, ref))
+    try:
+        secret = await cluster.get(SECRET, ref.namespace, name)
+    except ClusterError as error:
+        if forbidden(error):
+            raise NotDone(f"you may not read the Secret {ref.namespace}/{name}") from None
+        raise
+    state = f"{order.reason}: {order.message}" if order.reasons else order.message
+    if secret is None or not secret.get("data") or not _is_own(kind, ref, order.uid, secret):
+        raise NotDone(f"{ref.workflow_id} has delivered no Secret ({state})")
+    if not order.ready:
+        complain(f"warning: {ref.workflow_id} is not Ready, so the credential may not work ({state})")
+    return dict(secret["data"])
+
+
+def _delivers(kind: OrderKind, ref: OrderRef, name: str) -> bool:
+    return any(each == name for _, each in kind.marks(ref, "").also)
+
+
+def _is_own(kind: OrderKind, ref: OrderRef, uid: str, secret: Object) -> bool:
+    """Another order of the same name, or a person, may have made the Secret."""
+    meta, marks = Meta.model_validate(secret["metadata"]), kind.marks(ref, uid)
+    if (EXTERNAL_SECRET, meta.name) in marks.also:
+        return any(
+            (each.get("kind"), each.get("name")) == (EXTERNAL_SECRET.kind, meta.name) for each in meta.owner_references
+        )
+    return marks.delivered(meta)
