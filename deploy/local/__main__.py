@@ -54,6 +54,16 @@ async def _down(instance: str, forget: bool) -> None:
         await stack.down(instance, forget, progress)
 
 
+def _env(instance: str) -> None:
+    """Other OS_ variables are unset, because `openstack` would mix a real cloud's login into the stack's."""
+    variables = stack.environment(stack.existing(instance))
+    for name in os.environ:
+        if name.startswith("OS_") and name.isidentifier() and name not in variables:
+            print(f"unset {name}")
+    for name, value in variables.items():
+        print(f"export {name}={shlex.quote(value)}")
+
+
 def main() -> int:
     """Runs one command. An expected failure prints one sentence and returns 1."""
     parser = argparse.ArgumentParser(
@@ -80,8 +90,7 @@ def main() -> int:
         elif args.command == "status":
             return asyncio.run(_status(args.instance))
         elif args.command == "env":
-            for name, value in stack.environment(stack.existing(args.instance)).items():
-                print(f"export {name}={shlex.quote(value)}")
+            _env(args.instance)
         else:
             part = stack.find(args.part).name
             file = processes.log_path(stack.existing(args.instance), part)

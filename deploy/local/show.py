@@ -1,68 +1,82 @@
-"""Shows a person how far each part is: a live table on a terminal, plain lines anywhere else.
+"""Shows the stack's progress: one line for each finished part, and one for the current work.
 
-Plain lines come only when a part's state changes, or its detail after a while: a build log in CI stays readable.
+A terminal updates that last line in place. Elsewhere it is printed twice a minute, so that a log stays short.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 
 from rich.console import Console
 from rich.live import Live
-from rich.table import Table
+from rich.text import Text
 
-COLOURS = {"ready": "green", "failed": "red", "waiting": "dim", "stopped": "dim"}
-QUIET_SECONDS = 15
+FINISHED = {"ready": "green", "stopped": "dim", "failed": "red"}
+"""The final states of a part, and their colours."""
+QUIET_SECONDS = 30
 
 
 class Shown:
-    """A `Progress`: call it with (part, state, detail)."""
+    """A `Progress`: call it with (part, state, detail). Lines are held back while it is not visible."""
 
-    def __init__(self, console: Console, live: bool) -> None:
-        self.console, self.live = console, live
-        self.rows: dict[str, tuple[str, str, float]] = {}
-        self.printed: dict[str, tuple[str, str, float]] = {}
-        self.began = time.monotonic()
+    def __init__(self, console: Console) -> None:
+        self._console = console
+        self._began = self._printed_at = time.monotonic()
+        self._busy: dict[str, tuple[str, str]] = {}
+        self._held: list[Text] = []
+        self._is_visible = False
 
     def __call__(self, part: str, state: str, detail: str) -> None:
-        now = time.monotonic()
-        before = self.rows.get(part)
-        since = before[2] if before and before[0] == state else now
-        self.rows[part] = (state, detail, since)
-        if not self.live:
-            last_state, last_detail, last_time = self.printed.get(part, ("", "", 0.0))
-            if state != last_state or (detail and not last_detail) or now - last_time > QUIET_SECONDS:
-                self.printed[part] = (state, detail, now)
-                print(f"{now - self.began:6.1f} s  {part:22} {state} {detail}".rstrip(), flush=True)
+        if state in FINISHED:
+            self._busy.pop(part, None)
+            self._held.append(self._line(part, Text.assemble((state, FINISHED[state]), detail and f": {detail}")))
+        else:
+            self._busy[part] = (state, detail)
+            is_due = time.monotonic() - self._printed_at > QUIET_SECONDS
+            if is_due and self._is_visible and not self._console.is_terminal:
+                self._held.append(self.__rich__())
+        self._print()
 
     def note(self, text: str) -> None:
-        """Prints a permanent line."""
-        if self.live:
-            self.console.print(text)
-        else:
-            print(text, flush=True)
+        self._held.append(Text(text))
+        self._print()
 
-    def __rich__(self) -> Table:
-        table = Table(box=None, padding=(0, 1), show_header=False)
-        now = time.monotonic()
-        for part, (state, detail, since) in self.rows.items():
-            colour = COLOURS.get(state, "yellow")
-            # A part that is done shows when it was done, one that is busy for how long.
-            passed = since - self.began if state in ("ready", "stopped") else now - since
-            first = detail.splitlines()[0] if detail else ""
-            table.add_row(part, f"[{colour}]{state}[/]", f"{passed:5.0f} s", first[:90])
-        return table
+    @contextmanager
+    def visible(self) -> Iterator[Shown]:
+        """While the block runs, the progress is on the screen."""
+        live = Live(self, console=self._console, refresh_per_second=4, transient=True)
+        with live if self._console.is_terminal else nullcontext():
+            self._is_visible = True
+            try:
+                self._print()
+                yield self
+            finally:
+                self._is_visible = False
+
+    def __rich__(self) -> Text:
+        """The current work. A build comes first, because it takes longest."""
+        working = [(part, detail or state) for part, (state, detail) in self._busy.items() if state != "waiting"]
+        if not working:
+            return Text()
+        part, work = min(working, key=lambda each: (not each[1].startswith("building"), "is built after" in each[1]))
+        line = self._line(part, Text(work.splitlines()[0], "yellow"))
+        line.truncate(self._console.width, overflow="ellipsis")
+        return line
+
+    def _line(self, part: str, state: Text) -> Text:
+        return Text.assemble(f"{time.monotonic() - self._began:4.0f} s  {part:23}", state)
+
+    def _print(self) -> None:
+        while self._is_visible and self._held:
+            if line := self._held.pop(0):
+                self._console.print(line, soft_wrap=True)
+                self._printed_at = time.monotonic()
 
 
 @contextmanager
 def shown() -> Iterator[Shown]:
-    """While the block runs, progress is on the screen."""
-    console = Console()
-    table = Shown(console, console.is_terminal)
-    if not table.live:
-        yield table
-        return
-    with Live(table, console=console, refresh_per_second=4):
-        yield table
+    """A progress that is visible while the block runs."""
+    with Shown(Console()).visible() as progress:
+        yield progress

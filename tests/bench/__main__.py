@@ -28,7 +28,6 @@ from temporalio.client import Client
 from deploy.local import stack
 from deploy.local.part import PartError, Stack
 from deploy.local.parts.operator import SYSTEM
-from deploy.local.show import shown
 from tests.bench import history
 from tests.bench.desk import PATIENCE, USER, Desk, Unexpected
 from tests.bench.services import ServiceDesk
@@ -158,8 +157,7 @@ class Bench:
 async def measure(
     kind: str, instance: str, runs: int, batches: list[int], rounds: int, *, plain: bool
 ) -> dict[str, Any]:
-    with shown():
-        here = await stack.up(instance, [*PARTS, *(["stores", "standin-roleassignment"] if kind == "service" else [])])
+    here = await stack.up(instance, [*PARTS, *(["stores", "standin-roleassignment"] if kind == "service" else [])])
     load = os.getloadavg()
     async with DESKS[kind](here, plain=plain) as desk:
         bench = Bench(here, desk, await history.connect(here))

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import shlex
 import sys
 import time
 from collections.abc import Sequence
+from urllib.parse import quote
 
 from rich.console import Console
 from rich.live import Live
@@ -37,7 +37,7 @@ from deploy.local.environment import INTERRUPTED
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import PartError, Stack
 from deploy.local.provide import rabbitmq
-from deploy.local.show import shown
+from deploy.local.show import Shown
 
 PATIENCE = 120.0
 MARKS = ("c5c3.io/keystone", "c5c3.io/mariadb", "c5c3.io/rabbitmq")
@@ -45,16 +45,17 @@ NAMESPACES = ("openstack", "openstack-ext", "team-a", "team-b", "team-ext")
 
 
 async def demonstrate(instance: str, *, once: bool) -> None:
-    console = Console() if sys.stdout.isatty() else Console(width=160)
+    console = Console(width=None if sys.stdout.isatty() else 100, highlight=False, markup=False)
     began = time.monotonic()
-    with shown() as progress:
+    progress = Shown(console)
+    with progress.visible():
         here = await stack.up(instance, progress=progress, also=("worker", "watcher"))
         progress.note(f"the stack, the worker and the watcher are up after {time.monotonic() - began:.0f} s")
     console.print("\nThree projects: one ordered here, one on the target cluster, one that must be refused.\n")
     await _order(console, here, PROJECTS)
     await proofs.projects(console, here)
-    with shown() as progress:
-        progress.note("the service's password travels through OpenBao and External Secrets")
+    console.print("\nThe parts for passwords, databases and vhosts:\n")
+    with progress.visible():
         await stack.later(instance)
     console.print("\nA service: an entry in the catalog, and an account whose password is delivered as a Secret.\n")
     await _order(console, here, (SERVICE,))
@@ -78,7 +79,7 @@ async def demonstrate(instance: str, *, once: bool) -> None:
         await stack.down(instance)
         console.print("\nEverything is down again.")
         return
-    await _next_steps(console, here)
+    _next_steps(console, here)
     try:
         await _follow(console, here, every, for_ever=True)
     except asyncio.CancelledError:
@@ -99,7 +100,7 @@ async def _follow(console: Console, here: Stack, samples: Sequence[Sample], *, f
     with Live(console=console, refresh_per_second=4, transient=False) as live:
         while True:
             found = [await sample.read(here) for sample in samples]
-            live.update(table(list(samples), found), refresh=True)
+            live.update(table(samples, found, console.width), refresh=True)
             if not for_ever and all(sample.settled(each) for sample, each in zip(samples, found, strict=True)):
                 return
             if not for_ever and time.monotonic() > deadline:
@@ -159,24 +160,22 @@ async def _identities_left(here: Stack) -> list[str]:
         return left + [f"service {each.name}" for each in (SERVICE, ACCOUNT) if await keystone.services(name=each.name)]
 
 
-async def _next_steps(console: Console, here: Stack) -> None:
-    found, instance = stack.environment(here), "" if here.instance == stack.DEFAULT else here.instance
-    clouds = str(here.folder / "my-clouds.yaml")
-    console.print(f"\nTemporal UI: {found.get('TEMPORAL_UI', found['TEMPORAL_ADDRESS'])}")
-    console.print("In another terminal:\n")
+def _next_steps(console: Console, here: Stack) -> None:
+    instance = "" if here.instance == stack.DEFAULT else f" --instance {here.instance}"
+    if ui := stack.environment(here).get("TEMPORAL_UI"):
+        running = quote('ExecutionStatus="Running"')
+        console.print(
+            f"\nThe orders in the Temporal UI:\n\n  {ui}/namespaces/default/workflows?query={running}", soft_wrap=True
+        )
+    console.print("\nIn another terminal, and then go on with docs/tutorials/tenant.md:\n")
     for line in (
-        f'eval "$(.venv/bin/python -m deploy.local env{instance and f" --instance {instance}"})"',
+        f'eval "$(.venv/bin/python -m deploy.local env{instance})"',
         "c5c3-orders list",
-        "c5c3-orders explain KeystoneService team-b/reports",
-        "kubectl -n team-a describe keystoneproject reporting",
-        "c5c3-orders rotate KeystoneService team-b/reports",
-        r"kubectl -n team-ext get secret shop-app-credentials -o jsonpath='{.data.clouds\.yaml}'"
-        f" | base64 -d > {shlex.quote(clouds)}",
-        shlex.join([*await proofs.openstack_client(here, clouds), "token", "issue"]),
-        "kubectl -n team-a get secret reports-db-credentials -o yaml",
-        "kubectl -n team-a delete keystoneproject reporting",
+        "c5c3-orders explain keystoneproject/borrowed-name -n team-a",
+        "c5c3-orders credentials ksappcred/shop-app -n team-ext",
+        "openstack project list",
     ):
-        console.print(f"  {line}", markup=False, soft_wrap=True)
+        console.print(f"  {line}", soft_wrap=True)
     console.print(f"\nCtrl-C leaves this view; the stack stays up until `{_make(here, 'down')}`.\n")
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import datetime as dt
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -11,12 +11,15 @@ from typing import Any
 
 import yaml
 from rich.table import Table
+from rich.text import Text
 
 from deploy.local import kube
 from deploy.local.api import Api
 from deploy.local.part import Stack
+from deploy.local.parts.operator import TARGET
 
 SAMPLES = Path(__file__).parents[2] / "samples"
+_SHORTEST_MESSAGE = 12
 
 
 @dataclass(frozen=True)
@@ -108,17 +111,22 @@ def condition(live: dict[str, Any], type_: str) -> dict[str, Any]:
     return next((each for each in conditions if each["type"] == type_), {})
 
 
-def table(samples: list[Sample], found: list[dict[str, Any]]) -> Table:
-    shown = Table(box=None, pad_edge=False, expand=True)
-    for title in ("CLUSTER", "KIND", "ORDER", "READY", "REASON", "AGE"):
-        shown.add_column(title, no_wrap=True)
-    shown.add_column("MESSAGE", no_wrap=True, overflow="ellipsis", ratio=1)
+def table(samples: Sequence[Sample], found: Sequence[dict[str, Any]], width: int) -> Table:
+    """One line for each order. Only the message is cut, and it is left out where it would be too short."""
+    titles, rows = ("KIND", "ORDER", "READY", "REASON"), []
     for sample, live in zip(samples, found, strict=True):
         ready = condition(live, "Ready").get("status", "-")
-        made = (live.get("metadata") or {}).get("creationTimestamp")
-        age = f"{(dt.datetime.now(dt.UTC) - dt.datetime.fromisoformat(made)).total_seconds():.0f}s" if made else "-"
         reason, message = sample.said(live)
-        colour = "green" if ready == "True" else "yellow"
-        place = f"{sample.namespace}/{sample.name}"
-        shown.add_row(sample.cluster, sample.kind, place, f"[{colour}]{ready}[/]", reason, age, message)
+        place = f"{sample.namespace}/{sample.name}" + (f"@{TARGET}" if sample.cluster == "target" else "")
+        rows.append((sample.kind, place, ready, reason, "" if ready == "True" else message))
+    room = width - sum(max(map(len, column)) + 2 for column in zip(titles, *rows, strict=False))
+    has_messages = room >= _SHORTEST_MESSAGE and any(row[-1] for row in rows)
+    shown = Table(box=None, pad_edge=False)
+    for title in titles:
+        shown.add_column(title, overflow="fold")
+    if has_messages:
+        shown.add_column("MESSAGE", no_wrap=True, overflow="ellipsis", max_width=room)
+    for kind, place, ready, reason, message in rows:
+        cells = [Text(kind), Text(place), Text(ready, "green" if ready == "True" else "yellow"), Text(reason)]
+        shown.add_row(*cells, *([Text(message)] if has_messages else []))
     return shown

@@ -68,11 +68,11 @@ async def tenant(console: Console, here: Stack) -> None:
         output = await _openstack(here, await _clouds_yaml(here, sample), command)
         if project not in output:
             raise Surprise(f"`openstack {command}` does not show the project: {output}")
-        console.print(f"\n  with Secret {sample.namespace}/{sample.name}-credentials, `openstack {command}`: {output}")
+        console.print(f"\n  as {sample.name}, `openstack {command}`: {output}")
         await _rotate(console, here, sample)
 
 
-async def openstack_client(here: Stack, clouds_file: str) -> list[str]:
+async def _openstack_client(here: Stack, clouds_file: str) -> list[str]:
     """The command for `openstack`. The environment is emptied, because its OS_ variables may name a real cloud."""
     client = await venvs.provide(here.home, "openstack") / "bin" / "openstack"
     env = (f"OS_CLIENT_CONFIG_FILE={clouds_file}", "OS_CLOUD=admin", f"OS_CACERT={authority_pair(here).certificate}")
@@ -83,7 +83,7 @@ async def _openstack(here: Stack, clouds: str, command: str) -> str:
     with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
         file.write(clouds)
         file.flush()
-        client = await openstack_client(here, file.name)
+        client = await _openstack_client(here, file.name)
         remedy = "see `make logs PART=keystone`"
         return (await run(*client, *command.split(), "-f", "value", remedy=remedy)).strip()
 
@@ -129,8 +129,8 @@ async def databases(console: Console, here: Stack) -> None:
         else:
             raise Surprise(f"the credential of {sample.name} reads the schema {other['database']}")
         console.print(
-            f"  {sample.name}: {own['username']} at {own['host']}:{own['port']} wrote and read {rows[0][0]!r} in schema"
-            f" {own['database']}; schema {other['database']} is refused"
+            f"  {sample.name} has written and read {rows[0][0]!r} in its schema {own['database']}, and is kept out of"
+            f" {other['database']}"
         )
     await _refresh(here, DATABASES[0])
     deadline = time.monotonic() + PATIENCE

@@ -1,6 +1,6 @@
 """The plane `cp-ext`, made as a platform team makes one: by `plane init`, from the admin's clouds.yaml.
 
-It becomes Ready once worker and watcher run. They also serve the namespace `my-cloud`, for docs/first-tenant.md.
+It becomes Ready once worker and watcher run. They also serve the namespace `my-cloud`, for docs/tutorials/platform.md.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class ExternalPlane(Part):
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-m", "worker.cli", "plane", "init", NAME, "-n", NAMESPACE, "--os-cloud", "admin"),
             *("--assign", "team-ext=member,reader", *(f"--allow-services={each}" for each in REGISTRATIONS)),
-            env={**inherited, **self.exports(stack)},
+            env={**inherited, "OS_CLIENT_CONFIG_FILE": str(admin_file(stack))},
             cwd=_REPOSITORY,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
@@ -65,7 +65,9 @@ class ExternalPlane(Part):
         await kube.apply(stack, "management", list(yaml.safe_load_all(manifests)))
 
     def exports(self, stack: Stack) -> dict[str, str]:
-        return {"OS_CLIENT_CONFIG_FILE": str(admin_file(stack))}
+        """With OS_CACERT, a delivered clouds.yaml works too."""
+        authority = str(keystone.authority_pair(stack).certificate)
+        return {"OS_CLIENT_CONFIG_FILE": str(admin_file(stack)), "OS_CLOUD": "admin", "OS_CACERT": authority}
 
 
 PARTS = (ExternalPlane(),)
