@@ -1,4 +1,4 @@
-"""`python -m docs.generate` writes the tables of fields, rules, columns and settings into the pages.
+"""`python -m docs.generate` writes the tables of fields, rules, settings and commands into the pages.
 
 A table stands between the lines `<!-- generated: fields keystoneprojects spec -->` and `<!-- end generated -->`. The
 first line names a function of this module and its arguments. A test fails while a page is out of date.
@@ -11,10 +11,13 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Literal, get_args, get_origin
 
+import click
 import yaml
 from pydantic.fields import FieldInfo
 
 from watcher.settings import WatcherSettings
+from worker.cli.__main__ import main as command_line
+from worker.cli.verbs import COMMON
 from worker.settings import PREFIX, ConnectionSettings, WorkerSettings
 
 DOCS = Path(__file__).parent
@@ -51,18 +54,18 @@ def fields(plural: str, part: str) -> str:
     rows = [
         (f"`{path}`", _type(field), "yes" if required else "", _bounds(field), _text(field.get("description", "")))
         for path, field, required in _walk(schema, "")
+        if not path.startswith("conditions[]")
     ]
     head = ("field", "type", "required", "bounds and default", "meaning")
+    if part == "status":
+        return _table(("field", "type", "meaning"), [(path, type_, meaning) for path, type_, _, _, meaning in rows])
     return f"{_text(schema.get('description', ''))}\n\n{_table(head, rows)}"
 
 
 def rules(plural: str) -> str:
-    """The CEL rules of the definition, and of the admission policy beside it if there is one."""
-    rows = [
-        (f"`{path}`" if path else "the object", _code(rule["rule"]), _text(rule["message"]))
-        for path, rule in validations(plural)
-    ]
-    return _table(("about", "CEL", "message"), rows)
+    """The messages of the definition's CEL rules, and of the admission policy beside it if there is one."""
+    rows = [(f"`{path}`" if path else "the object", _text(rule["message"])) for path, rule in validations(plural)]
+    return _table(("about", "refusal"), rows)
 
 
 def validations(plural: str) -> list[tuple[str, Schema]]:
@@ -78,11 +81,17 @@ def validations(plural: str) -> list[tuple[str, Schema]]:
     return found + [("", rule) for rule in _policy(plural)]
 
 
-def columns(plural: str) -> str:
-    """The columns of `kubectl get`."""
-    shown = _version(plural)["additionalPrinterColumns"]
-    rows = [(each["name"] + " (with `-o wide`)" * each.get("priority", 0), _code(each["jsonPath"])) for each in shown]
-    return _table(("column", "taken from"), rows)
+def commands() -> str:
+    """The commands with their own options, and then the options that those on orders share."""
+    rows = []
+    for name, command in _commands(command_line):
+        own = [each for each in command.params if each not in COMMON and not getattr(each, "hidden", False)]
+        words = [each.make_metavar(click.Context(command)) for each in own if isinstance(each, click.Argument)]
+        usage = " ".join([name, *words]).replace("[ARGV]...", "...")
+        flags = " ".join(f"`{each.opts[0]}`" for each in own if isinstance(each, click.Option))
+        rows.append((_code(usage), _text((command.help or "").partition("\n\n")[0]), flags))
+    options = [(f"`{each.opts[0]}`", _text(getattr(each, "help", ""))) for each in COMMON]
+    return f"{_table(('command', 'what it does', 'options'), rows)}\n{_table(('connection', 'meaning'), options)}"
 
 
 def settings(program: str) -> str:
@@ -100,7 +109,12 @@ def settings(program: str) -> str:
 
 def regenerated(page: str) -> str:
     """The text of a page with current tables."""
-    tables: dict[str, Callable[..., str]] = {"fields": fields, "rules": rules, "columns": columns, "settings": settings}
+    tables: dict[str, Callable[..., str]] = {
+        "fields": fields,
+        "rules": rules,
+        "settings": settings,
+        "commands": commands,
+    }
 
     def fill(region: re.Match[str]) -> str:
         begin, call, end = region.groups()
@@ -121,6 +135,14 @@ def main() -> None:
 
 
 # -- inner parts --------------------------------------------------------------------------------------------------
+
+
+def _commands(group: click.Group, prefix: str = "") -> Iterator[tuple[str, click.Command]]:
+    for name, command in group.commands.items():
+        if isinstance(command, click.Group):
+            yield from _commands(command, f"{name} ")
+        else:
+            yield prefix + name, command
 
 
 def _version(plural: str) -> Schema:

@@ -11,7 +11,7 @@ image:
 imagePullSecrets: []
 
 # OpenBao binds the role c5c3-operator to this ServiceAccount in the namespace c5c3-system: under other names, set its role up again
-# (`python -m deploy.openbao setup-operator --operator-namespace … --operator-service-account …`).
+# (`c5c3-orders openbao setup-operator --operator-namespace … --operator-service-account …`).
 serviceAccount:
   create: true
   name: c5c3-operator
@@ -38,7 +38,7 @@ crds:
   install: true
 
 planes:
-  # The namespaces whose External ControlPlanes are served (docs/first-tenant.md). With any, the chart also installs the definition of
+  # The namespaces whose External ControlPlanes are served (docs/how-to/planes.md). With any, the chart also installs the definition of
   # ControlPlane. Leave it empty beside CobaltCore's operator.
   serve: []
   # OpenBao's address, https://openbao.shared-services.svc:8200. With it, served planes get their secret stores.
@@ -101,7 +101,7 @@ leaderElection:
     enabled: false
     priorityLevel: leader-election
 
-# A CronJob that runs `c5c3-orders audit` with each plane's own login (docs/audit.md).
+# A CronJob that runs `c5c3-orders audit` with each plane's own login (docs/how-to/audit.md).
 audit:
   enabled: false
   schedule: "17 3 * * *"
@@ -129,14 +129,14 @@ uninstallGuard:
   podLabels: {}
 
 worker:
-  # 0 where Temporal's worker controller runs the workers (docs/upgrades.md).
+  # 0 where Temporal's worker controller runs the workers (docs/how-to/versioned-workers.md).
   replicas: 2
   # maxConcurrentActivities, maxConcurrentWorkflowTasks, maxCachedWorkflows, gracefulShutdownSeconds, serveBesideReference,
-  # referenceNamespace: see docs/operating.md.
+  # referenceNamespace: see docs/settings.md.
   settings: {}
   # Both or neither: the Temporal worker deployment, and the version of this worker in it. An upgrade to another buildId replaces the
   # former workers, and all orders wait until that version is made current; the chart's notes print the command. The two side by side, and ramps,
-  # need Temporal's worker controller (docs/upgrades.md).
+  # need Temporal's worker controller (docs/how-to/versioned-workers.md).
   versioning:
     deploymentName: ""
     buildId: ""
@@ -161,7 +161,7 @@ worker:
 
 watcher:
   replicas: 2
-  # ringsPerSecond, coldRingsPerSecond, ringConcurrency: see docs/operating.md.
+  # ringsPerSecond, coldRingsPerSecond, ringConcurrency: see docs/settings.md.
   settings: {}
   resources:
     requests: {cpu: 50m, memory: 192Mi}

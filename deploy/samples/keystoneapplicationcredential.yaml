@@ -1,6 +1,6 @@
 # A login for the user and project of keystoneroleassignment.yaml. It is replaced every week, and the old one works for 12 more hours.
 # The name differs from the user's, because both orders deliver a Secret <name>-credentials.
-#   kubectl -n team-ext get secret audit-job-credentials -o jsonpath='{.data.clouds\.yaml}' | base64 -d
+#   c5c3-orders credentials ksappcred/audit-job -n team-ext
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneApplicationCredential
 metadata:

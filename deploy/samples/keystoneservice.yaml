@@ -1,7 +1,7 @@
 # A service of team-b, registered with the plane cp-ext, whose Keystone is external: an entry in the catalog with two endpoints, and
 # an account with a project of its own. The plane lets team-b register by its spec.korc.serviceRegistrations.allowedNamespaces. The
 # generated password travels through OpenBao; what the service reads is the Secret reports-credentials beside the order:
-#   kubectl -n team-b get secret reports-credentials -o jsonpath='{.data.clouds\.yaml}' | base64 -d
+#   c5c3-orders credentials kssvc/reports -n team-b
 # A new password, and which generation it is:
 #   temporal workflow update execute --workflow-id KeystoneService:team-b/reports --name rotate
 apiVersion: c5c3.io/v1alpha1

@@ -1,5 +1,5 @@
 # A user called "auditor", with a new password every week. The login is unscoped; keystoneroleassignment.yaml adds a role.
-#   kubectl -n team-ext get secret auditor-credentials -o jsonpath='{.data.clouds\.yaml}' | base64 -d
+#   c5c3-orders credentials ksuser/auditor -n team-ext
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneUser
 metadata:

@@ -1,4 +1,4 @@
-# All that an OpenStack service needs: its catalog entry and account, a database, and a vhost. docs/consumers.md shows how an oslo service
+# All that an OpenStack service needs: its catalog entry and account, a database, and a vhost. docs/how-to/consumers.md shows how an oslo service
 # reads the three Secrets. Deleting this file also drops the schema and the vhost.
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneService

@@ -1,8 +1,8 @@
 # Everything that a team needs to log in: a user, a project, a role and an application credential. The orders wait for each other, so
 # they can be applied and deleted together. The plane cp-ext assigns team-ext, with member in its allowedRoles.
-#   kubectl wait -f deploy/samples/tenant.yaml --for=condition=Ready --timeout=120s
+#   c5c3-orders wait -f deploy/samples/tenant.yaml
 # The password is in the Secret shop-owner-credentials. Programs should use the application credential, which rotates with an overlap:
-#   kubectl -n team-ext get secret shop-app-credentials -o jsonpath='{.data.clouds\.yaml}' | base64 -d
+#   c5c3-orders credentials ksappcred/shop-app -n team-ext
 apiVersion: c5c3.io/v1alpha1
 kind: KeystoneUser
 metadata:

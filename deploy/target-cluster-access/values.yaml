@@ -13,7 +13,7 @@ everyNamespace: false
 clustersNamespace: c5c3-clusters
 
 # The identity that the management cluster uses here. If the cluster is already registered, name the account of that
-# registration and set create to false, here and for tokenSecret (docs/target-clusters.md).
+# registration and set create to false, here and for tokenSecret (docs/how-to/target-clusters.md).
 serviceAccount:
   create: true
   name: c5c3-operator

@@ -37,7 +37,7 @@ async def replay(address, workflow_id):
 
 asyncio.run(replay(*sys.argv[1:]))
 """
-"""A client's program, which puts our folder first as docs/install.md describes. A Replayer uses the sandbox."""
+"""A client's program, which puts our folder first (docs/how-to/temporal-client.md). A Replayer uses the sandbox."""
 
 
 def pip(scripts: Path, *words: str) -> None:

@@ -1,6 +1,6 @@
 """Runs `c5c3-orders` as a process against the test stack and captures its output.
 
-C5C3_CLI_PAGES   a folder for the output, one file per run; the source of the examples in docs/command-line.md
+C5C3_CLI_PAGES   a folder for the output, one file per run
 """
 
 from __future__ import annotations

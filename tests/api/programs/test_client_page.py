@@ -1,4 +1,4 @@
-"""The program of docs/temporal-client.md, run as it stands there."""
+"""The program of docs/how-to/temporal-client.md, run as it stands there."""
 
 import asyncio
 import sys
@@ -9,7 +9,7 @@ from workflows.keystoneproject import reasons
 
 
 async def test_the_documented_client_prints_the_verdicts(product):
-    (program,) = blocks(ROOT / "docs/temporal-client.md", "python")
+    (program,) = blocks(ROOT / "docs/how-to/temporal-client.md", "python")
     await product.world.plane()
     async with product.world.korc.playing():
         ref = await product.world.order()

@@ -106,7 +106,7 @@ async def troubled(rollout: Rollout, name: str) -> OrderRef:
 async def test_switched_on_rotated_and_switched_off_under_running_orders(
     rollout: Rollout, temporal_env: WorkflowEnvironment, keys: Path
 ) -> None:
-    """Follows docs/encryption.md: all readers get a key before any writer uses it."""
+    """Follows docs/how-to/encryption.md: all readers get a key before any writer uses it."""
     world = rollout.world
     await world.plane()
     plain = await rollout.worker()

@@ -1,4 +1,4 @@
-"""docs/first-tenant.md with only Kubernetes, Temporal, K-ORC with the RoleAssignment stand-in, and Keystone.
+"""docs/tutorials/platform.md with only Kubernetes, Temporal, K-ORC with the RoleAssignment stand-in, and Keystone.
 
 The product has only the definitions and the rights of the chart, installed with the page's values.
 """
@@ -25,7 +25,7 @@ from tests.support.stack.stage import Stage, until
 
 pytestmark = pytest.mark.timeout(1200)
 
-PAGE = ROOT / "docs" / "first-tenant.md"
+PAGE = ROOT / "docs" / "tutorials" / "platform.md"
 CRDS = "customresourcedefinitions.apiextensions.k8s.io"
 REGION = "West"
 
@@ -92,10 +92,8 @@ async def test_the_page_leads_from_the_admins_file_to_a_tenants_token(bare, tmp_
         token = await shell.run(log_in)
         assert user["id"] in token
         assert project["id"] in token
-        delivered = await shell.run(
-            r"kubectl -n books get secret books-app-credentials -o jsonpath='{.data.clouds\.yaml}' | base64 -d"
-        )
-        assert yaml.safe_load(delivered)["clouds"]["books"]["region_name"] == REGION
+        delivered = await shell.run("c5c3-orders credentials ksappcred/books-app -n books")
+        assert yaml.safe_load(delivered)["clouds"]["admin"]["region_name"] == REGION
 
         requests = audit.since(mark, f"system:serviceaccount:{SYSTEM}:c5c3-operator")
         assert requests

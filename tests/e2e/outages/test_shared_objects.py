@@ -128,7 +128,7 @@ async def test_a_plane_kind_that_is_not_served_releases_no_finalizer(real_stack:
 async def test_an_account_is_delivered_through_the_documented_cluster_store(
     real_stack: Stage, register: Callable[..., Service]
 ) -> None:
-    stack, page = real_stack.stack, (ROOT / "docs" / "security.md").read_text()
+    stack, page = real_stack.stack, (ROOT / "docs" / "how-to" / "openbao.md").read_text()
     (store,) = map(yaml.safe_load, re.findall(r"```yaml\n([^`]*kind: ClusterSecretStore[^`]*)```", page))
     store["spec"]["provider"]["vault"]["server"] = openbao.url(stack)
     await kube.apply(stack, "management", [store])

@@ -1,4 +1,4 @@
-"""Runs "Taking access away" of docs/security.md, and asks Keystone for the result of each step."""
+"""Runs docs/how-to/take-access-away.md, and asks Keystone for the result of each step."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ async def test_each_step_of_the_page_ends_the_access_that_it_names(real_stack, s
         Ordered(real_stack, kind, name, "team-ext", "management", PLANE, {})
         for kind, name in (("KeystoneUser", "shop-owner"), ("KeystoneApplicationCredential", "shop-app"))
     )
-    *leaks, one_user, tenant = (block.text for block in blocks(ROOT / "docs" / "security.md", "sh"))
+    *leaks, one_user, tenant = (block.text for block in blocks(ROOT / "docs/how-to/take-access-away.md", "sh"))
 
     async def logins():
         return [bool(await order.logs_in()) for order in (user, credential)]

@@ -2,12 +2,13 @@
 
 To exclude an `sh` block, give the reason above it (`<!-- not run: … -->`). To exclude a page, give it in the first line
 (`<!-- commands not run: … -->`). The kinds' pages run last, because they delete the examples. Their alphabetical order
-deletes the credential before its role, and the role before its user. The page on security edits a plane, so
+deletes the credential before its role, and the role before its user. The page on taking access away edits a plane, so
 tests/e2e/outages/test_taking_access.py runs it.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -23,6 +24,7 @@ from tests.support.stack.vhosts import needs_broker
 pytestmark = [pytest.mark.timeout(900), needs_broker]
 
 KINDS = ROOT / "docs" / "kinds"
+TUTORIAL = ROOT / "docs" / "tutorials" / "tenant.md"
 ORDERED = (
     ("keystoneproject", "team-a/reporting"),
     ("keystoneservice", "team-b/reports"),
@@ -43,7 +45,7 @@ def to_run(page: Path) -> list[Block]:
 
 
 PAGES = sorted(
-    (page for page in pages() if to_run(page) and page.name != "security.md"),
+    (page for page in pages() if to_run(page) and page.name not in ("take-access-away.md", TUTORIAL.name)),
     key=lambda page: page.is_relative_to(KINDS),
 )
 
@@ -99,6 +101,14 @@ async def test_every_command_of_the_page_runs(page: Path, shell: Shell, examples
     for kind, key in ORDERED:
         if any(f"delete {kind} {key.split('/')[1]}" in block.text for block in to_run(page)):
             assert not await shell.run(_on(key, f"get {kind} NAME --ignore-not-found")), f"{kind} {key} is still there"
+
+
+async def test_the_tenants_tutorial_runs_in_one_shell(shell: Shell) -> None:
+    output = await shell.run("".join(block.text for block in to_run(TUTORIAL)))
+    assert len(re.findall(r"^keystone\w+\.c5c3\.io/blog\S* +True", output, re.M)) == 4, "`kubectl get c5c3` lists them"
+    assert output.count("| project_id |") == 2
+    assert "is not Ready: RoleNotAllowed" in output
+    assert output.endswith("refused, as it should be\n")
 
 
 def test_the_page_of_each_kind_shows_its_deletion() -> None:

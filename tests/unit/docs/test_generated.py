@@ -36,7 +36,9 @@ def test_every_field_of_a_definition_is_described(plural: str) -> None:
     parts = version["schema"]["openAPIV3Schema"]["properties"]
     for part in ("spec", "status"):
         said = plain(generate.fields(plural, part))
-        flat = [" ".join(each.split()) for each in descriptions(parts.get(part, {}))]
+        fields = parts[part]["properties"]
+        fields.get("conditions", {}).pop("items", None)  # they are Kubernetes' usual ones
+        flat = [" ".join(each.split()) for each in descriptions(list(fields.values()))]
         # The description of a list item is covered by those of the list and of the item's fields.
         missing = [each for each in flat if each not in said and not each.startswith("One ")]
         assert missing == []
@@ -49,7 +51,7 @@ def test_every_rule_of_a_definition_is_shown(plural: str) -> None:
         file.read_text() for file in (ROOT / "deploy" / "crds").glob(f"{plural}*.yaml")), re.M))  # fmt: skip
     shown = list(rows(generate.rules(plural)))[2:]
     assert len(shown) == written
-    assert all(what and cel and said for what, cel, said in shown)
+    assert all(what and said for what, said in shown)
 
 
 @pytest.mark.parametrize("plural", PLURALS)
@@ -65,8 +67,8 @@ def test_every_setting_is_in_one_table() -> None:
     ]
     every = ConnectionSettings.model_fields | WorkerSettings.model_fields | WatcherSettings.model_fields
     assert sorted(set(shown)) == sorted("C5C3_" + name.upper() for name in every)
-    operating = (ROOT / "docs" / "operating.md").read_text()
-    assert all(f"generated: settings {part}" in operating for part in ("both", "worker", "watcher"))
+    page = (ROOT / "docs" / "settings.md").read_text()
+    assert all(f"generated: settings {part}" in page for part in ("both", "worker", "watcher"))
 
 
 def test_a_settings_row_says_default_and_bounds() -> None:

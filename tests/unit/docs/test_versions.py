@@ -12,6 +12,7 @@ from worker.cli.doctor.versions import KUBERNETES, SYSTEMS
 
 _FIRST_SECTION = (ROOT / "docs" / "versions.md").read_text().partition("\n## ")[0]
 TABLE = {name: cells for name, *cells in list(rows(_FIRST_SECTION))[2:]}
+PUBLISHED = "deploy/local/provide/programs.py"
 OPERATORS = "deploy/local/programs/operators/go.mod"
 
 
@@ -28,6 +29,8 @@ def test_the_page_has_the_ranges_and_images_of_the_doctor() -> None:
     ("system", "file", "prefix"),
     [
         ("Kubernetes", "deploy/local/programs/kubernetes/go.mod", "k8s.io/kubernetes v"),
+        ("Kubernetes", PUBLISHED, "kubernetes-server="),
+        ("Helm", PUBLISHED, "kubernetes-helm="),
         ("K-ORC", OPERATORS, "openstack-resource-controller/v2 v"),
         ("External Secrets", OPERATORS, "external-secrets/external-secrets v"),
         ("cert-manager", OPERATORS, "cert-manager/cert-manager v"),
@@ -36,7 +39,8 @@ def test_the_page_has_the_ranges_and_images_of_the_doctor() -> None:
     ],
 )
 def test_the_tested_version_is_the_pinned_one(system: str, file: str, prefix: str) -> None:
-    assert re.search(re.escape(prefix + TABLE[system][1]) + r"\b", (ROOT / file).read_text())
+    versions = re.findall(r"\d[\d.]*\d", TABLE[system][1])
+    assert any(re.search(re.escape(prefix + each) + r"\b", (ROOT / file).read_text()) for each in versions)
 
 
 @pytest.mark.parametrize("chart", ["chart", "target-cluster-access"])
