@@ -19,7 +19,7 @@ from deploy.local.part import Stack
 from deploy.local.parts.operator import TARGET
 
 SAMPLES = Path(__file__).parents[2] / "samples"
-_SHORTEST_MESSAGE = 12
+_SHORTEST_MESSAGE = 20
 
 
 @dataclass(frozen=True)

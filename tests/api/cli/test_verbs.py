@@ -17,6 +17,8 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 from click.testing import CliRunner
 from temporalio.client import Client
+from temporalio.contrib.pydantic import pydantic_data_converter
+from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import REGISTRATION_LABEL
@@ -24,6 +26,7 @@ from deploy.local import kube, pki
 from deploy.local.parts import temporal
 from tests import ROOT
 from tests.support.command_line import Output, closed_port
+from tests.support.waiting import until
 from tests.support.world import REGISTRATIONS, TARGET, World
 from worker.cli.__main__ import main
 from worker.cli.explain import report as explain
@@ -181,6 +184,19 @@ async def test_an_order_whose_run_was_ended_gets_the_remedy(world: World) -> Non
     await (await client.start_workflow(ref.kind, id=ref.workflow_id, task_queue=world.order_ns)).terminate()
     assert "c5c3-orders pause" in (await cli(world, f"explain {ref.workflow_id}")).line("no open run")
     assert "starts a new run" in (await cli(world, f"resync {ref.workflow_id}")).err
+
+
+async def test_a_step_that_no_worker_has_begun_is_shown_as_queued(world: World) -> None:
+    ref = await world.order()
+    client = await Client.connect(temporal.address(world.stack), data_converter=pydantic_data_converter)
+    workflows, runner = list(REGISTRY.workflows), UnsandboxedWorkflowRunner()
+    async with Worker(client, task_queue=world.order_ns, workflows=workflows, workflow_runner=runner):  # no activities
+        run = await client.start_workflow(ref.kind, id=ref.workflow_id, task_queue=world.order_ns)
+        try:
+            await until(run.describe, lambda found: bool(found.raw_description.pending_activities))
+            assert (await cli(world, f"explain {ref.workflow_id}")).line("admit is queued", "Tenants take turns")
+        finally:
+            await run.terminate()
 
 
 async def test_a_service_owner_gets_one_line_for_everything_hidden(world: World, tmp_path: Path) -> None:

@@ -191,7 +191,7 @@ def test_the_doctor_begins_with_problems_and_counts_the_rest() -> None:
         doctor.shown(Console(file=out), Diagnosis(healthy=False, checks=checks), everything=everything)
         starts = [line.split()[0] for line in out.getvalue().splitlines() if line]
         assert starts == ["fail", "->", "warn", "skip", *(["ok", "ok"] if everything else ["ok:"]), "1"]
-        assert out.getvalue().endswith("1 fail, 1 warn, 1 skip, 2 ok\n")
+        assert "1 fail, 1 warn, 1 skip, 2 ok" in out.getvalue()
 
 
 def test_every_file_in_a_remedy_exists() -> None:

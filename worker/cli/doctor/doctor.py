@@ -100,9 +100,10 @@ def shown(out: Console, found: Diagnosis, *, everything: bool = False) -> None:
         out.print()
     if passed and not everything:
         areas = ", ".join(f"{area} ({number})" for area, number in passed.items())
-        out.print(f"ok: {areas}; -o wide lists them")
+        out.print(f"ok: {areas}")
     counts = Counter(map(_result, found.checks))
-    out.print(", ".join(f"{counts[result]} {result}" for result in _RESULTS))
+    hint = "" if everything else "; -o wide shows every check"
+    out.print(", ".join(f"{counts[result]} {result}" for result in _RESULTS) + hint)
 
 
 def _result(check: Check) -> str:

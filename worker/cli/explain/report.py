@@ -247,13 +247,7 @@ def _shown_run(out: Console, run: Run) -> None:
     if run.link:
         out.print(run.link, soft_wrap=True)
     for step in run.pending:
-        again = f", again in {max(0, round((step.next_try - _now(step)).total_seconds()))} s" if step.next_try else ""
-        doing = "waits" if step.name == "settle" else f"is at {step.name}"
-        reason = step.outcome or step.summary
-        text = f"{doing} for {age(step.at)} (try {step.attempts}{again}): {reason}"
-        if step.queued and step.name != "settle":
-            text = f"{step.name} is queued for {age(step.at)}, until a worker has room. Tenants take turns."
-        out.print(show.said(text), soft_wrap=False)
+        out.print(show.said(_pending(step)))
     if run.untaken is not None:
         out.print(f"no worker has taken up what is next, for {age(run.untaken)} now: see `c5c3-orders doctor`")
     elif not run.pending and run.status == "Running":
@@ -268,14 +262,19 @@ def _shown_run(out: Console, run: Run) -> None:
             took = unfinished if step.seconds is None else f"{step.seconds:.2f} s"
             style = "red" if step.failed else ""
             table.add_row(show.said(f"{step.at:%H:%M:%S}Z {step.name}"), show.said(took), show.said(tries),
-                          show.said(_result(step), style))  # fmt: skip
+                          show.said(step.outcome, style))  # fmt: skip
         show.put(out, table)
 
 
-def _result(step: Step) -> str:
-    if step.name == "settle":
-        return f"{step.summary} ({step.outcome})" if step.outcome else ""  # the run's first lines show a current wait
-    return step.outcome
+def _pending(step: Step) -> str:
+    seconds = max(0, round((step.next_try - _now(step)).total_seconds())) if step.next_try else None
+    again = "" if seconds is None else f", again in {seconds} s"
+    if step.name == "settle":  # the conditions have the cause
+        return f"waits for {age(step.at)} (check {step.attempts}{again})"
+    if step.queued:
+        return f"{step.name} is queued for {age(step.at)}, until a worker has room. Tenants take turns."
+    failure = f": {step.outcome}" if step.outcome else ""
+    return f"is at {step.name} for {age(step.at)} (try {step.attempts}{again}){failure}"
 
 
 def _now(step: Step) -> datetime:
