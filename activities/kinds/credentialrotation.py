@@ -45,7 +45,7 @@ class _Found(NamedTuple):
 
 @implements(kind.ROTATE)
 async def rotate_credential(ctx: StepContext) -> Decision:
-    """Records what is to be replaced, requests that, and reports when it is done."""
+    """Records the current credential, requests its replacement, and reports the result."""
     ref, order = ctx.inputs.ref, ctx.inputs.order
     spec = CredentialRotationSpec.model_validate(order.spec)
     if spec.target not in (ADMIN, ACCOUNT):

@@ -103,7 +103,7 @@ async def _provision(ctx: StepContext, projection: Projection, made: Topology, f
 
 
 async def _leave(ctx: StepContext, projection: Projection, former: Missing) -> Decision:
-    """The plane names another RabbitmqCluster now. The children of the former one go, and are then made anew."""
+    """The plane names another RabbitmqCluster now. The children for the former are deleted and made again."""
     declared = (topology.PERMISSIONS, topology.USERS, topology.VHOSTS)
     removing = await projection.drive(lambda seen: decide_removal(declared, ctx.marks, ctx.plane, seen))
     message = f"{former.message} The vhost is made again on {bus.cluster_name(ctx.plane)}, without its messages."

@@ -54,14 +54,14 @@ async def test_an_order_is_explained_down_to_its_children_and_passes(scene: Scen
     waits = await scene.run("explain", "KeystoneProject", place_of(scene.lost), page="explain-waits")
     assert waits.code == 0
     assert "ControlPlaneNotFound" in waits.out
-    assert "controlPlaneRef" in waits.out.partition("What would help")[2]
+    assert "controlPlaneRef" in waits.out.partition("What to do")[2]
     assert "waits for" in waits.out
-    assert "try " in waits.out
+    assert "(check " in waits.out
 
     held = await scene.run("explain", "KeystoneProject", place_of(scene.held))
     assert "being deleted" in held.out
     assert "KeystoneProjectTeardown" in held.out
-    assert "ReferencedByApplicationCredentials" in held.out.partition("What would help")[2]
+    assert "Delete the listed orders" in held.out.partition("What to do")[2]
 
     afar = await scene.run("explain", "KeystoneProject", place_of(scene.afar))
     assert scene.afar.child in afar.line("Project", "ready")
