@@ -24,6 +24,10 @@ from workflows.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE
 
 PROGRAM = "c5c3-orders"
 _ORDER = f"ORDER is {arguments.FORMS}."
+_FILES = (
+    Option(["-f", "--filename"], multiple=True, metavar="PATH", help="The orders in a file, a folder, or -."),
+    Option(["-R", "--recursive"], is_flag=True, help="Also read the subfolders of -f."),
+)
 _SELECTION = (
     Option(["-A", "--all-namespaces"], is_flag=True, help="Orders in all namespaces."),
     Option(["-l", "--selector"], multiple=True, metavar="LABELS", help="Only orders with these labels, as in kubectl."),
@@ -40,6 +44,7 @@ def _list(name: str, text: str, *, in_context: bool) -> Verb:
         _words("[KIND[,KIND]... | ORDER...]"),
         Option(["--kind"], metavar="KIND", shell_complete=verbs.complete_kind, help="Only orders of this kind."),
         verbs.namespace("Only orders in this namespace."),
+        *_FILES,
         *_SELECTION,
         Option(["--cluster"], metavar="NAME", help="management, a target cluster, or all (the default)."),
         Option(["--not-ready"], is_flag=True, help="Only orders that are not Ready."),
@@ -162,8 +167,7 @@ _COMMANDS = (
         [
             _words("[ORDER...]"),
             *PLACE,
-            Option(["-f", "--filename"], multiple=True, metavar="PATH", help="The orders in a file, a folder, or -."),
-            Option(["-R", "--recursive"], is_flag=True, help="Also read the subfolders of -f."),
+            *_FILES,
             Option(["--all", "everything"], is_flag=True, help="All orders of the namespace."),
             *_SELECTION,
             Option(

@@ -12,14 +12,14 @@ from temporalio.service import RPCError
 
 from worker.cli import act, credentials, orders, show
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.errors import NotDone
+from worker.cli.errors import NotDone, complain
 from worker.cli.explain import report
 from worker.cli.listing import listing
 from worker.cli.reach import Reach, cause, settings
 from worker.cli.waiting import wait
 from worker.runtime.start import allow_deep_objects
 from worker.settings import BadSettings
-from workflows.api.kinds import MARIADB_DATABASE
+from workflows.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, MARIADB_DATABASE, RABBITMQ_VHOST
 from workflows.declaration.kind import Registry
 from workflows.reconcile.order import OrderRef
 from workflows.registry import with_planes
@@ -87,6 +87,8 @@ async def _rotate(reach: Reach, *, ref: OrderRef, timeout: float, output: str) -
         raise NotDone(f"a {ref.kind} has no credential to rotate. These kinds have one: {others}", 2)
     found = await act.rotated(reach, ref, timeout)
     show.data(found, output) if output in show.DATA else act.show_rotation(show.console(), found)
+    if output not in show.DATA and ref.kind in (KEYSTONE_APPLICATION_CREDENTIAL.kind, RABBITMQ_VHOST.kind):
+        complain("The previous credential works until its grace period is over and it has been deleted.")
     return 0
 
 

@@ -29,20 +29,22 @@ def order_and_key(ctx: Context) -> None:
 
 def listed(ctx: Context, *, in_context: bool) -> None:
     """`in_context` limits the list to the namespace of the kubeconfig's context, as in kubectl."""
-    words, kind = ctx.params.pop("words"), ctx.params.pop("kind")
-    namespace, cluster = ctx.params["namespace"], ctx.params["cluster"]
-    selection = _selection(ctx, "all", in_context=in_context)
-    if len(words) < 2 and not re.search("[:/]", "".join(words)):
-        kinds = arguments.kinds_of(verbs.kinds(ctx), arguments.agreed("kind", "".join(words), kind))
+    words, kind, files, recursive = map(ctx.params.pop, ("words", "kind", "filename", "recursive"))
+    namespace, cluster = ctx.params["namespace"], None if ctx.params["cluster"] == "all" else ctx.params["cluster"]
+    selection, known = _selection(ctx, "all", in_context=in_context), verbs.kinds(ctx)
+    if files and (words or kind):
+        raise click.UsageError("--filename excludes KIND and ORDER.")
+    if files:
+        orders = _in_files(ctx, files, recursive, namespace, cluster)
+    elif len(words) > 1 or re.search("[:/]", "".join(words)):
+        orders = [
+            arguments.order(known, each, namespace, cluster, lambda: selection.namespace, any_namespace=True)
+            for each in arguments.each_order(words)
+        ]
+    else:
+        kinds = arguments.kinds_of(known, arguments.agreed("kind", "".join(words), kind))
         ctx.params["selection"] = selection._replace(kinds=kinds)
         return
-    given_cluster = None if cluster == "all" else cluster
-    orders = [
-        arguments.order(
-            verbs.kinds(ctx), each, namespace, given_cluster, lambda: selection.namespace, any_namespace=True
-        )
-        for each in arguments.each_order(words)
-    ]
     places = {(each.namespace, each.cluster) for each in orders}
     if len(places) > 1:
         raise click.UsageError("The orders are in different namespaces or clusters. List them one place at a time.")

@@ -49,7 +49,8 @@ async def test_each_step_of_the_page_ends_the_access_that_it_names(real_stack, s
     await user.edit(passwordGeneration=5)
     await until(user.status, lambda status: status["passwordGeneration"] == 5)
     assert await logins() == [False, False]
-    await shell.run(one_user.replace('"enabled":false', '"enabled":true'))
+    audit = await shell.run("c5c3-orders audit --plane cp-ext || true")
+    await shell.run(audit.partition("If that is not intended: ")[2].splitlines()[0])
     await until(logins, all)
 
     await shell.run(tenant)

@@ -107,6 +107,7 @@ def test_wait_finds_the_orders_of_a_file_or_a_folder(tmp_path: Path, encoding: s
     tenant = [("KeystoneProject", "x", "b", ""), ("KeystoneUser", "a", "c", "")]
     for path in (tmp_path, tmp_path / "tenant.yml"):
         assert parsed("wait", f"-f {path} --context mine") == tenant
+    assert parsed("get", f"-f {tmp_path} -n x").names == {("KeystoneProject", "b"), ("KeystoneUser", "c")}
     assert parsed("wait", f"-Rf {tmp_path} --context mine") == [("KeystoneRoleAssignment", "a", "d", ""), *tenant]
 
 

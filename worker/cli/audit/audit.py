@@ -105,9 +105,9 @@ async def _in_keystone(
 ) -> list[Finding]:
     """A plane that is not ready and has no resources may have no Keystone at all."""
     expected = compare.resources(found.of_plane(plane))
-    if cloud is None and (gate := gates.admin_credential(plane)):
+    if cloud is None and gates.admin_credential(plane):
         if any(expected.values()):
-            raise NotDone(f"its login is not tried, because {gate.reason} holds its orders")
+            raise NotDone("Keystone was not read, because the plane's login does not work: log in with --os-cloud")
         return []
     with NamedTemporaryFile(suffix=".crt") as authority:
         if cloud is None:
@@ -137,10 +137,11 @@ def _entry(data: dict[str, bytes], plane: ControlPlane) -> dict[str, object]:
 def shown(out: Console, found: Audited) -> None:
     """Commands are not wrapped, so that they can be copied."""
     for each in found.findings:
-        title = show.said(f"{each.problem.value}: ", "bold")
+        title = show.said(f"{each.problem.value}:", "bold").append(" ")
         out.print(title + show.said(f"{each.order}: {each.text}" if each.order else each.text), soft_wrap=True)
         out.print(show.said(f"  -> {each.remedy}"), soft_wrap=True)
     for line in (*found.errors, *found.skipped):
         complain(line)
     count = len(found.findings)
-    out.print(f"{count or 'no'} finding{'s' * (count != 1)} for {found.orders} order{'s' * (found.orders != 1)}")
+    result = f"{count or 'no'} finding{'s' * (count != 1)} for {found.orders} order{'s' * (found.orders != 1)}"
+    out.print(f"incomplete: {result}" if found.errors else result)

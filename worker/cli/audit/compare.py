@@ -63,6 +63,12 @@ def _delete_child(owned: Owned) -> str:
     return f"kubectl -n {meta.namespace} delete {kind.plural}.{kind.group} {meta.name}"
 
 
+def _enable_child(owned: Owned) -> str:
+    kind, meta = owned.child.kind, owned.child.metadata
+    change = quote('{"spec":{"resource":{"enabled":true}}}')
+    return f"kubectl -n {meta.namespace} patch {kind.plural}.{kind.group} {meta.name} --type=merge -p {change}"
+
+
 def _resource(noun: str, owned: Owned, row: Row | None, held: Held) -> Iterator[Finding]:
     child, id_ = owned.child, owned.child.status.id
     declared = child.spec.get("resource") or {}
@@ -75,8 +81,10 @@ def _resource(noun: str, owned: Owned, row: Row | None, held: Held) -> Iterator[
             yield _finding(Problem.MISSING, owned, f"{named} is not in Keystone", _delete_child(owned))
         return
     if not row.get("enabled", True):
-        remedy = f"If that is not intended: openstack {noun} set --enable {id_}"
-        yield _finding(Problem.DISABLED, owned, f"{named} is disabled", remedy)
+        text, command = f"{named} is disabled", f"openstack {noun} set --enable {id_}"
+        if adoption.declares_disabled(child):
+            text, command = f"{text}, also in its K-ORC object", _enable_child(owned)
+        yield _finding(Problem.DISABLED, owned, text, f"If that is not intended: {command}")
     if not korc.up_to_date(child):
         return  # the order reports that K-ORC has yet to apply a change
     for field in ("name", "type", "interface", "url"):

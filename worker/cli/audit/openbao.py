@@ -23,7 +23,7 @@ _FOLDERS = {"openstack/keystone": "service-accounts/", "openstack/rabbitmq": ""}
 
 
 def client() -> hvac.Client | None:
-    """By the variables that the `bao` command reads. None without an address."""
+    """By the variables that the `bao` command reads. None without an address or a token."""
 
     def variable(name: str) -> str | None:
         return os.environ.get(f"BAO_{name}", "").strip() or None
@@ -32,7 +32,8 @@ def client() -> hvac.Client | None:
         return None
     cert, key = variable("CLIENT_CERT"), variable("CLIENT_KEY")
     pair = (cert, key) if cert and key else None
-    return hvac.Client(url, variable("TOKEN"), pair, variable("CACERT") or True, namespace=variable("NAMESPACE"))
+    bao = hvac.Client(url, variable("TOKEN"), pair, variable("CACERT") or True, namespace=variable("NAMESPACE"))
+    return bao if bao.token else None
 
 
 def findings(bao: hvac.Client, planes: list[ControlPlane], inventory: Inventory, registry: Registry) -> list[Finding]:

@@ -13,7 +13,7 @@ from typing import Any
 import yaml
 
 from worker.cli.arguments import Assignment
-from worker.cli.errors import NotDone
+from worker.cli.errors import NotDone, complain
 from worker.cli.plane import config
 from worker.cli.plane.config import AdminCloud
 from worker.cli.plane.login import Admin, log_in
@@ -44,6 +44,8 @@ def manifests(
         raise NotDone(f"a ControlPlane lists at most {_MOST_NAMESPACES} namespaces", 2)
     cloud = config.load(os_cloud)
     authority, admin = cloud.authority(), log_in(cloud)
+    if not (assignments or allowed):
+        complain("warning: without --assign no namespace may order, and an existing plane's orders would be frozen")
     defaults = ControlPlane(metadata=Meta(name=name, namespace=namespace))
     credential: dict[str, Any] = {
         "userName": admin.user,
