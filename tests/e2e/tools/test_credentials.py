@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from base64 import b64decode
+
 import pytest
 
 from deploy.local import kube
@@ -24,7 +26,8 @@ async def test_only_an_orders_own_secret_is_printed_and_only_with_the_right_to_i
         for order in (service, user):
             await order.place()
             await order.is_ready()
-            delivered = await order.delivered()
+            secret = await kube.get(here, "management", "secrets", order.namespace, f"{order.name}-credentials")
+            delivered = {key: b64decode(value).decode() for key, value in secret["data"].items()}
             assert (await run(here, "credentials", order.workflow_id)).out == delivered["clouds.yaml"]
             assert (await run(here, "credentials", order.workflow_id, "password")).out == delivered["password"]
 

@@ -82,7 +82,7 @@ def _on(key: str, words: str) -> str:
 
 
 async def test_every_example_is_admitted_by_a_real_api_server(shell: Shell) -> None:
-    assert len(manifests()) >= len(ORDERED)
+    assert {block.page for block in manifests()} >= set(KINDS.glob("*.md"))
     for block in manifests():
         said = await shell.run("kubectl apply --dry-run=server -f -", block.text)
         assert "(server dry run)" in said, block
