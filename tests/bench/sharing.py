@@ -12,6 +12,7 @@ import argparse
 import asyncio
 import statistics
 import time
+from collections import Counter
 from contextlib import nullcontext
 from functools import partial
 
@@ -54,6 +55,21 @@ async def workers(here: Stack, count: int, rounds: int) -> None:
         )
 
 
+async def profile(stage: Stage, order: Ordered) -> str:
+    """The time that the order's tasks have waited for a worker, and the time of each."""
+    events = (await stage.temporal.get_workflow_handle(order.workflow_id).fetch_history()).events
+    at = {event.event_id: event.event_time.ToNanoseconds() / 1e9 for event in events}
+    seconds: Counter[str] = Counter()
+    for event in events:
+        for task in ("activity", "workflow"):
+            if event.HasField(field := f"{task}_task_completed_event_attributes"):
+                ended = getattr(event, field)
+                name = events[ended.scheduled_event_id - 1].activity_task_scheduled_event_attributes.activity_type.name
+                seconds["queued"] += at[ended.started_event_id] - at[ended.scheduled_event_id]
+                seconds[name or "workflow tasks"] += at[event.event_id] - at[ended.started_event_id]
+    return ", ".join(f"{name} {took:.2f} s" for name, took in seconds.items())
+
+
 async def turns(stage: Stage, count: int, rounds: int) -> None:
     def order(kind: str, namespace: str) -> Ordered:
         return Ordered(stage, kind, unique("turn"), namespace, "management", CP, {})
@@ -79,7 +95,9 @@ async def turns(stage: Stage, count: int, rounds: int) -> None:
     async def measured() -> tuple[float, float]:
         projects, rotations = [], []
         for _ in range(rounds):
-            projects.append(await timed(order("KeystoneProject", "team-b")))
+            project = order("KeystoneProject", "team-b")
+            projects.append(await timed(project))
+            print(f"  a project, {projects[-1]:.2f} s: {await profile(stage, project)}", flush=True)
             user.spec["passwordGeneration"] = user.spec.get("passwordGeneration", 1) + 1
             rotations.append(await timed(user))
         return statistics.median(projects), statistics.median(rotations)

@@ -66,6 +66,10 @@ class People:
         bundle.state = State.PLACED
         bodies = [order.body for order in bundle.orders]
         await kube.apply(self.stage.stack, bundle.cluster, self._dice.sample(bodies, len(bodies)))
+        if bundle.sort in ("service", "entry"):  # an apply keeps the endpoints that a restore has written
+            first = bundle.first
+            where = (bundle.cluster, first.resource, first.namespace, first.name)
+            await kube.patch(self.stage.stack, *where, {"spec": first.body["spec"]})
 
     async def edit(self, bundle: Bundle) -> None:
         bundle.edit(self._dice)

@@ -18,8 +18,11 @@ from unittest import mock
 import psutil
 import pytest
 import pytest_asyncio
+from temporalio.service import RPCError, RPCStatusCode
 
+from activities.clients.kube.cluster import Object
 from deploy.local import kube, processes
+from deploy.local.part import Process
 from deploy.local.parts import keystone, openbao, operator, product
 from deploy.local.parts.crds import load
 from tests.prove.client import logging_in, refreshed, replica_down, rotated
@@ -47,7 +50,17 @@ async def served(orders: Iterable[Placed]) -> None:
     """Waits until the running worker has reconciled each order, and it is Ready."""
     for order in orders:
         await order.is_ready()
-        assert (await order.handle.execute_update("resync_now"))["ready"]
+        assert (await until(partial(resynced, order), bool))["ready"]
+
+
+async def resynced(order: Placed) -> Object | None:
+    """None while the run restarts, as it does after a return if the earlier release cannot replay it."""
+    try:
+        return await order.handle.execute_update("resync_now")
+    except RPCError as error:
+        if error.status != RPCStatusCode.FAILED_PRECONDITION:
+            raise
+        return None
 
 
 async def placed(databases: Estate, stem: str, cluster: str = "management", plane: Plane = CP) -> Orders:
@@ -56,6 +69,13 @@ async def placed(databases: Estate, stem: str, cluster: str = "management", plan
         await stage.order(unique(stem), cluster=cluster).place(),
         await Service(stage, name, "team-b", plane, catalog("public"), account(name, "reader")).place(),
         await databases.database(unique(stem), cluster=cluster, policy="Delete").place(),
+    )
+
+
+def with_known_settings(argv: tuple[str, ...], settings: dict[str, str], tree: Path) -> Process:
+    """An earlier release serves no planes, and refuses their settings."""
+    return Process(
+        argv, {key: value for key, value in settings.items() if tree == CHECKOUT or "PLANES" not in key}, tree
     )
 
 
@@ -73,7 +93,7 @@ async def install(stage: Stage, tree: Path, *, definitions: bool = True) -> None
     ]  # fmt: skip
     await asyncio.to_thread(subprocess.run, command, cwd=tree, input=bao.token.encode(), check=True)
     for program in ("worker", "watcher"):
-        with mock.patch.object(product, "REPOSITORY", tree):
+        with mock.patch.object(product, "REPOSITORY", tree), mock.patch.object(product, "Process", with_known_settings):
             await stage.start(program)
         note = processes.running(here, program)
         assert note is not None
@@ -115,6 +135,13 @@ async def unfinished(databases: Estate) -> AsyncIterator[tuple[Orders, Orders]]:
 
 async def secrets(orders: Orders) -> tuple[dict[str, str], dict[str, str]]:
     return await orders.service.credentials(), await orders.database.delivered()
+
+
+def lasting(live: Object) -> list[object]:
+    """An order without the parts that name the delivered keys, because the upgrade adds `cacert`."""
+    status = {key: value for key, value in live["status"].items() if key not in ("secretKeys", "conditions")}
+    conditions = [(each["type"], each["reason"], each["lastTransitionTime"]) for each in live["status"]["conditions"]]
+    return [live["metadata"]["uid"], live["spec"], status, conditions]
 
 
 def rewritten(orders: Orders) -> list[str]:
@@ -234,8 +261,11 @@ async def test_a_tenant_keeps_its_ids_and_credentials_and_half_made_orders_go_on
         await install(real_stack, CHECKOUT)
     await served((*tenant.orders, *late.orders, service))
 
-    assert [await order.live() for order in tenant.orders] == stored
-    assert [await tenant.user.delivered(), await tenant.credential.delivered()] == delivered
+    assert [lasting(await order.live()) for order in tenant.orders] == list(map(lasting, stored))
+    authority = {"cacert": keystone.authority_pair(real_stack.stack).certificate.read_text()}
+    assert [await tenant.user.delivered(), await tenant.credential.delivered()] == [
+        each | authority for each in delivered
+    ]
     assert all([await late.user.logs_in(), await late.credential.logs_in(), await service.logs_in()])
     # What K-ORC had made under a child's name could be a tenant's, so it stays (docs/upgrades.md).
     for collection, read in (("users", real_stack.keystone.users), ("services", real_stack.keystone.services)):
