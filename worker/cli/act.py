@@ -71,7 +71,7 @@ class Pause(Model):
 async def set_paused(reach: Reach, ref: OrderRef, paused: bool) -> Pause:
     before = await _annotate(reach, await lookup.home(reach, ref), ref, PAUSED, "true" if paused else None)
     if not paused:
-        with suppress(ClusterError):  # a service owner may not read the plane
+        with suppress(ClusterError):  # a tenant may not read the plane
             plane = await (await reach.clusters()).management.get(CONTROL_PLANE, *plane_of(before))
             if plane and _paused(plane):
                 complain(f"ControlPlane {'/'.join(plane_of(before))} has {PAUSED} too, so the order stays paused")

@@ -182,7 +182,7 @@ async def test_an_encrypted_run_says_nothing_and_waits_for_a_key_that_is_missing
         await flow.send_signal()
         await flow.settled()
         assert b"binary/encrypted" in await kept()
-        for word in (b"ProjectReady", b"admit team-a", b'"spec"'):
+        for word in (b"ProjectReady", b"read order and plane", b'"spec"'):
             assert word not in await kept()
     former = key.read_bytes()
     key.unlink()
@@ -203,6 +203,6 @@ async def test_an_encrypted_run_says_nothing_and_waits_for_a_key_that_is_missing
     async with assembly.build(client(NONE), settings(NONE), FIRST, world.activities()):
         await flow.resync()
         await flow.idle(2)
-        assert b"admit team-a" in await kept(), "the search would find nothing"
+        assert b"read order and plane" in await kept(), "the search would find nothing"
         assert (await flow.handle.describe()).status == WorkflowExecutionStatus.RUNNING
     await flow.stop()

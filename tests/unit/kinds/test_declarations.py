@@ -98,7 +98,7 @@ def test_two_kinds_named_user_are_removed_each_by_its_own_policy() -> None:
     removing = decide_removal((USERS, BROKER_USERS), marks, things.plane(), seen)
     assert [(write.kind, list(write.body["spec"])) for write in removing.do] == [(KORC_USER, ["cloudCredentialsRef"])]
     assert [left.partition(" to be gone ")[2] for left in removing.left] == [
-        "(K-ORC: K-ORC has not reported on it yet)",
+        "(K-ORC has not reported on it yet)",
         "(held by held)",
     ]
 

@@ -169,7 +169,7 @@ async def _run(reach: Reach, ref: OrderRef, gaps: Gaps) -> tuple[Run | None, boo
         except TemporalUnusable:
             if "temporal_address" in reach.settings.model_fields_set:
                 raise
-            gaps.hidden.add("the run (set --temporal-address)")  # service owners often have only a kubeconfig
+            gaps.hidden.add("the run (set --temporal-address)")  # tenants often have only a kubeconfig
             return None, False
         if (run := await runs.run_of(client, ref.workflow_id)) is None:
             return None, True
