@@ -9,6 +9,8 @@ from collections.abc import Sequence
 
 import click
 
+from worker.cli.bodies import readable
+
 
 class NotDone(click.ClickException):
     """The command failed. The message gives the reason, and `more` has further reasons."""
@@ -37,5 +39,5 @@ def complain(text: str) -> None:
 
 
 def plain(text: str) -> str:
-    """Replaces control characters and line breaks, so that text from a cluster cannot control the terminal."""
-    return re.sub(r"[\x00-\x1f\x7f-\x9f]+", " ", text).strip()
+    """Text for people. It has no control characters, so that text from a cluster cannot control the terminal."""
+    return re.sub(r"[\x00-\x1f\x7f-\x9f]+", " ", readable(text)).strip()

@@ -11,7 +11,6 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_GROUP, Kind
 from workflows.api.meta import find
-from workflows.keystone.bodies import readable
 from workflows.reconcile.times import rfc3339, share
 
 PENDING_EXTERNAL = "Waiting for OpenStack resource to be created externally"
@@ -81,7 +80,7 @@ def terminal(child: Child) -> str | None:
     progressing = find(child.status.conditions, "Progressing")
     if progressing is None or progressing.observed_generation != child.metadata.generation:
         return None
-    return readable(progressing.message) if progressing.reason in (INVALID_CONFIGURATION, UNRECOVERABLE) else None
+    return progressing.message if progressing.reason in (INVALID_CONFIGURATION, UNRECOVERABLE) else None
 
 
 def http_status(message: str) -> int | None:
@@ -186,7 +185,7 @@ def words(child: Child) -> str:
     for type_ in ("Progressing", "Available"):
         condition = find(child.status.conditions, type_)
         if condition is not None and condition.message:
-            return readable(condition.message)
+            return condition.message
     return "K-ORC has not reported on it yet"
 
 
@@ -230,8 +229,8 @@ def temporary(child: Child | None) -> bool:
 def classify_wait(plane: ControlPlane, waited_on: Iterable[Child]) -> tuple[str, str] | None:
     """Reason and message for a wait on an External plane, if K-ORC reports a known cause.
 
-    The first match wins, in the given order of objects and the stored order of conditions. K-ORC's text is
-    passed on.
+    The first match wins, in the given order of objects and the stored order of conditions. K-ORC's text is relayed
+    verbatim.
     """
     if not plane.external:
         return None
@@ -242,7 +241,7 @@ def classify_wait(plane: ControlPlane, waited_on: Iterable[Child]) -> tuple[str,
             reason = classify(condition.message)
             if reason is not None:
                 hint = _MISMATCH_HINT.format(plane.endpoint_type, plane.spec.region) if reason == _MISMATCH else ""
-                return reason, f"{plane.auth_url}: {readable(condition.message)}{hint}"
+                return reason, f"{plane.auth_url}: {condition.message}{hint}"
     return None
 
 

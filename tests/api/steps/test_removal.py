@@ -147,7 +147,7 @@ async def test_the_managed_project_goes_before_the_probe_and_the_finalizer_last(
     removal = await remove(world, ref)
     assert len(removal.left) == 2
     assert world.project_of(ref) in removal.left[0]
-    assert "K-ORC: " in removal.left[0]
+    assert "(K-ORC has not reported" in removal.left[0]
     deleted = [one.name for one in await audit.asked(world.plane_ns) if one.verb == "delete"]
     assert deleted == [world.project_of(ref), world.probe_of(ref)]
     assert (await world.live(ref))["metadata"]["finalizers"] == [KIND.finalizer]

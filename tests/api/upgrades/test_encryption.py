@@ -89,7 +89,7 @@ async def task_failures(rollout: Rollout, *refs: OrderRef) -> int:
 
 
 PROJECT, WORDS = "undertaking", "but got 403: the quota of that domain is used up"
-PLAIN = (PROJECT, WORDS, "json/plain", "admit orders-", "KeystoneProject orders-", "ProjectFailed")
+PLAIN = (PROJECT, WORDS, "json/plain", "read order and plane", "KeystoneProject orders-", "ProjectFailed")
 
 
 async def troubled(rollout: Rollout, name: str) -> OrderRef:

@@ -2,7 +2,8 @@
 
 import pytest
 
-from workflows.keystone.bodies import readable
+from worker.cli.bodies import readable
+from worker.cli.errors import plain
 
 BEFORE = "Expected HTTP response code [201] when accessing [POST https://keystone/v3/users], but got 400 instead: "
 
@@ -23,3 +24,8 @@ def test_a_body_is_replaced_by_its_text(body, text):
 @pytest.mark.parametrize("body", ["", "no such domain", '{"error": {"messa', '{"error": 5}', "[1]", "[" * 2000])
 def test_a_body_of_another_form_stays(body):
     assert readable(BEFORE + body) == BEFORE + body
+
+
+def test_each_body_of_a_printed_message_is_replaced_and_cannot_control_the_terminal():
+    message = f'{BEFORE}<html><title>Busy</title></html>\nTry later. {BEFORE}{{"error":{{"title":"\\u001b[2J"}}}}'
+    assert plain(message) == f"{BEFORE}Busy Try later. {BEFORE} [2J"

@@ -1,0 +1,41 @@
+"""Replaces the response bodies in a message by their text, for people. Conditions and JSON have K-ORC's exact words.
+
+Keystone sends JSON, and a proxy in front of it HTML.
+"""
+
+from __future__ import annotations
+
+import html
+import json
+import re
+
+_BEFORE_BODY = re.compile(r"(but got \d{3} instead:\s*)")
+_END_OF_PAGE = re.compile(r"</html>\s*", re.IGNORECASE)
+_TITLE = re.compile(r"<title>([^<]*)</title>", re.IGNORECASE)
+_TAG = re.compile(r"<[^<>]*>")
+
+
+def readable(message: str) -> str:
+    """A body of another form stays as it is."""
+    parts = _BEFORE_BODY.split(message)
+    for number in range(2, len(parts), 2):
+        body = parts[number]
+        parts[number] = _of_page(body) if body.startswith("<") else _of_error(body)
+    return "".join(parts)
+
+
+def _of_error(body: str) -> str:
+    try:
+        answer, end = json.JSONDecoder().raw_decode(body)
+        error = answer["error"]
+        text = ": ".join(error[key] for key in ("title", "message") if error.get(key))
+    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+        return body
+    return text + body[end:].lstrip("\n") if text else body
+
+
+def _of_page(body: str) -> str:
+    page, *after = _END_OF_PAGE.split(body, maxsplit=1)
+    title = _TITLE.search(page)
+    text = " ".join(html.unescape(title[1] if title else _TAG.sub(" ", page)).split())
+    return " ".join(filter(None, (text, *after)))
