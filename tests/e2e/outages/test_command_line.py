@@ -17,6 +17,7 @@ import pytest_asyncio
 import yaml
 
 from deploy.local import kube
+from deploy.local.parts import planes
 from tests import ROOT
 from tests.support.command_line import Output, closed_port, failed, found, run
 from tests.support.stack.scene import place_of
@@ -201,6 +202,8 @@ async def test_each_of_many_troubles_at_once_is_found_with_a_remedy(
     foreign = json.loads(plain)
     foreign["users"][0]["user"] = {"exec": {"apiVersion": "client.authentication.k8s.io/v1", "command": "whoami"}}
     broken = broken_plane(namespace, closed)
+    hollow = {**broken[1], "metadata": {"namespace": namespace, "name": "hollow"}}
+    hollow["spec"] = {key: hollow["spec"][key] for key in ("openStackRelease", "infrastructure", "korc")}
 
     async with AsyncExitStack() as troubles:
         await troubles.enter_async_context(real_stack.without("worker", "watcher"))
@@ -209,13 +212,15 @@ async def test_each_of_many_troubles_at_once_is_found_with_a_remedy(
         await served.handle.terminate("a test")
         for trouble in (
             a_right_revoked(real_stack), a_kind_unserved(real_stack), a_reference_operator(real_stack),
-            objects(real_stack, *orphans(orphan)), objects(real_stack, *broken),
+            objects(real_stack, *orphans(orphan)), objects(real_stack, *broken, hollow),
             objects(real_stack, *definitions("databases.yaml", "mariadbs.yaml"), cluster="target"),
             objects(real_stack, orphaned_database(orphan), cluster="target"),
             objects(real_stack, registration("edge-dead", dead)),
             objects(real_stack, registration("edge-exec", json.dumps(foreign).encode())),
         ):  # fmt: skip
             await troubles.enter_async_context(trouble)
+        claimed = {"AdminCredentialReady": ("AdminCredentialReady", "Set by a test, without Secret and Domain")}
+        await planes.set_conditions(here, "ControlPlane", namespace, "hollow", claimed)
         await kube.wait(here, "management", STORES, namespace, "lost", kube.condition("Ready", "False"), 60)
         await old_enough(served)
         said, shown = await asyncio.gather(
@@ -239,8 +244,8 @@ async def test_each_of_many_troubles_at_once_is_found_with_a_remedy(
         ("orders", (f"team-a/{held.name}", "is being deleted for"), f"explain KeystoneProject team-a/{held.name}"),
         ("planes", (f"{namespace}/broken", "AdminCredentialReady is not True"), "start its operator"),
         ("planes", (f"{namespace}/broken", f"SecretStore {namespace}/lost is not Ready"), "OpenBao"),
-        ("planes", (f"{namespace}/broken", f"Secret {namespace}/none", "is missing"), "operator"),
-        ("planes", (f"{namespace}/broken", "Domain broken-domain-default"), "K-ORC"),
+        ("planes", (f"{namespace}/hollow", f"Secret {namespace}/none", "is missing"), "operator"),
+        ("planes", (f"{namespace}/hollow", "Domain hollow-domain-default"), "K-ORC"),
         ("planes", (f"{namespace}/broken", "DBCredentialsReady is not True"), "setup-database-tenant"),
         ("planes", (f"{namespace}/broken", "MariaDB team-b/gone is not Ready"), "mariadb-operator"),
     ):  # fmt: skip

@@ -23,11 +23,11 @@ from deploy.local import kube
 from deploy.local.api import Api
 from deploy.local.files import write_secret
 from deploy.local.part import Stack
-from deploy.local.parts import operator, temporal
+from deploy.local.parts import external_plane, operator, temporal
 from deploy.local.parts.crds import load
 from tests import ROOT
 from tests.support.deploy.helm import ACCESS, PRODUCT, Helm, Object, variables
-from tests.support.stack.stage import Stage, until
+from tests.support.stack.stage import PLANES, Stage, until
 from tests.support.worker.program import Program, free_port
 
 RELEASES = {"management": ("c5c3-orders", PRODUCT), "target": ("target-cluster-access", ACCESS)}
@@ -172,6 +172,9 @@ async def installed(stage: Stage, helm: Helm, folder: Path) -> AsyncIterator[Ins
     which must stay because other tests have orders of these kinds.
     """
     made = Installed(stage, helm, folder, {})
+    # These releases serve no planes, and could not finish the first reconciliation of the stack's plane.
+    plane = (PLANES, external_plane.NAMESPACE, external_plane.NAME)
+    await kube.wait(stage.stack, "management", *plane, kube.condition("Ready", "True"), 180)
     async with stage.without("watcher", "worker"):
         try:
             for cluster in RELEASES:
