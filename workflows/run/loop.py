@@ -29,6 +29,7 @@ with workflow.unsafe.imports_passed_through():
 
 LONG_HISTORY = 500
 CONVERGED_HISTORY = 100
+_KEEPS_STEPS = "ready-keeps-its-steps"
 MANY_SIGNALS = 200
 
 Answer = TypeVar("Answer")
@@ -142,6 +143,9 @@ class Run:
         # A signal may mean that the outage is over, and one transient error must not cause another long pause.
         self._attempt = _Attempt(tries_once=self._backoff.is_lasting(now) and not self.requests.pending)
         self.requests.begin()
+        # Marked well before the limit: an earlier release cannot fail a run in the task in which it continues as new.
+        if workflow.info().get_current_history_length() > CONVERGED_HISTORY // 2:
+            self.patched(_KEEPS_STEPS)
         self.result = replace(self.result, note="", left=(), due_at=None)
         return now
 
@@ -230,9 +234,9 @@ class Run:
         )
 
     def _was_cut_when_ready(self, length: int) -> bool:
-        """Earlier releases left a Ready order's history sooner, which hid its steps. True only in their replays."""
+        """Earlier releases left a Ready order's history sooner, which hid its steps. Runs without the mark do too."""
         is_converged = self.result.ready and not self._backoff.moves and length > CONVERGED_HISTORY
-        return is_converged and not self.patched("ready-keeps-its-steps")
+        return is_converged and _KEEPS_STEPS not in self._patches
 
     # -- for the phases -----------------------------------------------------------------------------------------
 
