@@ -203,6 +203,6 @@ async def test_an_encrypted_run_says_nothing_and_waits_for_a_key_that_is_missing
     async with assembly.build(client(NONE), settings(NONE), FIRST, world.activities()):
         await flow.resync()
         await flow.idle(2)
-        assert b"read order and plane" in await kept(), "the search would find nothing"
+        assert b"ProjectReady" in await kept(), "the search would find nothing"
         assert (await flow.handle.describe()).status == WorkflowExecutionStatus.RUNNING
     await flow.stop()
