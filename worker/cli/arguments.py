@@ -104,9 +104,19 @@ def kinds_of(known: Sequence[Kind], text: str) -> frozenset[str]:
     return frozenset(kind(known, word) for word in words)
 
 
+def is_whole_order(word: str) -> bool:
+    """True for `KIND/PLACE` and `KIND:PLACE`, and False for a kind alone."""
+    return "/" in word or ":" in word
+
+
+def names_orders(words: Sequence[str]) -> bool:
+    """True if the words name orders, and False if they name only kinds or nothing."""
+    return len(words) > 1 or any(map(is_whole_order, words))
+
+
 def each_order(words: Sequence[str]) -> list[Sequence[str]]:
     """Splits `KIND PLACE PLACE...` or `KIND/PLACE KIND/PLACE...` into the words of each order."""
-    if len(words) == 1 or re.search("[:/]", words[0]):
+    if len(words) == 1 or is_whole_order(words[0]):
         return [(word,) for word in words]
     return [(words[0], word) for word in words[1:]]
 

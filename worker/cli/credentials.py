@@ -17,6 +17,7 @@ from worker.cli.reach import Reach, forbidden
 from workflows.api.kinds import EXTERNAL_SECRET, SECRET
 from workflows.api.meta import Meta
 from workflows.declaration.kind import OrderKind
+from workflows.delivery.secret import delivered_name
 from workflows.reconcile.order import OrderRef
 
 MAIN_KEYS = ("clouds.yaml", "transport_url", "url")
@@ -41,7 +42,7 @@ async def run(reach: Reach, *, ref: OrderRef, key: str) -> int:
 
 async def _delivered(reach: Reach, ref: OrderRef) -> dict[str, str]:
     """The Secret's data. Raises NotDone if the order has delivered none."""
-    kind, name = reach.registry[ref.kind], f"{ref.name}-credentials"
+    kind, name = reach.registry[ref.kind], delivered_name(ref)
     if not _delivers(kind, ref, name):
         others = ", ".join(each.name for each in reach.registry if _delivers(each, ref, name))
         raise NotDone(f"a {ref.kind} delivers no Secret. These kinds do: {others}", 2)
@@ -56,11 +57,10 @@ async def _delivered(reach: Reach, ref: OrderRef) -> dict[str, str]:
         if forbidden(error):
             raise NotDone(f"you may not read the Secret {ref.namespace}/{name}") from None
         raise
-    state = f"{order.reason}: {order.message}" if order.reasons else order.message
     if secret is None or not secret.get("data") or not _is_own(kind, ref, order.uid, secret):
-        raise NotDone(f"{ref.workflow_id} has delivered no Secret ({state})")
+        raise NotDone(f"{ref.workflow_id} has delivered no Secret ({order.cause})")
     if not order.ready:
-        complain(f"warning: {ref.workflow_id} is not Ready, so the credential may not work ({state})")
+        complain(f"warning: {ref.workflow_id} is not Ready, so the credential may not work ({order.cause})")
     return dict(secret["data"])
 
 

@@ -65,6 +65,11 @@ class Order(Model):
         return self.raw.get("status") or {}
 
     @property
+    def cause(self) -> str:
+        """Reason and message. An order without conditions has only a message."""
+        return f"{self.reason}: {self.message}" if self.reasons else self.message
+
+    @property
     def ref(self) -> OrderRef:
         cluster = "" if self.cluster == MANAGEMENT else self.cluster
         return OrderRef(kind=self.kind, cluster=cluster, namespace=self.namespace, name=self.name)
@@ -217,7 +222,7 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
         ready=ready is not None and ready.status == "True" and not meta.deletion_timestamp,
         reason=reason,
         message=message,
-        control_plane="/".join(plane_of(raw)) if all(plane_of(raw)) else "",
+        control_plane=plane_key(raw),
         uid=meta.uid,
         created=meta.creation_timestamp,
         deleting=meta.deletion_timestamp,
@@ -226,6 +231,12 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
         foreign=is_plane and (ready is None or not is_servable(raw)),
         raw={part: raw.get(part) for part in ("spec", "status")},
     )
+
+
+def plane_key(raw: Object) -> str:
+    """NAMESPACE/NAME of the order's plane. Empty if it names no plane."""
+    parts = plane_of(raw)
+    return "/".join(parts) if all(parts) else ""
 
 
 def _is_a_note(ready: Condition, conditions: Iterable[Condition]) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from functools import partial
 
@@ -20,7 +19,7 @@ def one_order(default_kind: str, ctx: Context) -> None:
 
 def order_and_key(ctx: Context) -> None:
     words = ctx.params["words"]
-    length = 1 if re.search("[:/]", words[0]) else 2
+    length = 1 if arguments.is_whole_order(words[0]) else 2
     if len(words) > length + 1:
         raise click.UsageError("Name one order and at most one key.")
     ctx.params["words"], ctx.params["key"] = words[:length], "".join(words[length:])
@@ -36,7 +35,7 @@ def listed(ctx: Context, *, in_context: bool) -> None:
         raise click.UsageError("--filename excludes KIND and ORDER.")
     if files:
         orders = _in_files(ctx, files, recursive, namespace, cluster)
-    elif len(words) > 1 or re.search("[:/]", "".join(words)):
+    elif arguments.names_orders(words):
         orders = [
             arguments.order(known, each, namespace, cluster, lambda: selection.namespace, any_namespace=True)
             for each in arguments.each_order(words)
@@ -67,7 +66,7 @@ def awaited(ctx: Context) -> None:
     if files:
         ctx.params["named"] = _in_files(ctx, files, recursive, namespace, cluster)
     elif selects:
-        if len(words) > 1 or re.search("[:/]", "".join(words)):
+        if arguments.names_orders(words):
             raise click.UsageError("--all, --all-namespaces, --selector and --plane take kinds, and no names.")
         if not (selection.namespace or is_everywhere):
             raise click.UsageError("The orders lack the namespace. Add -n NAMESPACE, or -A for all namespaces.")

@@ -27,6 +27,7 @@ from workflows.api.kinds import (
 from workflows.api.meta import Meta, Model, find
 from workflows.children.declared import Beside
 from workflows.declaration.kind import OrderKind
+from workflows.delivery.secret import delivered_name
 from workflows.keystone import korc
 from workflows.reconcile.naming import LABEL_LIMIT
 from workflows.reconcile.observed import child_of
@@ -79,7 +80,7 @@ async def found(order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: s
 
 def _consumed(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) -> bool:
     """Matches a Secret delivered by External Secrets by name, because older releases left it unmarked."""
-    beside = meta.namespace == ref.namespace and meta.name == f"{ref.name}-credentials"
+    beside = meta.namespace == ref.namespace and meta.name == delivered_name(ref)
     return kind is SECRET and EXTERNAL_SECRET in resources([order], Beside.ORDER) and beside
 
 

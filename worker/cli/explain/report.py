@@ -122,7 +122,7 @@ def credential_of(status: Object) -> Credential | None:
 
 def _conditions(ref: OrderRef, raw: Object) -> tuple[ExplainedCondition, ...]:
     generation = raw["metadata"].get("generation") or 0
-    plane = "/".join(plane_of(raw)) if all(plane_of(raw)) else ""
+    plane = orders.plane_key(raw)
     conditions = []
     for each in orders.conditions_of(raw):
         row = remedy(ref.kind, each.type, each.reason) if each.status != "True" else None

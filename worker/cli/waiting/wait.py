@@ -145,4 +145,4 @@ def _obstacle(kind: Kind, raw: Object, goal: Goal) -> str:
             return "its last change has not been reconciled yet"
         if condition.status == goal.status and (order.ready or goal != Goal(READY)):
             return ""
-    return f"{order.reason}: {order.message}" if order.reasons else order.message
+    return order.cause
