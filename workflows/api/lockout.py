@@ -1,0 +1,160 @@
+"""A lockout: `c5c3-orders revoke` has taken the access of one namespace on one cluster to one plane.
+
+It is recorded on a Lease in the plane's namespace, which neither the tenant nor a GitOps tool manages. The command
+writes the request, and the worker writes the report, each into an annotation of its own. A report names the request
+that it answers, so the report on an earlier request never counts.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from enum import StrEnum
+from typing import Any, Self
+
+from pydantic import AwareDatetime, ValidationError
+
+from workflows.api.meta import Model
+
+LABELS = {"c5c3.io/lockout": "true"}
+"""Selects the Leases."""
+REQUEST = "c5c3.io/lockout-request"
+REPORT = "c5c3.io/lockout-report"
+
+_LISTED = 200
+_LONGEST_MESSAGE = 600
+"""With `_LISTED`, this keeps a report below the 256 KiB that an object's annotations may have."""
+
+
+class Access(Model):
+    """One kind of access that a lockout takes or gives back.
+
+    order    such as `KeystoneUser shop-owner`
+    what     such as `user shop-owner`
+    done     it has ended, or is given back
+    final    it is not done, and waiting does not change that
+    message  what it waits for, or a remark
+    """
+
+    order: str
+    what: str
+    done: bool = False
+    final: bool = False
+    message: str = ""
+
+    @property
+    def pending(self) -> bool:
+        return not (self.done or self.final)
+
+
+class Phase(StrEnum):
+    """How far the worker has come with a request."""
+
+    TAKING = "Taking"
+    TAKEN = "Taken"
+    GIVING_BACK = "GivingBack"
+    RESTORING = "Restoring"
+    """The gate is open, and the orders replace their credentials."""
+    RESTORED = "Restored"
+
+
+class Report(Model):
+    """The worker's answer to one request.
+
+    requested  the request's time
+    omitted    the number of further entries, for which the Lease has no room
+    trouble    why the last pass failed
+    """
+
+    requested: AwareDatetime
+    phase: Phase
+    accesses: tuple[Access, ...] = ()
+    omitted: int = 0
+    trouble: str = ""
+
+    @classmethod
+    def of(cls, requested: datetime, phase: Phase, accesses: Sequence[Access]) -> Self:
+        """A report of bounded size. The entries that are done are the first to be omitted."""
+        ranked = sorted(accesses, key=lambda each: (each.done, each.final, each.order, each.what))
+        listed = [each.model_copy(update={"message": each.message[:_LONGEST_MESSAGE]}) for each in ranked[:_LISTED]]
+        return cls(requested=requested, phase=phase, accesses=tuple(listed), omitted=len(ranked) - len(listed))
+
+
+class Lockout(Model):
+    """The content of one Lease.
+
+    plane_key  `namespace/name` of the ControlPlane
+    cluster    the target cluster's name, empty for the management cluster
+    undo       the access is to be given back
+    since      when the access was revoked; a repeated command keeps it, and so does `--undo`
+    requested  when the command ran last
+    report     None until the worker has answered this request
+    """
+
+    plane_key: str
+    namespace: str
+    cluster: str = ""
+    undo: bool = False
+    since: AwareDatetime
+    requested: AwareDatetime
+    uid: str = ""
+    resource_version: str = ""
+    report: Report | None = None
+
+    @classmethod
+    def of(cls, lease: Mapping[str, Any]) -> Self | None:
+        """None unless the Lease has a request, the name that belongs to it, and the plane's namespace."""
+        meta = lease["metadata"]
+        annotations = meta.get("annotations") or {}
+        try:
+            lockout = cls.model_validate_json(annotations.get(REQUEST, ""))
+        except ValidationError:
+            return None
+        if (meta.get("namespace"), meta["name"]) != (lockout.plane_namespace, lockout.name):
+            return None
+        read = {
+            "uid": meta.get("uid", ""),
+            "resource_version": meta.get("resourceVersion", ""),
+            "report": _answer(annotations.get(REPORT, ""), lockout.requested),
+        }
+        return lockout.model_copy(update=read)
+
+    @property
+    def plane_namespace(self) -> str:
+        return self.plane_key.partition("/")[0]
+
+    @property
+    def name(self) -> str:
+        """The Lease's name."""
+        return lease_name(self.plane_key, self.namespace, self.cluster)
+
+    @property
+    def phase(self) -> Phase:
+        if self.report is not None:
+            return self.report.phase
+        return Phase.GIVING_BACK if self.undo else Phase.TAKING
+
+    @property
+    def closed(self) -> bool:
+        """True while the namespace's orders are refused."""
+        return self.phase not in (Phase.RESTORING, Phase.RESTORED)
+
+    def lease(self) -> dict[str, Any]:
+        """The Lease with this request. As a merge patch, it replaces the request of an existing one."""
+        request = self.model_dump_json(by_alias=True, exclude={"uid", "resource_version", "report"})
+        meta = {"name": self.name, "namespace": self.plane_namespace, "labels": dict(LABELS)}
+        return {"metadata": {**meta, "annotations": {REQUEST: request}}}
+
+
+def lease_name(plane_key: str, namespace: str, cluster: str) -> str:
+    digest = hashlib.sha256(f"{plane_key}/{cluster}/{namespace}".encode()).hexdigest()
+    return f"c5c3-lockout-{namespace}-{digest[:16]}"
+
+
+def _answer(text: str, requested: datetime) -> Report | None:
+    try:
+        report = Report.model_validate_json(text)
+    except ValidationError:
+        return None
+    return report if report.requested == requested else None
