@@ -1,4 +1,4 @@
-# An order for one role of an ordered user on an ordered project.
+# An order for one role of an ordered user, or of an existing group, on an ordered project.
 # Every rule is here, in CEL, because a target cluster runs no webhook. The descriptions are the reference documentation of the kind.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -26,6 +26,7 @@ spec:
         - {name: User, type: string, jsonPath: .spec.userRef.name}
         - {name: Project, type: string, jsonPath: .spec.projectRef.name}
         - {name: Role, type: string, jsonPath: .spec.role}
+        - {name: Group, type: string, jsonPath: .spec.group.name}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
         # The first False condition names the cause. Ready's own reason would only be NotAllReady.
         - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
@@ -35,8 +36,9 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            Orders one Keystone role for an ordered user on an ordered project of the same namespace. The role must be in
-            allowedRoles of the namespace's entry in the ControlPlane's spec.namespaceAssignments. The order holds the
+            Orders one Keystone role on an ordered project of the same namespace, for an ordered user or for an existing
+            group. The role must be in allowedRoles of the namespace's entry in the ControlPlane's
+            spec.namespaceAssignments, and the group in its allowedGroups. The order holds the
             deletion of its KeystoneUser and KeystoneProject. Deleting it unbinds the role, once no
             KeystoneApplicationCredential names the same user and project.
           type: object
@@ -53,11 +55,17 @@ spec:
             spec:
               description: The desired state.
               type: object
-              required: [controlPlaneRef, userRef, projectRef, role]
+              required: [controlPlaneRef, projectRef, role]
+              x-kubernetes-validations:
+                - rule: has(self.userRef) != has(self.group)
+                  message: exactly one of userRef and group is required
+                # The rules of a field do not apply when the field is added or removed.
+                - rule: has(self.group) == has(oldSelf.group)
+                  message: userRef and group are immutable; delete and re-create the KeystoneRoleAssignment to bind another user or group
               properties:
                 controlPlaneRef:
                   description: >-
-                    The ControlPlane that the role is assigned in; both orders that are named here must name
+                    The ControlPlane that the role is assigned in; the orders that are named here must name
                     the same one. It need not exist yet: an order that names an absent one waits and reports it.
                     Neither half can change after creation; delete and re-create the order to move it.
                   type: object
@@ -86,7 +94,7 @@ spec:
                 userRef:
                   description: >-
                     The KeystoneUser order in the same namespace, on the same cluster, that gets the role.
-                    Cannot change after creation.
+                    Either this or group is required. Cannot change after creation.
                   type: object
                   required: [name]
                   properties:
@@ -98,6 +106,29 @@ spec:
                   x-kubernetes-validations:
                     - rule: self.name == oldSelf.name
                       message: userRef is immutable; delete and re-create the KeystoneRoleAssignment to bind another user
+                group:
+                  description: >-
+                    The group in Keystone whose members get the role, spelled as in allowedGroups of the namespace's
+                    entry in spec.namespaceAssignments. The order waits until the group exists, and never creates,
+                    changes or deletes it. Either this or userRef is required. Cannot change after creation.
+                  type: object
+                  required: [name]
+                  properties:
+                    name:
+                      description: The group's name. K-ORC takes at most 64 characters.
+                      type: string
+                      minLength: 1
+                      maxLength: 64
+                      pattern: ^\S(.*\S)?$
+                    domainName:
+                      description: The name of the group's domain. Without it, the domain of the plane's admin.
+                      type: string
+                      minLength: 1
+                      maxLength: 64
+                      pattern: ^\S(.*\S)?$
+                  x-kubernetes-validations:
+                    - rule: self == oldSelf
+                      message: group is immutable; delete and re-create the KeystoneRoleAssignment to bind another group
                 projectRef:
                   description: >-
                     The KeystoneProject order in the same namespace, on the same cluster, that the role is
@@ -183,6 +214,10 @@ spec:
                   maxLength: 1024
                 userID:
                   description: The user's id in Keystone, once the role is assigned.
+                  type: string
+                  maxLength: 1024
+                groupID:
+                  description: The group's id in Keystone, once the role is assigned.
                   type: string
                   maxLength: 1024
                 projectID:

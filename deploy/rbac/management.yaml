@@ -96,7 +96,7 @@ rules:
     verbs: [get, list, watch, create, patch, delete]
   # The same for the children of registrations, users, role assignments and application credentials.
   - apiGroups: [openstack.k-orc.cloud]
-    resources: [services, endpoints, regions, users, domains, roles, roleassignments, applicationcredentials]
+    resources: [services, endpoints, regions, users, groups, domains, roles, roleassignments, applicationcredentials]
     verbs: [get, list, watch, create, patch, delete]
   # Unlatch: a latched Progressing condition is taken off K-ORC's status.
   - apiGroups: [openstack.k-orc.cloud]
@@ -106,6 +106,7 @@ rules:
       - endpoints/status
       - regions/status
       - users/status
+      - groups/status
       - domains/status
       - roles/status
       - roleassignments/status

@@ -168,12 +168,27 @@ class SecretStoreRef(Model):
     name: str = ""
 
 
+class Group(Model):
+    """Names a group in Keystone. An empty `domain_name` is the plane's domain."""
+
+    name: str
+    domain_name: str = ""
+
+    def __str__(self) -> str:
+        return f"group {self.name!r} of domain {self.domain_name!r}"
+
+    def with_default(self, domain_name: str) -> Group:
+        """The group in this domain, unless it names one."""
+        return Group(name=self.name, domain_name=self.domain_name or domain_name)
+
+
 class NamespaceAssignment(Model):
     """The consent: orders from this namespace, on this cluster, are served."""
 
     namespace: str
     target_cluster_ref: ClusterRef = ClusterRef()
     allowed_roles: tuple[str, ...] = ()
+    allowed_groups: tuple[Group, ...] = ()
     allow_catalog_entries: bool = False
 
     @property

@@ -15,6 +15,8 @@ CREDENTIALS = Children(kinds.KORC_APPLICATION_CREDENTIAL, controller=KORC)
 ASSIGNMENTS = Children(kinds.KORC_ROLE_ASSIGNMENT, controller=KORC, optional=True)
 """Older versions of K-ORC lack this kind."""
 ROLES = Children(kinds.KORC_ROLE, controller=KORC)
+GROUPS = Children(kinds.KORC_KEYSTONE_GROUP, controller=KORC, optional=True)
+"""A cluster whose orders name no group does not need this kind."""
 ENDPOINTS = Children(kinds.KORC_ENDPOINT, controller=KORC)
 SERVICES = Children(kinds.KORC_SERVICE, controller=KORC)
 USERS = Children(kinds.KORC_USER, controller=KORC)

@@ -421,6 +421,30 @@ spec:
                           minLength: 1
                           maxLength: 255
                           pattern: ^[^,]+$
+                      allowedGroups:
+                        description: >-
+                          Groups in Keystone to which orders of the namespace may give a role. CobaltCore's
+                          definition lacks this field.
+                        type: array
+                        x-kubernetes-list-type: atomic
+                        maxItems: 64
+                        items:
+                          description: One group.
+                          type: object
+                          required: [name]
+                          properties:
+                            name:
+                              description: The group's name.
+                              type: string
+                              minLength: 1
+                              maxLength: 64
+                              pattern: ^\S(.*\S)?$
+                            domainName:
+                              description: The name of the group's domain. Without it, the domain of the plane's admin.
+                              type: string
+                              minLength: 1
+                              maxLength: 64
+                              pattern: ^\S(.*\S)?$
                       allowCatalogEntries:
                         description: Whether orders of the namespace may write to the service catalog.
                         type: boolean
