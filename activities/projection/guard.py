@@ -36,11 +36,12 @@ class WriteGuard:
     consent. After a pause or a withdrawal of consent, writes therefore stop within `STEP_DEADLINE` plus one request.
     That holds for any read that was sent after `begun`, so concurrent steps share these reads.
 
-    gone     the order must still be absent, because a re-created order would own the children
-    begun    `time.monotonic()` at the step's start; like Temporal's timeout, the deadline counts from there
-    planes   the plane's cluster
-    plane    the plane's key, empty to skip reading it
-    consent  the gate for the plane's consent, which a removal does not need
+    gone       the order must still be absent, because a re-created order would own the children
+    begun      `time.monotonic()` at the step's start; like Temporal's timeout, the deadline counts from there
+    planes     the plane's cluster
+    plane      the plane's key, empty to skip reading it
+    consent    the gate for the plane's consent, which a removal does not need
+    restoring  the order's own pause does not count
     """
 
     def __init__(
@@ -57,6 +58,7 @@ class WriteGuard:
         planes: Cluster | None = None,
         plane: str = "",
         consent: Callable[[ControlPlane | None], Gate | None] | None = None,
+        restoring: bool = False,
     ) -> None:
         self._home = home
         self._kind = kind
@@ -66,6 +68,7 @@ class WriteGuard:
         self._planes = planes
         self._plane = plane
         self._consent = consent
+        self._restoring = restoring
         self._begun = begun
 
     @property
@@ -81,7 +84,7 @@ class WriteGuard:
                 self._read_plane(),
             )
             self._compare(order["metadata"] if order else {})
-            if _paused(order) or _paused(plane):
+            if (_paused(order) and not self._restoring) or _paused(plane):
                 raise Moved(f"{self._ref.key} is paused")
             if self._consent is not None:
                 gate = self._consent(plane_for(plane, self._ref.namespace, self._ref.cluster) if plane else None)

@@ -152,5 +152,6 @@ class StepRunner:
             planes=ctx.management,
             plane=key if rereads else "",
             consent=partial(ctx.kind.consent, inputs.ref, key) if rereads and not deleting else None,
+            restoring=inputs.order.restoring,
         )
         return replace(ctx, guard=guard)

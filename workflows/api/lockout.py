@@ -1,8 +1,10 @@
-"""A lockout: `c5c3-orders revoke` has taken the access of one namespace on one cluster to one plane.
+"""A lockout: `c5c3-orders revoke` has taken the access of one namespace on one cluster.
 
-It is recorded on a Lease in the plane's namespace, which neither the tenant nor a GitOps tool manages. The command
-writes the request, and the worker writes the report, each into an annotation of its own. A report names the request
-that it answers, so the report on an earlier request never counts.
+It is recorded on a Lease beside the plane, which neither the tenant nor a GitOps tool manages. It covers all planes of
+that namespace, because children do not name their plane.
+
+The command writes the request, and the worker writes the report, each into an annotation of its own. A report names the
+request that it answers, so the report on an earlier request never counts.
 """
 
 from __future__ import annotations
@@ -19,11 +21,15 @@ from workflows.api.meta import Model
 
 LABELS = {"c5c3.io/lockout": "true"}
 """Selects the Leases."""
+NAMESPACE_LABEL = "c5c3.io/lockout-namespace"
 REQUEST = "c5c3.io/lockout-request"
 REPORT = "c5c3.io/lockout-report"
+INTACT = "c5c3.io/lockout-intact"
+"""The worker's record of the paused orders that had all they ordered. It outlasts the requests."""
 
+_REQUESTED = {"plane_namespace", "namespace", "cluster", "undo", "since", "requested"}
 _LISTED = 200
-_LONGEST_MESSAGE = 600
+_LONGEST_MESSAGE = 500
 """With `_LISTED`, this keeps a report below the 256 KiB that an object's annotations may have."""
 
 
@@ -63,44 +69,49 @@ class Report(Model):
     """The worker's answer to one request.
 
     requested  the request's time
+    entered    when the phase began
     omitted    the number of further entries, for which the Lease has no room
     trouble    why the last pass failed
     """
 
     requested: AwareDatetime
     phase: Phase
+    entered: AwareDatetime
     accesses: tuple[Access, ...] = ()
     omitted: int = 0
     trouble: str = ""
 
-    @classmethod
-    def of(cls, requested: datetime, phase: Phase, accesses: Sequence[Access]) -> Self:
-        """A report of bounded size. The entries that are done are the first to be omitted."""
+    def listing(self, accesses: Sequence[Access]) -> Self:
+        """The report with these entries, at a bounded size. Those that are done are the first to be omitted."""
         ranked = sorted(accesses, key=lambda each: (each.done, each.final, each.order, each.what))
-        listed = [each.model_copy(update={"message": each.message[:_LONGEST_MESSAGE]}) for each in ranked[:_LISTED]]
-        return cls(requested=requested, phase=phase, accesses=tuple(listed), omitted=len(ranked) - len(listed))
+        listed = [each.model_copy(update={"message": shortened(each.message)}) for each in ranked[:_LISTED]]
+        return self.model_copy(update={"accesses": tuple(listed), "omitted": len(ranked) - len(listed)})
 
 
 class Lockout(Model):
     """The content of one Lease.
 
-    plane_key  `namespace/name` of the ControlPlane
-    cluster    the target cluster's name, empty for the management cluster
-    undo       the access is to be given back
-    since      when the access was revoked; a repeated command keeps it, and so does `--undo`
-    requested  when the command ran last
-    report     None until the worker has answered this request
+    plane_namespace  the namespace of the Lease and the planes
+    cluster          the target cluster's name, empty for the management cluster
+    other_names      earlier and later names of that cluster; the worker looks them up for each pass
+    undo             the access is to be given back
+    since            when `undo` last changed; a repeated command keeps it
+    requested        when the command ran last
+    report           None until the worker has answered this request
+    intact           the `version_of` each paused order that had all it ordered before the lockout
     """
 
-    plane_key: str
+    plane_namespace: str
     namespace: str
     cluster: str = ""
+    other_names: frozenset[str] = frozenset()
     undo: bool = False
     since: AwareDatetime
     requested: AwareDatetime
     uid: str = ""
     resource_version: str = ""
     report: Report | None = None
+    intact: frozenset[str] = frozenset()
 
     @classmethod
     def of(cls, lease: Mapping[str, Any]) -> Self | None:
@@ -114,20 +125,23 @@ class Lockout(Model):
         if (meta.get("namespace"), meta["name"]) != (lockout.plane_namespace, lockout.name):
             return None
         read = {
+            "other_names": frozenset(),
             "uid": meta.get("uid", ""),
             "resource_version": meta.get("resourceVersion", ""),
             "report": _answer(annotations.get(REPORT, ""), lockout.requested),
+            "intact": frozenset(annotations.get(INTACT, "").split()),
         }
         return lockout.model_copy(update=read)
 
     @property
-    def plane_namespace(self) -> str:
-        return self.plane_key.partition("/")[0]
+    def cluster_names(self) -> frozenset[str]:
+        """The names that the tenant's children and claims may carry."""
+        return self.other_names | {self.cluster}
 
     @property
     def name(self) -> str:
         """The Lease's name."""
-        return lease_name(self.plane_key, self.namespace, self.cluster)
+        return lease_name(self.plane_namespace, self.namespace, self.cluster)
 
     @property
     def phase(self) -> Phase:
@@ -140,16 +154,36 @@ class Lockout(Model):
         """True while the namespace's orders are refused."""
         return self.phase not in (Phase.RESTORING, Phase.RESTORED)
 
+    @property
+    def settled(self) -> bool:
+        """True once the request is carried out as far as it can be."""
+        return self.phase in (Phase.TAKEN, Phase.RESTORED)
+
+    @property
+    def undo_command(self) -> str:
+        cluster = f" --cluster {self.cluster}" if self.cluster else ""
+        return f"c5c3-orders revoke {self.namespace}{cluster} --undo"
+
     def lease(self) -> dict[str, Any]:
         """The Lease with this request. As a merge patch, it replaces the request of an existing one."""
-        request = self.model_dump_json(by_alias=True, exclude={"uid", "resource_version", "report"})
-        meta = {"name": self.name, "namespace": self.plane_namespace, "labels": dict(LABELS)}
+        request = self.model_dump_json(by_alias=True, include=_REQUESTED)
+        labels = {**LABELS, NAMESPACE_LABEL: self.namespace}
+        meta = {"name": self.name, "namespace": self.plane_namespace, "labels": labels}
         return {"metadata": {**meta, "annotations": {REQUEST: request}}}
 
 
-def lease_name(plane_key: str, namespace: str, cluster: str) -> str:
-    digest = hashlib.sha256(f"{plane_key}/{cluster}/{namespace}".encode()).hexdigest()
+def lease_name(plane_namespace: str, namespace: str, cluster: str) -> str:
+    digest = hashlib.sha256(f"{plane_namespace}/{cluster}/{namespace}".encode()).hexdigest()
     return f"c5c3-lockout-{namespace}-{digest[:16]}"
+
+
+def version_of(uid: str, generation: int) -> str:
+    """Identifies an order's spec."""
+    return f"{uid}/{generation}"
+
+
+def shortened(message: str) -> str:
+    return message.encode()[:_LONGEST_MESSAGE].decode(errors="ignore")
 
 
 def _answer(text: str, requested: datetime) -> Report | None:

@@ -67,6 +67,7 @@ class OrderSeen(Model):
     plane_key      `namespace/name` of its ControlPlane
     finalized      it has our finalizer
     paused         the reason why writes are suspended, or empty
+    restoring      the order's own pause is lifted, while it replaces what a lockout has taken
     deleted        its deletion timestamp
     refresh        value of the annotation that requests a new database credential
     resync         value of the annotation that requests a reconciliation
@@ -83,6 +84,7 @@ class OrderSeen(Model):
     plane_key: str = ""
     finalized: bool = False
     paused: str = ""
+    restoring: bool = False
     deleted: datetime | None = None
     inherited: Inherited = Inherited()
     refresh: str = ""
