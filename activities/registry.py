@@ -1,6 +1,7 @@
 """The modules whose functions implement the declarations of `workflows.registry`."""
 
 import activities.delivery.stores
+import activities.keystone.cutoffs
 import activities.keystone.removal
 import activities.kinds.controlplane
 import activities.kinds.credentialrotation
@@ -12,9 +13,11 @@ import activities.kinds.keystoneservice.account
 import activities.kinds.keystoneservice.catalog
 import activities.kinds.keystoneservice.publish
 import activities.kinds.keystoneuser
+import activities.kinds.mariadbdatabase.cutoff
 import activities.kinds.mariadbdatabase.delivery
 import activities.kinds.mariadbdatabase.provision
 import activities.kinds.mariadbdatabase.removal
+import activities.kinds.rabbitmqvhost.cutoff
 import activities.kinds.rabbitmqvhost.removal
 import activities.kinds.rabbitmqvhost.steps
 import activities.step.removal
@@ -25,6 +28,7 @@ FUNCTIONS = Functions(
     activities.step.removal,
     activities.delivery.stores,
     activities.keystone.removal,
+    activities.keystone.cutoffs,
     kinds.controlplane,
     kinds.keystoneproject,
     kinds.keystoneuser,
@@ -36,8 +40,10 @@ FUNCTIONS = Functions(
     kinds.mariadbdatabase.provision,
     kinds.mariadbdatabase.delivery,
     kinds.mariadbdatabase.removal,
+    kinds.mariadbdatabase.cutoff,
     kinds.keystonecatalogentry,
     kinds.rabbitmqvhost.steps,
     kinds.rabbitmqvhost.removal,
+    kinds.rabbitmqvhost.cutoff,
     kinds.credentialrotation,
 )

@@ -59,7 +59,7 @@ async def provision(
 ) -> Decision:
     """Makes, switches and removes generations."""
     async with await ctx.projection(fill=partial(_fill, access.values)) as projection:
-        await _read(ctx, projection)
+        await read(ctx, projection)
         await projection.get(series.delivered)
         seen = projection.seen
         wanted = Generations(series, status, seen).recovered().wanted
@@ -82,7 +82,7 @@ async def retire(
 ) -> Decision:
     """Removes all generations. The decision has no fields once nothing is left."""
     async with await ctx.projection() as projection:
-        await _read(ctx, projection)
+        await read(ctx, projection)
         await projection.get(series.delivered)
         return await projection.drive(partial(credentials.decide_retirement, series, status, reporting))
 
@@ -91,12 +91,13 @@ async def revoke(ctx: StepContext, access: Access | None) -> Removing:
     """Revokes all credentials of a deleted order. Without `access`, the plane's admin deletes them."""
     login = access.login if access else None
     async with await ctx.projection(fill=partial(_fill, access.values if access else {})) as projection:
-        await _read(ctx, projection)
+        await read(ctx, projection)
         deleted = ctx.inputs.order.deleted
         return await projection.drive(partial(credentials.decide_revocations, ctx.children, login, deleted))
 
 
-async def _read(ctx: StepContext, projection: Projection) -> None:
+async def read(ctx: StepContext, projection: Projection) -> None:
+    """Reads the children of a series, with the contents of their Secrets."""
     await projection.list(ctx.plane.namespace, (*_KINDS, proof_kind(ctx.plane)), contents=True)
     await read_joined(ctx, projection)
 

@@ -79,20 +79,23 @@ class WriteGuard:
     async def check(self) -> None:
         """Raises `Moved` if the step is obsolete, and `StepExpired` after the deadline."""
         if not self._verified:
-            order, plane = await asyncio.gather(
-                self._home.reads.after(self._begun, self._kind, self._ref.namespace, self._ref.name),
-                self._read_plane(),
-            )
-            self._compare(order["metadata"] if order else {})
-            if (_paused(order) and not self._restoring) or _paused(plane):
-                raise Moved(f"{self._ref.key} is paused")
-            if self._consent is not None:
-                gate = self._consent(plane_for(plane, self._ref.namespace, self._ref.cluster) if plane else None)
-                if gate is not None:
-                    raise Moved(f"{self._ref.key} is not served any more: {gate.reason}")
+            await self._verify()
             self._verified = True
         if self.left <= 0:
             raise StepExpired(f"the step for {self._ref.key} took longer than its deadline")
+
+    async def _verify(self) -> None:
+        order, plane = await asyncio.gather(
+            self._home.reads.after(self._begun, self._kind, self._ref.namespace, self._ref.name),
+            self._read_plane(),
+        )
+        self._compare(order["metadata"] if order else {})
+        if (_paused(order) and not self._restoring) or _paused(plane):
+            raise Moved(f"{self._ref.key} is paused")
+        if self._consent is not None:
+            gate = self._consent(plane_for(plane, self._ref.namespace, self._ref.cluster) if plane else None)
+            if gate is not None:
+                raise Moved(f"{self._ref.key} is not served any more: {gate.reason}")
 
     def _compare(self, meta: Object) -> None:
         if self._expected.gone:

@@ -15,19 +15,22 @@ from typing import Any, overload
 
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
+from workflows.api.lockout import Lockout
 from workflows.children.controller import Controller
+from workflows.children.progress import Progress
 from workflows.children.removal import Removing
-from workflows.declaration.steps import Rotation, Stage, Step
+from workflows.declaration.steps import Cutoff, Rotation, Stage, Step
 from workflows.reconcile.decision import Decision
 
 StepFunction = Callable[[StepContext], Awaitable[Decision]]
 StageFunction = Callable[[StepContext], Awaitable[Removing]]
 RotationFunction = Callable[[StepContext, int], Awaitable[None]]
 """Requests the credential that follows this generation."""
+CutoffFunction = Callable[[StepContext, Lockout], Awaitable[Progress]]
 ControllerFunction = Callable[[StepContext, Projection], Awaitable[None]]
 """Reads what a controller's policy needs for a removal, beyond the order's own children."""
 
-_Declaration = Step | Stage | Rotation | Controller
+_Declaration = Step | Stage | Rotation | Cutoff | Controller
 _MARK = "_implements"
 
 
@@ -37,6 +40,8 @@ def implements(declaration: Step) -> Callable[[StepFunction], StepFunction]: ...
 def implements(declaration: Stage) -> Callable[[StageFunction], StageFunction]: ...
 @overload
 def implements(declaration: Rotation) -> Callable[[RotationFunction], RotationFunction]: ...
+@overload
+def implements(declaration: Cutoff) -> Callable[[CutoffFunction], CutoffFunction]: ...
 @overload
 def implements(declaration: Controller) -> Callable[[ControllerFunction], ControllerFunction]: ...
 def implements(declaration: _Declaration) -> Callable[[Any], Any]:
@@ -71,6 +76,8 @@ class Functions:
     def __getitem__(self, declaration: Stage) -> StageFunction: ...
     @overload
     def __getitem__(self, declaration: Rotation) -> RotationFunction: ...
+    @overload
+    def __getitem__(self, declaration: Cutoff) -> CutoffFunction: ...
     @overload
     def __getitem__(self, declaration: Controller) -> ControllerFunction: ...
     def __getitem__(self, declaration: _Declaration) -> Any:

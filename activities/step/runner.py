@@ -26,7 +26,7 @@ from activities.step.instrument import instrument
 from activities.step.options import Options
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.declaration.sequence import run_steps
-from workflows.declaration.steps import Rotation, Stage, Step
+from workflows.declaration.steps import Cutoff, Rotation, Stage, Step
 from workflows.reconcile.payloads import Remains, RotationRequest, StepInput
 from workflows.reconcile.verdict import Outcome
 
@@ -52,9 +52,9 @@ class StepRunner:
     ) -> None:
         self.registry = registry
         self.options = options or Options()
-        self._clusters = clusters
-        self._openbao = openbao
-        self._functions = functions
+        self.clusters = clusters
+        self.openbao = openbao
+        self.functions = functions
         self.activities: dict[str, Callable[..., Any]] = {}
         for kind in registry:
             self._define(kind)
@@ -65,7 +65,7 @@ class StepRunner:
 
         async def execute(step: Step, inputs: StepInput) -> Outcome:
             nonlocal due
-            decision = await self._functions[step](replace(ctx, inputs=inputs))
+            decision = await self.functions[step](replace(ctx, inputs=inputs))
             due = due or bool(decision.do)
             return decision.outcome
 
@@ -74,18 +74,18 @@ class StepRunner:
 
     async def check_removal(self, inputs: StepInput) -> Remains:
         """Checks a deleted order without writing."""
-        return await removal.remove(await self._context(inputs), self.registry, self._functions)
+        return await removal.remove(await self._context(inputs), self.registry, self.functions)
 
     async def request_rotation(self, ctx: StepContext, inputs: StepInput, generation: int) -> None:
         kind = self.registry[inputs.ref.kind]
         if kind.rotation is None:
             raise ValueError(f"{kind.name} declares no rotation")
-        await self._functions[kind.rotation](replace(ctx, kind=kind, inputs=inputs), generation)
+        await self.functions[kind.rotation](replace(ctx, kind=kind, inputs=inputs), generation)
 
     def _define(self, kind: OrderKind) -> None:
         stages = kind.removal.stages if kind.removal else ()
-        for declaration in (*kind.steps, *stages, kind.rotation):
-            if isinstance(declaration, Step | Stage | Rotation) and declaration not in self._functions:
+        for declaration in (*kind.steps, *stages, kind.rotation, *kind.cutoffs):
+            if isinstance(declaration, Step | Stage | Rotation | Cutoff) and declaration not in self.functions:
                 raise ValueError(f"{kind.name}: no function in activities/registry.py implements {declaration}")
         defined: dict[str, Callable[..., Any]] = {step.name: self._step(step) for step in kind.steps}
         if kind.removal:
@@ -100,7 +100,7 @@ class StepRunner:
     def _step(self, step: Step) -> Callable[[StepInput], Awaitable[Outcome]]:
         async def run(inputs: StepInput) -> Outcome:
             with at_boundary(), instrument(step.condition):
-                decision = await self._functions[step](await self._writing(inputs))
+                decision = await self.functions[step](await self._writing(inputs))
                 return decision.outcome
 
         return run
@@ -110,21 +110,21 @@ class StepRunner:
             with at_boundary():
                 if inputs.order.paused:
                     return Remains(left=(inputs.order.paused,))
-                return await removal.remove(await self._writing(inputs, deleting=True), self.registry, self._functions)
+                return await removal.remove(await self._writing(inputs, deleting=True), self.registry, self.functions)
 
         return remove
 
     def _rotation(self, rotation: Rotation) -> Callable[[RotationRequest], Awaitable[None]]:
         async def rotate(request: RotationRequest) -> None:
             with at_boundary():
-                await self._functions[rotation](await self._writing(request.inputs), request.generation)
+                await self.functions[rotation](await self._writing(request.inputs), request.generation)
 
         return rotate
 
     async def _context(self, inputs: StepInput) -> StepContext:
-        home = await self._clusters.get(inputs.ref.cluster)
+        home = await self.clusters.get(inputs.ref.cluster)
         return StepContext(
-            self.registry[inputs.ref.kind], inputs, self._clusters, home, self._openbao, self, options=self.options
+            self.registry[inputs.ref.kind], inputs, self.clusters, home, self.openbao, self, options=self.options
         )
 
     async def _writing(self, inputs: StepInput, *, deleting: bool = False) -> StepContext:

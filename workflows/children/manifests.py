@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
-from workflows.reconcile.observed import Body, Key, Seen
+from workflows.reconcile.decision import Write, patch
+from workflows.reconcile.observed import Body, Key, Seen, reference_to
 from workflows.reconcile.ownership import Marks
 
 REQUESTED = "c5c3.io/requested-generation"
@@ -72,3 +73,12 @@ def requested(child: Child | None) -> int:
 def revoked(child: Child | None) -> int:
     """The highest generation that gets no grace period, or 0."""
     return generation(child.metadata.annotations.get(REVOKED, "")) if child else 0
+
+
+def revoking_all(recorder: Child | None, generations: Collection[int]) -> tuple[Write, ...]:
+    """Requests the end of these generations as `rotate --now` does, on the child that records such requests."""
+    newest = max(generations, default=0)
+    if recorder is None or newest <= revoked(recorder):
+        return ()
+    annotations = {REVOKED: str(newest), REQUESTED: str(max(newest + 1, requested(recorder)))}
+    return (patch(reference_to(recorder), {"metadata": {"annotations": annotations}}),)

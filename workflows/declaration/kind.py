@@ -19,7 +19,7 @@ from workflows.children.controller import Keeps
 from workflows.children.declared import Beside, Children
 from workflows.declaration.plane import PlaneUse
 from workflows.declaration.references import Reference, Spec
-from workflows.declaration.steps import ConditionType, Removal, Rotation, Step
+from workflows.declaration.steps import ConditionType, Cutoff, Removal, Rotation, Step
 from workflows.reconcile.gates import Gate
 from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
 from workflows.reconcile.observed import Body
@@ -67,6 +67,7 @@ class OrderKind:
     removal     None if a deletion leaves everything as it is. The orders then get no finalizer and no teardown
     rotation    None if the kind does not have the update `rotate`
     credential  the live credential, given spec and status. None if the kind has nothing to rotate
+    cutoffs     how `revoke` ends the access that an order gives
     """
 
     resource: Kind
@@ -82,6 +83,7 @@ class OrderKind:
     removal: Removal | None
     rotation: Rotation | None = None
     credential: Callable[[Spec, Mapping[str, Any]], LiveCredential] | None = None
+    cutoffs: tuple[Cutoff, ...] = ()
 
     def __post_init__(self) -> None:
         """Children without a name reach their cluster by their kind, so that kind can be on one cluster only."""

@@ -1,4 +1,4 @@
-"""The work that a kind declares: the steps of a reconciliation, the stages of its removal, and its rotation.
+"""The work that a kind declares: its steps, the stages of its removal, its rotation and its cutoffs.
 
 A function in `activities/kinds/` implements each of them, and names it in `@implements`.
 """
@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from workflows.api.kinds import Kind
 from workflows.children.declared import Children
 from workflows.declaration.references import Spec
 from workflows.reconcile.payloads import StepInput
@@ -86,6 +87,20 @@ class Removal:
     activity: str
     stages: tuple[Delete | Stage, ...]
     when_frozen: bool = False
+
+
+@dataclass(frozen=True, eq=False)
+class Cutoff:
+    """How a lockout ends one kind of an order's access, and gives it back.
+
+    purpose  for the command's preview
+    child    the kind of the children by which the lockout finds the order
+    first    it runs before the other cutoffs of all orders
+    """
+
+    purpose: str
+    child: Kind
+    first: bool = False
 
 
 @dataclass(frozen=True)

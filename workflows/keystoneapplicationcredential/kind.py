@@ -5,6 +5,7 @@ Its functions are in `activities/kinds/keystoneapplicationcredential.py`.
 
 from dataclasses import replace
 
+from workflows.access.cutoffs import REVOKE_CREDENTIALS
 from workflows.api import kinds
 from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.rotation import CredentialStatus
@@ -73,4 +74,5 @@ KIND = OrderKind(
     ),
     rotation=ROTATION,
     credential=lambda _spec, status: CredentialStatus.model_validate(status).live(),
+    cutoffs=(REVOKE_CREDENTIALS,),
 )

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from workflows.access.cutoffs import DISABLE_ENDPOINTS
 from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY, KORC_SERVICE
 from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
 from workflows.declaration.kind import Identity, OrderKind
@@ -27,4 +28,5 @@ KIND = OrderKind(
         claim=decide.reported_claim,
     ),
     removal=Removal("remove_catalog_entry", (Delete(decide.CHILDREN), RELEASE_CLAIMS)),
+    cutoffs=(DISABLE_ENDPOINTS,),
 )

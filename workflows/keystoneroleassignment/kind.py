@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from workflows.access.cutoffs import WITHDRAW_ROLES
 from workflows.api import kinds
 from workflows.api.orders.keystoneroleassignment import KeystoneRoleAssignmentSpec
 from workflows.declaration.kind import Identity, OrderKind, own_claim
@@ -32,4 +33,5 @@ KIND = OrderKind(
     children=decide.CHILDREN,
     identity=Identity(marks=manifests.marks, claim=own_claim),
     removal=Removal("remove_assignment", (SPARE_SHARED_ROLE, Delete(decide.CHILDREN), RELEASE_CLAIMS)),
+    cutoffs=(WITHDRAW_ROLES,),
 )

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from workflows.access.cutoffs import DISABLE_USER
 from workflows.api import kinds
 from workflows.api.orders.keystoneuser import KeystoneUserSpec
 from workflows.declaration.kind import Identity, OrderKind
@@ -39,4 +40,5 @@ KIND = OrderKind(
     removal=Removal("remove_user", (AWAIT_CONSUMERS, Delete(_CHILDREN), RELEASE_CLAIMS)),
     rotation=ROTATION,
     credential=schedule.live_password,
+    cutoffs=(DISABLE_USER,),
 )

@@ -181,7 +181,7 @@ class Generations(Overlap):
     def leftovers(self) -> str | None:
         """The value of `LEFTOVERS` for the next generation. None if there is no sign of any."""
         numbers = [number for number in self.credentials if self.taken(number)]
-        if self.live and self.live not in self.credentials:
+        if self.live > self.revoked and self.live not in self.credentials:  # else a lockout has deleted the child
             numbers.append(self.live)
         if not numbers and not any(map(self.restored, self.credentials)):
             return None

@@ -35,6 +35,7 @@ PORT = 3306
 CA = "ca.crt"
 KEYS = ("host", "port", "database", "username", "password")
 URL_KEY = "url"
+OPEN_SESSIONS = "MariaDB keeps the sessions that are open already. Its administrator ends them with KILL USER."
 
 
 class Ca(Model):
@@ -169,7 +170,7 @@ def live_credential(_spec: Mapping[str, Any], status: Mapping[str, Any]) -> Live
     return LiveCredential(
         generation=_unix_time(status.get("credentialsRefreshedAt") or ""),
         revoked=_unix_time(status.get("credentialsRevokedUpTo") or ""),
-        caveat="MariaDB keeps the sessions that are open already. Its administrator ends them with KILL USER.",
+        caveat=OPEN_SESSIONS,
     )
 
 

@@ -7,7 +7,7 @@ from workflows.api import kinds
 from workflows.api.orders.mariadbdatabase import MariaDBDatabaseSpec
 from workflows.children.declared import Children
 from workflows.declaration.kind import Identity, OrderKind
-from workflows.declaration.steps import ConditionType, Removal, Stage, Step
+from workflows.declaration.steps import ConditionType, Cutoff, Removal, Stage, Step
 from workflows.mariadbdatabase import delivery, manifests, reasons, removal
 from workflows.mariadbdatabase.plane import PLANE_USE
 from workflows.reconcile.payloads import OPENBAO
@@ -21,6 +21,7 @@ DELIVER = Step(
     "deliver_database", "deliver the credential of {order}", _DELIVERY, after=PROVISION, skipped=delivery.skipped
 )
 WITHDRAW = Stage("revoke the leases, delete role and children, and drop or keep the schema")
+DROP_USERS = Cutoff("drop its database users", kinds.VAULT_DYNAMIC_SECRET)
 
 KIND = OrderKind(
     resource=kinds.MARIADB_DATABASE,
@@ -32,4 +33,5 @@ KIND = OrderKind(
     identity=Identity(marks=manifests.marks, claim=manifests.reported_claim),
     removal=Removal("remove_database", (WITHDRAW,)),
     credential=delivery.live_credential,
+    cutoffs=(DROP_USERS,),
 )

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from workflows.api.kinds import RABBITMQ_VHOST
+from workflows.api.kinds import BROKER_VHOST, RABBITMQ_VHOST
 from workflows.api.orders.rabbitmqvhost import CONNECTED_USERS, RabbitMQVhostSpec, users_in
 from workflows.children.controller import Keeps
 from workflows.children.manifests import generation
@@ -12,6 +12,7 @@ from workflows.declaration.references import Spec
 from workflows.declaration.steps import (
     RELEASE_CLAIMS,
     ConditionType,
+    Cutoff,
     Delete,
     NextRotation,
     Removal,
@@ -55,6 +56,7 @@ DELIVER = Step(
 REMOVE_USERS = Stage("remove all users from the broker")
 REMOVE_VHOST = Stage("give the Vhost the order's policy, and delete it")
 ROTATION = Rotation("request_vhost_user", upcoming=_upcoming)
+CUT_OFF_USERS = Cutoff("delete its broker users", BROKER_VHOST)
 
 KIND = OrderKind(
     resource=RABBITMQ_VHOST,
@@ -70,4 +72,5 @@ KIND = OrderKind(
     ),
     rotation=ROTATION,
     credential=lambda _spec, status: users_in(status).live(),
+    cutoffs=(CUT_OFF_USERS,),
 )

@@ -78,7 +78,7 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
     try:
         around = await _around(ctx)
     except ClusterError:
-        await _withdraw(ctx, bao, guard)  # revoke the credentials even if Keystone's cluster is unavailable
+        await withdraw(ctx, bao, guard)  # revoke the credentials even if Keystone's cluster is unavailable
         raise
     async with ctx.projection_over(around) as projection:
         await asyncio.gather(
@@ -87,7 +87,7 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
         )
         could_fetch = bool(_decided(ctx, projection.seen).left)
         try:
-            withdrawn = await _withdraw(ctx, bao, guard)
+            withdrawn = await withdraw(ctx, bao, guard)
         except UsersStay as error:
             _log.warning("the deletion waits: %s", error, extra=ctx.log)
             return Removing(left=(_to_be_withdrawn(ctx),))
@@ -112,7 +112,7 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
     if removing.left:
         return Removing(left=await _explained(ctx, removing.left, projection.seen))
     if could_fetch:
-        await _withdraw(ctx, bao, guard)
+        await withdraw(ctx, bao, guard)
     await _delete_fetched(ctx, guard)
     if schema not in _DROPS:
         await _drop_claims(ctx, guard, claimed.name, schema)
@@ -170,7 +170,7 @@ async def _around(ctx: DatabaseContext) -> Elsewhere:
     return {DATABASE: keystone, SECRET: ctx.home}
 
 
-async def _withdraw(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, seconds: float = 60.0) -> bool:
+async def withdraw(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, seconds: float = 60.0) -> bool:
     """Revokes the role's leases, which drops its SQL users, and only then deletes the role.
 
     Returns False if the client certificate is gone or OpenBao's address is unknown.
@@ -296,7 +296,7 @@ async def _withdrawn_late(ctx: DatabaseContext, guard: WriteGuard) -> Bao | None
     """Removes leases and role, and returns OpenBao's address on success. A short limit leaves time for the deletes."""
     bao = await issuer_of(ctx)
     try:
-        withdrawn = await _withdraw(ctx, bao, guard, _WITHOUT_PLANE_SECONDS)
+        withdrawn = await withdraw(ctx, bao, guard, _WITHOUT_PLANE_SECONDS)
     except OpenBaoError as error:
         _log.error("the ControlPlane is gone, and OpenBao leases may be left: %s", error, extra=ctx.log)
         return None

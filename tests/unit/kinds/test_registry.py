@@ -71,7 +71,8 @@ def test_every_function_implements_a_declaration_of_a_served_kind() -> None:
     declared = set()
     for kind in with_planes(()):
         stages = kind.removal.stages if kind.removal else ()
-        declared |= {*kind.steps, *stages, kind.rotation, *(each.controller for each in kind.children)}
+        declared |= {*kind.steps, *stages, kind.rotation, *kind.cutoffs}
+        declared |= {each.controller for each in kind.children}
     assert set(FUNCTIONS) <= declared
 
 

@@ -1,0 +1,51 @@
+"""What a lockout reads and writes in Keystone. `workflows.access` makes the decisions."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from activities.delivery.backup import with_password
+from activities.keystone import credentials
+from activities.keystone.removal import read_joined
+from activities.step.context import StepContext
+from activities.step.functions import implements
+from workflows.access import cutoffs, grants
+from workflows.access.endpoints import decide_endpoints
+from workflows.access.users import decide_user
+from workflows.api.kinds import KORC_DOMAIN, KORC_ENDPOINT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
+from workflows.api.lockout import Lockout
+from workflows.children.progress import Progress
+from workflows.keystone.answers import proof_kind
+
+
+@implements(cutoffs.DISABLE_USER)
+async def disable_user(ctx: StepContext, lockout: Lockout) -> Progress:
+    async with await ctx.projection(fill=with_password) as projection:
+        await projection.list(ctx.plane.namespace, {KORC_USER, KORC_DOMAIN, SECRET, proof_kind(ctx.plane)})
+        return await projection.drive(partial(decide_user, ctx.children, lockout))
+
+
+@implements(cutoffs.DISABLE_ENDPOINTS)
+async def disable_endpoints(ctx: StepContext, lockout: Lockout) -> Progress:
+    async with await ctx.projection() as projection:
+        await projection.list(ctx.plane.namespace, (KORC_ENDPOINT, proof_kind(ctx.plane)))
+        return await projection.drive(partial(decide_endpoints, ctx.children, lockout))
+
+
+@implements(cutoffs.WITHDRAW_ROLES)
+async def withdraw_roles(ctx: StepContext, lockout: Lockout) -> Progress:
+    if lockout.undo:
+        return Progress()
+    async with await ctx.projection() as projection:
+        await projection.list(ctx.plane.namespace, {KORC_ROLE_ASSIGNMENT, KORC_ROLE, proof_kind(ctx.plane)})
+        await read_joined(ctx, projection)
+        return await projection.drive(partial(grants.decide_roles, ctx.children))
+
+
+@implements(cutoffs.REVOKE_CREDENTIALS)
+async def revoke_credentials(ctx: StepContext, lockout: Lockout) -> Progress:
+    """An undo finishes the deletions too, because the credentials would work again with their user."""
+    async with await ctx.projection() as projection:
+        await credentials.read(ctx, projection)
+        progress = await projection.drive(partial(grants.decide_credentials, ctx.children))
+    return Progress() if lockout.undo and not progress.stays else progress

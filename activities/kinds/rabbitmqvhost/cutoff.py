@@ -1,0 +1,30 @@
+"""Removes the users of a RabbitMQVhost for a lockout. The vhost and its messages stay."""
+
+from __future__ import annotations
+
+from activities.kinds.rabbitmqvhost import children
+from activities.kinds.rabbitmqvhost.removal import remove_users
+from activities.step.context import StepContext
+from activities.step.functions import implements
+from workflows.api.kinds import BROKER_USER, BROKER_VHOST
+from workflows.api.lockout import Lockout
+from workflows.children.manifests import revoking_all
+from workflows.children.progress import Progress, of_removal
+from workflows.rabbitmqvhost import kind, topology
+from workflows.reconcile.observed import Seen
+
+
+@implements(kind.CUT_OFF_USERS)
+async def cut_off_users(ctx: StepContext, lockout: Lockout) -> Progress:
+    """An undo does not wait for the broker. The order finishes the removal, because the Vhost has the request."""
+    if lockout.undo:
+        return Progress()
+
+    def record_request(seen: Seen) -> Progress:
+        vhost = ctx.children.own(BROKER_VHOST, "vhost", seen)
+        return Progress(do=revoking_all(vhost, ctx.children.generations(BROKER_USER, topology.USER, seen)))
+
+    async with await children.projection_of(ctx) as projection:
+        made = await children.read(ctx, projection)
+        await projection.drive(record_request)
+    return of_removal(f"users of vhost {made.vhost_name}", await remove_users(ctx))

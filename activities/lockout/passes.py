@@ -1,0 +1,141 @@
+"""One pass of a lockout over the children of a namespace's orders.
+
+A pass runs the cutoffs that each kind declares, with the code of the orders' own steps. It never reads an order, so it
+works the same for one that is paused, frozen, gone, or on a cluster that does not answer. It is idempotent, and the
+lockout's workflow repeats it until nothing is pending.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import product
+
+from temporalio import activity
+from temporalio.exceptions import ApplicationError
+
+from activities.clients.errors import ClusterError, Conflict, NotServed, OpenBaoError
+from activities.clients.kube.cluster import Cluster, Object
+from activities.projection.errors import ChangedBack, Moved, StepExpired
+from activities.projection.guard import WriteGuard
+from activities.projection.projection import Projection
+from activities.projection.writes import Fill
+from activities.step.context import StepContext
+from activities.step.runner import StepRunner
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import LEASE, Kind
+from workflows.api.lockout import Access, Lockout
+from workflows.declaration import owners
+from workflows.declaration.kind import OrderKind
+from workflows.declaration.steps import Cutoff
+from workflows.reconcile.concurrency import side_by_side
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.payloads import OrderSeen, StepInput
+
+_log = logging.getLogger(__name__)
+
+_AT_A_TIME = 8
+
+
+class Passes:
+    """Runs the passes of lockouts, for the kinds of a runner."""
+
+    def __init__(self, runner: StepRunner) -> None:
+        self._runner = runner
+        self._management = runner.clusters.management
+
+    async def run(self, lockout: Lockout, planes: Sequence[ControlPlane]) -> list[Access]:
+        """Makes the writes that are due, and returns the state of each access.
+
+        A failure that concerns one order leaves its access pending. Raises `Moved` if the request has changed.
+
+        planes  those of the Lease's namespace. Children do not name their plane
+        """
+        kinds = [kind for kind in self._runner.registry if kind.cutoffs]
+        found = await side_by_side(*(self._owners(kind, lockout) for kind in kinds))
+        work: list[tuple[Cutoff, OrderRef]] = []
+        for kind, orders in zip(kinds, found, strict=True):
+            work += product(kind.cutoffs, orders)
+        work.sort(key=lambda each: not each[0].first)
+        turns = asyncio.Semaphore(_AT_A_TIME)
+
+        async def in_turn(cutoff: Cutoff, order: OrderRef) -> list[Access]:
+            async with turns:
+                accesses = await self._cut_off(cutoff, order, lockout, planes)
+            activity.heartbeat()
+            return accesses
+
+        results = await side_by_side(*(in_turn(cutoff, order) for cutoff, order in work))
+        return [access for accesses in results for access in accesses]
+
+    async def _owners(self, kind: OrderKind, lockout: Lockout) -> list[OrderRef]:
+        labels = owners.selector(kind, lockout)
+        children: list[Object] = []
+        for cutoff in kind.cutoffs:
+            children += await self._list(cutoff.child, lockout, labels)
+        return owners.owners(kind, lockout, children, await self._list(LEASE, lockout, labels))
+
+    async def _list(self, kind: Kind, lockout: Lockout, labels: Mapping[str, str]) -> list[Object]:
+        try:
+            listed = await self._management.list(kind, lockout.plane_namespace, labels=labels)
+        except NotServed:
+            return []
+        return list(listed["items"])
+
+    async def _cut_off(
+        self, cutoff: Cutoff, order: OrderRef, lockout: Lockout, planes: Sequence[ControlPlane]
+    ) -> list[Access]:
+        named = f"{order.kind} {order.name}"
+        try:
+            progress = await self._runner.functions[cutoff](self._context(order, lockout, planes), lockout)
+        except (Conflict, StepExpired):
+            return [Access(order=named, what=cutoff.purpose, message="It goes on with the next pass.")]
+        except (ClusterError, OpenBaoError, ChangedBack, ApplicationError) as error:
+            _log.warning("a lockout cannot go on: %s", error, extra={"order": order.workflow_id})
+            return [Access(order=named, what=cutoff.purpose, message=str(error))]
+        return [access.model_copy(update={"order": named}) for access in progress.accesses]
+
+    def _context(self, order: OrderRef, lockout: Lockout, planes: Sequence[ControlPlane]) -> StepContext:
+        runner = self._runner
+        kind = runner.registry[order.kind]
+        plane = _plane_for(kind, planes)
+        inputs = StepInput(ref=order, order=OrderSeen(plane_key=plane.key), plane=plane)
+        guard = _LockoutGuard(self._management, lockout)
+        return _BesideThePlane(
+            kind, inputs, runner.clusters, self._management, runner.openbao, runner, guard, options=runner.options
+        )
+
+
+def _plane_for(kind: OrderKind, planes: Sequence[ControlPlane]) -> ControlPlane:
+    """The plane that serves the kind. A namespace may have one with a Keystone, and another with a database."""
+    for plane in planes:
+        if kind.gate(plane) is None:
+            return plane
+    # A gate may be closed for a while, because a login is not proved. The attempt does no harm.
+    return max(planes, key=lambda plane: plane.spec.services.keystone is not None)
+
+
+@dataclass(frozen=True)
+class _BesideThePlane(StepContext):
+    """A context that never connects to the order's cluster."""
+
+    async def projection(self, *, fill: Fill = lambda body: body, may_lack: Collection[Kind] = ()) -> Projection:
+        return self.projection_over({}, fill=fill, may_lack=may_lack)
+
+
+class _LockoutGuard(WriteGuard):
+    """Requires the Lease with the same request, instead of an order."""
+
+    def __init__(self, management: Cluster, lockout: Lockout) -> None:
+        ref = OrderRef(kind=LEASE.kind, cluster="", namespace=lockout.plane_namespace, name=lockout.name)
+        super().__init__(management, LEASE, ref, lockout.uid, deleting=False, begun=time.monotonic())
+        self._lockout = lockout
+
+    async def _verify(self) -> None:
+        lease = await self._home.reads.after(self._begun, LEASE, self._ref.namespace, self._ref.name)
+        current = Lockout.of(lease) if lease else None
+        if current is None or (current.uid, current.undo) != (self._lockout.uid, self._lockout.undo):
+            raise Moved(f"the request on Lease {self._ref.key} has changed")

@@ -1,0 +1,1 @@
+"""Decides on what a lockout does to an order's children in Keystone."""

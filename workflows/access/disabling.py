@@ -1,0 +1,202 @@
+"""Disables a user or an endpoint for a lockout, and enables it again.
+
+An undo must not enable what Keystone's administrator had disabled. So an import reads the resource first, and the write
+that disables the child records the result in an annotation. The record stays until the resource is enabled again.
+
+K-ORC makes the resource match the child's whole spec. Unlike an order's writes (`workflows.keystone.updates`), this one
+does not wait for a name or URL that was changed by hand to be changed back, because the access has to end.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from workflows.api.child import Child
+from workflows.children.manifests import Manifests
+from workflows.children.progress import Progress, done, impossible, pending
+from workflows.children.state import ChildState, Phase
+from workflows.keystone import adoption, answers, korc
+from workflows.keystone.child import decide_child, decide_spec, unlatch
+from workflows.reconcile.decision import Act, Write, annotate, patch, write
+from workflows.reconcile.observed import Body, Seen, reference_to
+
+BEFORE = "c5c3.io/before-lockout"
+"""Annotation of a User or Endpoint: a value of `Before`."""
+
+_HELPER = "-lockout"
+
+
+class Before(StrEnum):
+    """The state of a resource in Keystone when the lockout began."""
+
+    ENABLED = "enabled"
+    DISABLED = "disabled"
+    UNKNOWN = "unknown"
+    GONE = "gone"
+
+
+def decide_disabled(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
+    """Done once K-ORC has read the resource from Keystone as disabled."""
+    if child.deleting:
+        return pending(what, f"It is being deleted ({korc.quoted(child)}).")
+    if not child.status.id:
+        return pending(what, f"K-ORC has not found it in Keystone yet ({korc.quoted(child)}).")
+
+    before = recorded(child)
+    if before is Before.GONE:
+        return done(what, "It is gone from Keystone.")
+    if before is not None and adoption.declares_disabled(child):
+        return _once_reported(what, child, children, seen, enabled=False)
+    if before is Before.ENABLED and not korc.up_to_date(child):
+        # An undo was interrupted. An import could still show the resource as the lockout has left it.
+        return pending(what, "It is disabled again.", _disable(child, before, children))
+    return _after_import(what, child, children, seen)
+
+
+def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
+    """Enables the resource if the lockout has disabled it. The record is removed last."""
+    before = recorded(child)
+    forget = [patch(reference_to(child), {"metadata": {"annotations": {BEFORE: None}}})] if before else []
+    if before is Before.GONE or korc.vanished(child):
+        return impossible(what, "It is gone from Keystone.", forget)
+    if before is not Before.ENABLED:
+        if adoption.declares_disabled(child):
+            return impossible(what, "It stays disabled, because the lockout did not find it enabled.", forget)
+        return done(what, do=forget)
+
+    if adoption.declares_disabled(child):
+        return pending(what, "It is about to be enabled.", [_write(child, children, enabled=True)])
+    enabled = _once_reported(what, child, children, seen, enabled=True)
+    return enabled if enabled.stays else Progress(enabled.accesses, tuple(forget))
+
+
+def recorded(child: Child) -> Before | None:
+    """The child's record. `GONE` counts only for the id that was missing, because K-ORC may have got another since."""
+    value, _, missing_id = child.metadata.annotations.get(BEFORE, "").partition(" ")
+    if value not in tuple(Before) or missing_id not in ("", child.status.id):
+        return None
+    return Before(value)
+
+
+def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Progress:
+    """Adds the deletion of this module's imports once nothing is pending."""
+    if progress.stays:
+        return progress
+    suffixes = (_HELPER + answers.PROBE, _HELPER + answers.ANSWER)
+    drop = [
+        write(Act.DELETE, reference_to(live))
+        for live in seen.children.values()
+        if live.metadata.name.endswith(suffixes) and children.marks.own(live.metadata) and not live.deleting
+    ]
+    return Progress(progress.accesses, (*progress.do, *drop))
+
+
+def _after_import(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
+    """Reads the resource from Keystone, and then disables it."""
+    if len(child.status.id) > answers.LONGEST_ID:  # K-ORC cannot import it, so its last report has to do
+        return pending(what, "It is about to be disabled.", _disable(child, _state_in(child), children))
+
+    body = _import_of(child, children)
+    probe = seen.of(body)
+    if _is_missing(probe, body, children, seen):
+        return _once_proved_gone(what, child, body, children, seen)
+    answer = answers.decide_answer(body, "Keystone has not answered yet", children.marks, seen)
+    if not answer.ready or answer.child is None:
+        return pending(what, f"{answer.message}.", answer.do)
+
+    probe = answer.child
+    age = seen.now - (probe.metadata.creation_timestamp or seen.now)
+    if not korc.up_to_date(probe) and age < korc.JUST:
+        return pending(what, "K-ORC is reading it from Keystone.")  # it reports the id first
+    before = _state_in(probe)
+    if before is not Before.DISABLED and adoption.declares_disabled(child):
+        return _wake_to_disable(what, child, probe, children, seen)
+    return pending(what, "It is about to be disabled.", [*_disable(child, before, children), write(Act.DELETE, body)])
+
+
+def _is_missing(probe: Child | None, body: Body, children: Manifests, seen: Seen) -> bool:
+    """True if the import has found nothing, or if its proof is still there from such a result."""
+    if probe is None:
+        return seen.of(_proof_of(body, children)) is not None
+    is_current = decide_spec(body, children.marks, seen).ready
+    return is_current and korc.read_probe(probe) is korc.Probe.ABSENT
+
+
+def _once_proved_gone(what: str, child: Child, body: Body, children: Manifests, seen: Seen) -> Progress:
+    """The child is not written, because K-ORC could then adopt another resource."""
+    message = "Keystone does not find it, or a gateway answers in its place"
+    state = answers.decide_absent([body], _proof_of(body, children), message, seen, empty=True)
+    if not state.ready:
+        return pending(what, f"{state.message}.", state.do)
+    record = annotate(reference_to(child), BEFORE, f"{Before.GONE} {child.status.id}")
+    return pending(what, "It is gone from Keystone.", [record])
+
+
+def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests, seen: Seen) -> Progress:
+    """The child is disabled already, and Keystone has the resource enabled. No change of the spec would wake K-ORC."""
+    if not korc.idle(child):
+        state = decide_child(reference_to(child), children.marks, seen)
+        return pending(what, f"K-ORC has yet to disable it ({korc.quoted(child)}).", state.do)
+    do = [unlatch(child, seen.now), write(Act.DELETE, reference_to(probe))]
+    return pending(what, "K-ORC is about to disable it.", do)
+
+
+def _once_reported(what: str, child: Child, children: Manifests, seen: Seen, *, enabled: bool) -> Progress:
+    """Another change may still be pending, such as a password whose Secret is lost. That does not count."""
+    if korc.is_reported(child) and child.status.resource.get("enabled") is enabled:
+        return done(what)
+    state = decide_child(reference_to(child), children.marks, seen)
+    if korc.vanished(child):
+        # A gateway may have sent the 404. Without the record, an import decides again.
+        return _after_404(what, child, children, seen)
+    verb = "enable" if enabled else "disable"
+    if _is_refused(child, state):
+        return impossible(what, f"Keystone refuses to {verb} it ({korc.quoted(child)}).")
+    return pending(what, f"K-ORC has yet to {verb} it ({korc.quoted(child)}).", state.do)
+
+
+def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
+    """K-ORC has stopped, because it did not find the resource. It is woken if an import finds the resource."""
+    body = _import_of(child, children)
+    if _is_missing(seen.of(body), body, children, seen):
+        return _once_proved_gone(what, child, body, children, seen)
+    answer = answers.decide_answer(body, "Keystone has not answered yet", children.marks, seen)
+    if not answer.ready:
+        return pending(what, f"{answer.message}.", answer.do)
+    return pending(what, "K-ORC reads it again.", [unlatch(child, seen.now), write(Act.DELETE, body)])
+
+
+def _is_refused(child: Child, state: ChildState) -> bool:
+    return state.phase is Phase.FAILED and not korc.temporary(child)
+
+
+def _state_in(reported: Child) -> Before:
+    """The state in K-ORC's report on an import or a child. K-ORC cannot report a resource with a long description."""
+    if "enabled" not in reported.status.resource:
+        return Before.UNKNOWN
+    return Before.ENABLED if reported.status.resource["enabled"] else Before.DISABLED
+
+
+def _disable(child: Child, before: Before, children: Manifests) -> list[Write]:
+    return [_write(child, children, enabled=False, annotations={BEFORE: before.value})]
+
+
+def _write(child: Child, children: Manifests, *, enabled: bool, annotations: Body | None = None) -> Write:
+    """Also renews the login, because that of a frozen order's child may be out of date."""
+    change = {
+        "metadata": {"annotations": annotations or {}},
+        "spec": {"cloudCredentialsRef": children.plane.managed_cred_ref, "resource": {"enabled": enabled}},
+    }
+    log = "enabled after a lockout" if enabled else "disabled for a lockout"
+    return patch(reference_to(child), change, log=log)
+
+
+def _import_of(child: Child, children: Manifests) -> Body:
+    name = child.metadata.name + _HELPER + answers.PROBE
+    helper = answers.helper(child.kind, name, child.metadata.namespace, children.marks)
+    return answers.importing(helper, children.plane.cred_ref, {"id": child.status.id})
+
+
+def _proof_of(imported: Body, children: Manifests) -> Body:
+    name = imported["metadata"]["name"].removesuffix(answers.PROBE) + answers.ANSWER
+    return answers.proof(name, imported["kind"], children.marks, children.plane, children.plane.cred_ref)

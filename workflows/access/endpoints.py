@@ -1,0 +1,33 @@
+"""Decides on an order's endpoints during a lockout. Keystone leaves a disabled endpoint out of the catalog."""
+
+from __future__ import annotations
+
+from workflows.access import disabling
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_ENDPOINT
+from workflows.api.lockout import Lockout
+from workflows.children.manifests import Manifests
+from workflows.children.progress import Progress, together
+from workflows.keystone import adoption, korc
+from workflows.reconcile.observed import Seen
+
+
+def decide_endpoints(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+    parts = []
+    for endpoint in sorted(seen.of_kind(KORC_ENDPOINT), key=lambda child: child.metadata.name):
+        if not children.marks.sweeps(KORC_ENDPOINT, endpoint.metadata) or not _has_row(endpoint):
+            continue
+        resource = endpoint.spec["resource"]
+        what = f"{resource['interface']} endpoint {resource['url']}"
+        if not lockout.undo:
+            parts.append(disabling.decide_disabled(what, endpoint, children, seen))
+        elif not endpoint.deleting:
+            parts.append(disabling.decide_enabled(what, endpoint, children, seen))
+    return disabling.without_helpers(together(parts), children, seen)
+
+
+def _has_row(endpoint: Child) -> bool:
+    """True for a managed child whose endpoint exists, or may still be made."""
+    if adoption.is_kept(endpoint):  # an import, or a child that has handed its endpoint to another
+        return False
+    return bool(endpoint.status.id) or korc.temporary(endpoint)

@@ -1,0 +1,98 @@
+"""Decides on an order's user during a lockout.
+
+The user is disabled, so Keystone refuses its password, its tokens and its application credentials. An undo sets a new
+password before it enables the user, so the old one never works again, even if no order delivers the new one. The new
+password is an ordinary generation (`workflows.logins.passwords`), which the order takes over like a finished rotation.
+"""
+
+from __future__ import annotations
+
+from workflows.access import disabling
+from workflows.access.disabling import Before
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_DOMAIN, KORC_USER, SECRET
+from workflows.api.lockout import Lockout
+from workflows.children.manifests import Manifests
+from workflows.children.progress import Progress, impossible, pending
+from workflows.keystone import adoption, korc
+from workflows.keystone.child import decide_child
+from workflows.logins import passwords
+from workflows.reconcile.decision import Act, patch, write
+from workflows.reconcile.naming import keystone_name_key
+from workflows.reconcile.observed import Seen, reference_to
+
+_MADE_BY = "c5c3.io/made-by-undo"
+"""Annotation of a password's Secret: the time of the undo that has made it."""
+
+
+def decide_user(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+    return disabling.without_helpers(_decide(children, lockout, seen), children, seen)
+
+
+def _decide(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
+    user = children.own(KORC_USER, "user", seen)
+    if user is None or not _gives_access(user, seen):
+        return Progress()
+    what = f"user {adoption.name_of(user)}"
+
+    if not lockout.undo:
+        if _is_admin(user, children, seen):
+            return impossible(what, "It is the plane's own admin, and the plane would be locked out with it.")
+        return disabling.decide_disabled(what, user, children, seen)
+
+    if user.deleting:
+        return Progress()
+    was_locked_out = disabling.recorded(user) not in (None, Before.GONE) and not korc.vanished(user)
+    if was_locked_out and (replacing := _new_password(what, user, children, lockout, seen)):
+        return replacing
+    return disabling.decide_enabled(what, user, children, seen)
+
+
+def _gives_access(user: Child, seen: Seen) -> bool:
+    """False for a foreign user, and for one whose password was never delivered."""
+    if adoption.is_kept(user) or adoption.is_anothers(user, seen.ids):
+        return False
+    never_made = not user.status.id and not korc.temporary(user)
+    return not (never_made or adoption.is_interim(user))
+
+
+def _is_admin(user: Child, children: Manifests, seen: Seen) -> bool:
+    """The plane may have been given an order's user as its admin after that was made."""
+    plane = children.plane
+    if keystone_name_key(adoption.name_of(user)) != keystone_name_key(plane.admin_user):
+        return False
+    domain = children.own(KORC_DOMAIN, "domain", seen)
+    if domain is None or user.spec["resource"].get("domainRef") != domain.metadata.name:
+        return True
+    return keystone_name_key(domain.spec["import"]["filter"]["name"]) == keystone_name_key(plane.admin_domain)
+
+
+def _new_password(what: str, user: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress | None:
+    """The next step towards a password that was never delivered. None once Keystone has it."""
+    secrets = children.generations(SECRET, passwords.STEM, seen)
+    current = passwords.generation_of(user)
+    request = lockout.since.isoformat()
+    made = [number for number, secret in secrets.items() if secret.metadata.annotations.get(_MADE_BY) == request]
+    message = "Its password is replaced first."
+
+    if not made:
+        number = max(current, *secrets, 0) + 1
+        secret = children.child(SECRET, f"{passwords.STEM}{number}", {_MADE_BY: request})
+        return pending(what, message, [write(Act.CREATE, secret)])
+
+    number = max(made)
+    if not passwords.applied_password(user):  # K-ORC would only record the new password
+        state = decide_child(reference_to(user), children.marks, seen)
+        return pending(what, f"K-ORC has not reported its password yet ({korc.quoted(user)}).", state.do)
+    if current < number:
+        change = {
+            "metadata": {"annotations": {passwords.GENERATION: str(number)}},
+            "spec": {"resource": {"passwordRef": children.name(f"{passwords.STEM}{number}")}},
+        }
+        return pending(what, message, [patch(reference_to(user), change)])
+    if not passwords.is_applied(children, user, current):
+        state = decide_child(reference_to(user), children.marks, seen)
+        return pending(what, f"Keystone does not have its new password yet ({korc.quoted(user)}).", state.do)
+    if superseded := passwords.superseded(children, current, seen):
+        return pending(what, message, superseded)
+    return None

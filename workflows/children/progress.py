@@ -1,0 +1,50 @@
+"""The result of a cutoff's decision."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from workflows.api.lockout import Access
+from workflows.children.removal import Removing
+from workflows.reconcile.decision import Write
+
+
+@dataclass(frozen=True)
+class Progress:
+    """How far a cutoff has come, and its next writes. The caller adds the order's name to each access."""
+
+    accesses: tuple[Access, ...] = ()
+    do: tuple[Write, ...] = ()
+
+    @property
+    def stays(self) -> bool:
+        """True if a controller may respond within seconds."""
+        return any(access.pending for access in self.accesses)
+
+
+def done(what: str, remark: str = "", do: Sequence[Write] = ()) -> Progress:
+    return Progress((Access(order="", what=what, done=True, message=remark),), tuple(do))
+
+
+def pending(what: str, message: str, do: Sequence[Write] = ()) -> Progress:
+    return Progress((Access(order="", what=what, message=message),), tuple(do))
+
+
+def impossible(what: str, message: str, do: Sequence[Write] = ()) -> Progress:
+    """Waiting does not help, so the access is only named."""
+    return Progress((Access(order="", what=what, final=True, message=message),), tuple(do))
+
+
+def of_removal(what: str, removing: Removing, remark: str = "") -> Progress:
+    """Done once the removal has left nothing."""
+    if removing.held:
+        return pending(what, removing.held[0].message)
+    if removing.left:
+        return pending(what, f"Waiting for {removing.left[0]}.", removing.do)
+    return done(what, remark, removing.do)
+
+
+def together(parts: Sequence[Progress]) -> Progress:
+    accesses = tuple(access for part in parts for access in part.accesses)
+    return Progress(accesses, tuple(write for part in parts for write in part.do))
