@@ -25,9 +25,10 @@ from activities.projection.projection import Projection
 from activities.projection.writes import Fill
 from activities.step.context import StepContext
 from activities.step.runner import StepRunner
-from workflows.api.controlplane import ControlPlane
+from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, ControlPlane
 from workflows.api.kinds import LEASE, Kind
 from workflows.api.lockout import Access, Lockout
+from workflows.api.meta import find
 from workflows.declaration import owners
 from workflows.declaration.kind import OrderKind
 from workflows.declaration.steps import Cutoff
@@ -74,13 +75,16 @@ class Passes:
     async def _owners(self, kind: OrderKind, lockout: Lockout) -> list[OrderRef]:
         labels = owners.selector(kind, lockout)
         children: list[Object] = []
-        for cutoff in kind.cutoffs:
-            children += await self._list(cutoff.child, lockout, labels)
+        for resource in {each for cutoff in kind.cutoffs for each in (cutoff.child, *cutoff.traces)}:
+            children += await self._list(resource, lockout, labels)
         return owners.owners(kind, lockout, children, await self._list(LEASE, lockout, labels))
 
     async def _list(self, kind: Kind, lockout: Lockout, labels: Mapping[str, str]) -> list[Object]:
         try:
-            listed = await self._management.list(kind, lockout.plane_namespace, labels=labels)
+            # Only of a claim is the spec needed, for its holder.
+            listed = await self._management.list(
+                kind, lockout.plane_namespace, labels=labels, metadata_only=kind != LEASE
+            )
         except NotServed:
             return []
         return list(listed["items"])
@@ -114,8 +118,8 @@ def _plane_for(kind: OrderKind, planes: Sequence[ControlPlane]) -> ControlPlane:
     for plane in planes:
         if kind.gate(plane) is None:
             return plane
-    # A gate may be closed for a while, because a login is not proved. The attempt does no harm.
-    return max(planes, key=lambda plane: plane.spec.services.keystone is not None)
+    # A closed gate does not stop a lockout. Only a plane with a Keystone reports on its admin.
+    return max(planes, key=lambda plane: find(plane.status.conditions, ADMIN_CREDENTIAL_READY) is not None)
 
 
 @dataclass(frozen=True)

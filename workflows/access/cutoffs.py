@@ -1,10 +1,12 @@
 """The cutoffs that the Keystone kinds share. Their functions are in `activities/keystone/cutoffs.py`."""
 
-from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ENDPOINT, KORC_ROLE_ASSIGNMENT, KORC_USER
+from workflows.api import kinds
 from workflows.declaration.steps import Cutoff
 
-DISABLE_USER = Cutoff("disable its user", KORC_USER, first=True)
+DISABLE_USER = Cutoff("disable its user", kinds.KORC_USER, first=True)
 """It comes first, because Keystone then refuses all of the user's logins."""
-REVOKE_CREDENTIALS = Cutoff("delete its application credentials", KORC_APPLICATION_CREDENTIAL)
-WITHDRAW_ROLES = Cutoff("withdraw its roles", KORC_ROLE_ASSIGNMENT)
-DISABLE_ENDPOINTS = Cutoff("disable its endpoints", KORC_ENDPOINT)
+REVOKE_CREDENTIALS = Cutoff(
+    "delete its application credentials", kinds.KORC_APPLICATION_CREDENTIAL, traces=(kinds.KORC_PROJECT, kinds.SECRET)
+)
+WITHDRAW_ROLES = Cutoff("withdraw its roles", kinds.KORC_ROLE_ASSIGNMENT, traces=(kinds.KORC_ROLE,))
+DISABLE_ENDPOINTS = Cutoff("disable its endpoints", kinds.KORC_ENDPOINT)

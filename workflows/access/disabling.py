@@ -56,9 +56,12 @@ def decide_disabled(what: str, child: Child, children: Manifests, seen: Seen) ->
 def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
     """Enables the resource if the lockout has disabled it. The record is removed last."""
     before = recorded(child)
+    if before is Before.GONE:
+        return impossible(what, "It is gone from Keystone.")
+    if korc.vanished(child):
+        return _after_404(what, child, children, seen)
+
     forget = [patch(reference_to(child), {"metadata": {"annotations": {BEFORE: None}}})] if before else []
-    if before is Before.GONE or korc.vanished(child):
-        return impossible(what, "It is gone from Keystone.", forget)
     if before is not Before.ENABLED:
         if adoption.declares_disabled(child):
             return impossible(what, "It stays disabled, because the lockout did not find it enabled.", forget)
@@ -76,6 +79,11 @@ def recorded(child: Child) -> Before | None:
     if value not in tuple(Before) or missing_id not in ("", child.status.id):
         return None
     return Before(value)
+
+
+def is_in_doubt(child: Child) -> bool:
+    """True while K-ORC reports the resource as gone, and Keystone has not confirmed that."""
+    return korc.vanished(child) and recorded(child) is not Before.GONE
 
 
 def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Progress:
@@ -102,7 +110,7 @@ def _after_import(what: str, child: Child, children: Manifests, seen: Seen) -> P
         return _once_proved_gone(what, child, body, children, seen)
     answer = answers.decide_answer(body, "Keystone has not answered yet", children.marks, seen)
     if not answer.ready or answer.child is None:
-        return pending(what, f"{answer.message}.", answer.do)
+        return pending(what, answer.message, answer.do)
 
     probe = answer.child
     age = seen.now - (probe.metadata.creation_timestamp or seen.now)
@@ -127,7 +135,7 @@ def _once_proved_gone(what: str, child: Child, body: Body, children: Manifests, 
     message = "Keystone does not find it, or a gateway answers in its place"
     state = answers.decide_absent([body], _proof_of(body, children), message, seen, empty=True)
     if not state.ready:
-        return pending(what, f"{state.message}.", state.do)
+        return pending(what, state.message, state.do)
     record = annotate(reference_to(child), BEFORE, f"{Before.GONE} {child.status.id}")
     return pending(what, "It is gone from Keystone.", [record])
 
@@ -145,10 +153,9 @@ def _once_reported(what: str, child: Child, children: Manifests, seen: Seen, *, 
     """Another change may still be pending, such as a password whose Secret is lost. That does not count."""
     if korc.is_reported(child) and child.status.resource.get("enabled") is enabled:
         return done(what)
-    state = decide_child(reference_to(child), children.marks, seen)
     if korc.vanished(child):
-        # A gateway may have sent the 404. Without the record, an import decides again.
         return _after_404(what, child, children, seen)
+    state = decide_child(reference_to(child), children.marks, seen)
     verb = "enable" if enabled else "disable"
     if _is_refused(child, state):
         return impossible(what, f"Keystone refuses to {verb} it ({korc.quoted(child)}).")
@@ -156,13 +163,13 @@ def _once_reported(what: str, child: Child, children: Manifests, seen: Seen, *, 
 
 
 def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
-    """K-ORC has stopped, because it did not find the resource. It is woken if an import finds the resource."""
+    """K-ORC has stopped after a 404, which a gateway may have sent. It is woken if an import finds the resource."""
     body = _import_of(child, children)
     if _is_missing(seen.of(body), body, children, seen):
         return _once_proved_gone(what, child, body, children, seen)
     answer = answers.decide_answer(body, "Keystone has not answered yet", children.marks, seen)
     if not answer.ready:
-        return pending(what, f"{answer.message}.", answer.do)
+        return pending(what, answer.message, answer.do)
     return pending(what, "K-ORC reads it again.", [unlatch(child, seen.now), write(Act.DELETE, body)])
 
 

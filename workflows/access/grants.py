@@ -6,12 +6,13 @@ nothing, because the order makes them again like any lost child.
 
 from __future__ import annotations
 
-from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMENT, SECRET
+from workflows.access import disabling
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
 from workflows.children.manifests import Manifests, revoking_all
 from workflows.children.progress import Progress, done, of_removal, pending
 from workflows.children.removal import decide_removal
 from workflows.delivery.overlap import CREDENTIAL, VALUE
-from workflows.keystone import revocation
+from workflows.keystone import adoption, revocation
 from workflows.keystone.declared import ASSIGNMENTS, PROOFS, SECRETS
 from workflows.logins.credentials import decide_revocations
 from workflows.reconcile.observed import Seen
@@ -20,6 +21,7 @@ _ASSIGNMENT = "assign"
 """The start of the suffix of an assignment and of its probes, in both kinds that have them."""
 
 _CREDENTIALS = "application credentials"
+_IN_DOUBT = "Keystone has yet to show whether the user still exists."
 _RESTRICTED = (
     "Keystone refuses them while their user is disabled. The plane's admin logs in with a restricted application"
     " credential and cannot delete them, so the order does that after an undo."
@@ -27,6 +29,9 @@ _RESTRICTED = (
 
 
 def decide_roles(children: Manifests, seen: Seen) -> Progress:
+    if _user_is_in_doubt(seen):
+        return pending(_roles(seen), _IN_DOUBT)
+
     # An order could not grant a role on another scope again. Its user is disabled, which ends that access too.
     on_other_scopes = tuple(
         child.metadata.name
@@ -37,7 +42,27 @@ def decide_roles(children: Manifests, seen: Seen) -> Progress:
     def keeps(name: str) -> bool:
         return not name.startswith(children.name(_ASSIGNMENT)) or name.startswith(on_other_scopes)
 
-    return of_removal("roles", decide_removal((ASSIGNMENTS, *PROOFS), children.marks, children.plane, seen, keeps))
+    removing = decide_removal((ASSIGNMENTS, *PROOFS), children.marks, children.plane, seen, keeps)
+    if not (_role_names(seen) or removing.left):
+        return Progress(do=removing.do)
+    return of_removal(_roles(seen), removing)
+
+
+def _user_is_in_doubt(seen: Seen) -> bool:
+    """A revocation takes a missing user for proof. But the lockout's write to the user may have met a gateway's 404."""
+    users = (user for user in seen.of_kind(KORC_USER) if not adoption.is_kept(user))
+    return any(map(disabling.is_in_doubt, users))
+
+
+def _roles(seen: Seen) -> str:
+    names = _role_names(seen)
+    return f"role {names[0]}" if len(names) == 1 else f"roles {', '.join(names)}".strip()
+
+
+def _role_names(seen: Seen) -> list[str]:
+    """The order's imports of roles stay during a lockout. A probe imports by id."""
+    filters = ((role.spec.get("import") or {}).get("filter") or {} for role in seen.of_kind(KORC_ROLE))
+    return sorted(each["name"] for each in filters if "name" in each)
 
 
 def decide_credentials(children: Manifests, seen: Seen) -> Progress:
@@ -46,6 +71,8 @@ def decide_credentials(children: Manifests, seen: Seen) -> Progress:
     credentials = children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)
     if login is None and not credentials and not revocation.revocations(children.marks, seen):
         return Progress()
+    if _user_is_in_doubt(seen):
+        return pending(_CREDENTIALS, _IN_DOUBT)
     if request := revoking_all(login, credentials):
         return pending(_CREDENTIALS, "They are about to be deleted.", request)
 

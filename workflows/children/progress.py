@@ -28,7 +28,8 @@ def done(what: str, remark: str = "", do: Sequence[Write] = ()) -> Progress:
 
 
 def pending(what: str, message: str, do: Sequence[Write] = ()) -> Progress:
-    return Progress((Access(order="", what=what, message=message),), tuple(do))
+    sentence = f"{message.rstrip('.')}."  # the message may end with a quotation
+    return Progress((Access(order="", what=what, message=sentence),), tuple(do))
 
 
 def impossible(what: str, message: str, do: Sequence[Write] = ()) -> Progress:
@@ -41,7 +42,7 @@ def of_removal(what: str, removing: Removing, remark: str = "") -> Progress:
     if removing.held:
         return pending(what, removing.held[0].message)
     if removing.left:
-        return pending(what, f"Waiting for {removing.left[0]}.", removing.do)
+        return pending(what, f"Waiting for {removing.left[0]}", removing.do)
     return done(what, remark, removing.do)
 
 

@@ -95,11 +95,13 @@ class Cutoff:
 
     purpose  for the command's preview
     child    the kind of the children by which the lockout finds the order
+    traces   other kinds by which it finds the order, because the work goes on after those children are gone
     first    it runs before the other cutoffs of all orders
     """
 
     purpose: str
     child: Kind
+    traces: tuple[Kind, ...] = ()
     first: bool = False
 
 

@@ -1,0 +1,64 @@
+"""The passes of a lockout in a story. The orders rest meanwhile, as they do behind the gate."""
+
+from __future__ import annotations
+
+import asyncio
+from datetime import UTC, datetime
+
+from activities.lockout.passes import Passes
+from tests.support.stories.story import Story
+from tests.support.world import run
+from workflows.api.controlplane import plane_for
+from workflows.api.kinds import CONTROL_PLANE, LEASE
+from workflows.api.lockout import Access, Lockout
+
+
+class LockedOut:
+    def __init__(self, story: Story, cluster: str = "") -> None:
+        self.story = story
+        self.cluster = cluster
+
+    async def take(self, turns: int = 30) -> list[Access]:
+        return await self._request(turns, undo=False)
+
+    async def give_back(self, turns: int = 30) -> list[Access]:
+        return await self._request(turns, undo=True)
+
+    async def undo(self) -> list[Access]:
+        """Gives the access back, and lets the orders restore the rest."""
+        accesses = await self.give_back()
+        assert not any(access.pending for access in accesses), accesses
+        await self.story.admin.delete(LEASE, self.story.plane, self.lockout.name, self.lockout.uid)
+        await self.story.rests()
+        return accesses
+
+    async def passes(self, turns: int = 30) -> list[Access]:
+        """Takes turns with the controllers until nothing is pending. Returns the last pass's result."""
+        story = self.story
+        for _ in range(turns):
+            plane = plane_for(await story.admin.get(CONTROL_PLANE, story.plane, "cp"), story.tenant, self.cluster)
+            accesses = await run(Passes(story.world.steps).run, self.lockout, [plane])
+            await story.others_act()
+            story.admin.collect()
+            await story.holds()
+            if not any(access.pending for access in accesses):
+                break
+            await asyncio.sleep(5)
+        return accesses
+
+    async def _request(self, turns: int, *, undo: bool) -> list[Access]:
+        story, now = self.story, datetime.now(UTC)
+        request = Lockout(
+            plane_namespace=story.plane,
+            namespace=story.tenant,
+            cluster=self.cluster,
+            undo=undo,
+            since=now,
+            requested=now,
+        )
+        if await story.admin.get(LEASE, story.plane, request.name):
+            lease = await story.admin.patch(LEASE, story.plane, request.name, request.lease())
+        else:
+            lease = await story.admin.create(LEASE, request.lease())
+        self.lockout = Lockout.of(lease)
+        return await self.passes(turns)

@@ -1,0 +1,271 @@
+"""What a lockout does to the children of each kind, and what an undo gives back."""
+
+import pytest
+
+from tests.support.stories.databases import SCHEMA, Databases
+from tests.support.stories.entries import Entries, endpoints
+from tests.support.stories.known import in_memory
+from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.story import ready
+from tests.support.stories.tenants import reported, roles_of, story_test
+from tests.support.stories.vhosts import Vhosts
+from workflows.api.kinds import KORC_USER
+
+
+def all_done(accesses):
+    return bool(accesses) and all(access.done for access in accesses)
+
+
+def pending(accesses):
+    return sorted(access.what for access in accesses if access.pending)
+
+
+def user_row(story, name="one-user"):
+    return story.keystone.rows[story.keystone.id_of("User", name)]
+
+
+async def logins(story):
+    return [auth for ref in story.all_refs() if (auth := await story.auth(ref))]
+
+
+async def assert_restored(story, former):
+    for ref in story.all_refs():
+        if live := await story.world.find(ref):
+            assert ready(live), await reported(story, ref)
+            assert "no order revokes" not in str(live["status"])
+    current = await logins(story)
+    assert len(current) == len(former)
+    assert all(story._token(auth) for auth in current)
+    assert not any(story._token(auth) for auth in former)
+
+
+@pytest.mark.parametrize("delivers", ["Password", "ApplicationCredential"])
+@story_test
+async def test_every_login_ends_and_an_undo_replaces_it(story, delivers):
+    account = {"project": {"name": "billing", "create": True}, "roles": ["admin"], "credentialType": delivers}
+    await story.order(story.service, account=account)
+    await story.turns(20)
+    former = await logins(story)
+    assert len(former) == 3
+    assert all(story._token(auth) for auth in former)
+    lockout = LockedOut(story)
+
+    assert all_done(await lockout.take())
+    assert not any(story._token(auth) for auth in former)
+    assert roles_of(story, "one-user") == roles_of(story, "billing") == []
+    assert story.keystone.names("ApplicationCredential") == []
+    assert story.keystone.names("Project") == ["billing", "one-project"]
+
+    await lockout.passes(1)
+    version = story.admin.version
+    assert all_done(await lockout.passes(1))
+    assert story.admin.version == version, "a repeated pass has written"
+    assert not [name for _, _, name in story.admin.objects if name.endswith("-probe")]
+
+    assert all_done(await lockout.undo())
+    await assert_restored(story, former)
+
+
+@story_test
+async def test_children_without_an_order_are_locked_out_and_get_no_old_login_back(story):
+    former = await logins(story)
+    story.delivered.clear()
+    for ref in story.refs("one"):
+        await story.strip(ref)
+    story.abandoned.add(story.part("one", "role"))
+    story.admin.collect()
+    lockout = LockedOut(story)
+    assert all_done(await lockout.take())
+    await lockout.undo()
+    assert user_row(story).fields["enabled"]
+    assert not any(story._token(auth) for auth in former)
+
+    await story.is_placed("one")
+    await story.rests()
+    await assert_restored(story, former)
+    assert former[1]["application_credential_secret"] not in {row.secret for row in story.keystone.rows.values()}
+
+
+@story_test
+async def test_a_lockout_of_the_same_namespace_on_another_cluster_changes_nothing(story):
+    assert await LockedOut(story, "edge-1").take() == []
+    assert all(story._token(auth) for auth in await logins(story))
+
+
+@pytest.mark.parametrize("noticed", [False, True])
+@story_test
+async def test_an_undo_does_not_enable_a_user_that_the_administrator_had_disabled(story, noticed):
+    await story.user_is_disabled()
+    if noticed:
+        await story.is_rotated("user")
+        await story.turns(10)
+    password = user_row(story).secret
+    lockout = LockedOut(story)
+    assert all_done(await lockout.take())
+    (user,) = await lockout.undo()
+    assert user.final
+    assert "stays disabled" in user.message
+    assert user_row(story).secret != password
+
+
+@story_test
+async def test_a_user_is_disabled_although_only_its_child_said_so(story):
+    await story.user_is_disabled()
+    await story.is_rotated("user")
+    await story.turns(10)
+    await story.user_is_enabled()
+    assert all_done(await LockedOut(story).take())
+    assert not user_row(story).fields["enabled"]
+
+
+@story_test
+async def test_a_foreign_user_that_has_taken_the_name_is_left_alone(story):
+    story.keystone.remove(story.keystone.id_of("User", "one-user"))
+    story.keystone.add("User", "one-user")
+    story.delivered.clear()
+    accesses = await LockedOut(story).take()
+    assert all_done(accesses)
+    assert "gone from Keystone" in accesses[0].message
+    assert user_row(story).fields["enabled"]
+
+
+@story_test
+async def test_the_planes_admin_is_not_disabled(story):
+    await story.edit_plane(korc={"adminCredential": {"userName": "One-User"}})
+    user, *_ = await LockedOut(story).take()
+    assert user.final
+    assert user_row(story).fields["enabled"]
+
+
+@pytest.mark.parametrize("gateway", ["404", "503"])
+@pytest.mark.parametrize("after", [0, 1, 2, 3])
+@story_test
+async def test_nothing_counts_as_ended_while_a_gateway_answers(story, gateway, after):
+    former = await logins(story)
+    lockout = LockedOut(story)
+    if after:
+        await lockout.take(after)
+    await story.gateway_answers(gateway)
+    accesses = await (lockout.passes(12) if after else lockout.take(12))
+    ended = {access.what for access in accesses if access.done}
+    assert pending(accesses)
+    assert ("user one-user" not in ended) or not user_row(story).fields["enabled"]
+    assert ("role member" not in ended) or roles_of(story, "one-user") == []
+    assert ("application credentials" not in ended) or story.keystone.names("ApplicationCredential") == []
+
+    await story.keystone_answers()
+    assert all_done(await lockout.passes(60))
+    assert not user_row(story).fields["enabled"]
+    assert all_done(await lockout.undo())
+    await assert_restored(story, former)
+
+
+@pytest.mark.parametrize("turns", [1, 2, 3])
+@story_test
+async def test_an_undo_that_was_interrupted_by_another_lockout_still_enables_the_user(story, turns):
+    former = await logins(story)
+    lockout = LockedOut(story)
+    await lockout.take()
+    await lockout.give_back(turns)
+    assert all_done(await lockout.take())
+    assert not user_row(story).fields["enabled"]
+    await lockout.undo()
+    await assert_restored(story, former)
+
+
+@pytest.mark.parametrize("turns", [1, 2, 3])
+@story_test
+async def test_an_undo_right_after_the_lockout_leaves_working_secrets(story, turns):
+    lockout = LockedOut(story)
+    await lockout.take(turns)
+    await lockout.undo()
+    assert all(story._token(auth) for auth in await logins(story))
+    assert not [name for _, _, name in story.admin.objects if name.endswith("-probe")]
+
+
+@story_test
+async def test_orders_are_deleted_wholly_during_a_lockout(story):
+    await LockedOut(story).take()
+    await story.delete("one")
+    await story.rests()
+    await story.nothing_is_left()
+
+
+@story_test
+async def test_a_user_whose_password_secret_is_lost_is_locked_out_and_restored(story):
+    former = await logins(story)
+    (user,) = (await story.admin.list(KORC_USER, story.plane))["items"]
+    del story.admin.objects["secrets", story.plane, user["spec"]["resource"]["passwordRef"]]
+    lockout = LockedOut(story)
+    assert all_done(await lockout.take())
+    await lockout.undo()
+    await assert_restored(story, former)
+
+
+@in_memory(Entries)
+async def test_endpoints_are_disabled_and_only_those_are_enabled_again(story):
+    await story.order(story.one, serviceType="workflow", endpoints=endpoints("public", "internal"))
+    await story.turns(15)
+
+    def enabled():
+        return {row["interface"]: row["enabled"] for row in story.rows("Endpoint")}
+
+    next(row for row in story.rows("Endpoint") if row["interface"] == "internal")["enabled"] = False
+    lockout = LockedOut(story)
+    assert all_done(await lockout.take())
+    assert enabled() == {"public": False, "internal": False}
+    await lockout.undo()
+    assert enabled() == {"public": True, "internal": False}
+
+
+@in_memory(Vhosts)
+async def test_broker_users_end_only_when_the_broker_confirms_it_and_the_vhost_stays(story):
+    await story.is_placed("one")
+    await story.turns(7, 1)
+    former = await story.login()
+    await story.is_scaled_down()
+    lockout = LockedOut(story)
+    assert pending(await lockout.take(3)) == [f"users of vhost {story.vhost()}"]
+    await story.broker_is_back()
+    assert all_done(await lockout.passes())
+    assert story.users() == []
+    assert story.vhost() in story.broker.vhosts
+
+    await lockout.undo()
+    await story.holds_in_the_end()
+    assert not story.broker.opens(former)
+
+
+@in_memory(Vhosts)
+async def test_an_undo_does_not_wait_for_the_broker_and_the_order_replaces_the_user(story):
+    await story.is_placed("one")
+    await story.turns(7, 1)
+    former = await story.login()
+    await story.is_scaled_down()
+    lockout = LockedOut(story)
+    await lockout.take(3)
+    await lockout.undo()
+    await story.broker_is_back()
+    await story.rests()
+    await story.holds_in_the_end()
+    assert not story.broker.opens(former)
+
+
+@in_memory(Databases)
+async def test_database_users_end_only_when_the_server_answers_and_the_schema_stays(story):
+    await story.is_placed("one")
+    await story.turns(10)
+    (former,) = story.mariadb.users
+    await story.mariadb_stops()
+    lockout = LockedOut(story)
+    assert pending(await lockout.take(3)) == ["database users"]
+    await story.mariadb_answers()
+    assert all_done(await lockout.passes())
+    assert not story.mariadb.users
+    assert not story.engine.roles
+    assert SCHEMA in story.mariadb.schemas
+
+    await lockout.undo()
+    assert ready(await story.find("one"))
+    (current,) = story.mariadb.users
+    assert current != former
