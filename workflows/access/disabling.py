@@ -23,6 +23,9 @@ from workflows.reconcile.observed import Body, Seen, reference_to
 BEFORE = "c5c3.io/before-lockout"
 """Annotation of a User or Endpoint: a value of `Before`."""
 
+_MISSED = "c5c3.io/missed-by-lockout"
+"""Annotation of a User or Endpoint: one import has not found its resource."""
+
 _HELPER = "-lockout"
 
 
@@ -131,11 +134,19 @@ def _is_missing(probe: Child | None, body: Body, children: Manifests, seen: Seen
 
 
 def _once_proved_gone(what: str, child: Child, body: Body, children: Manifests, seen: Seen) -> Progress:
-    """The child is not written, because K-ORC could then adopt another resource."""
+    """The child's spec is not written, because K-ORC could then adopt another resource.
+
+    An outage can end between the import and its proof, and the access would stay for good. So the resource has to be
+    missed twice. The first proof then precedes the second import.
+    """
     message = "Keystone does not find it, or a gateway answers in its place"
-    state = answers.decide_absent([body], _proof_of(body, children), message, seen, empty=True)
+    proof = _proof_of(body, children)
+    state = answers.decide_absent([body], proof, message, seen, empty=True)
     if not state.ready:
         return pending(what, state.message, state.do)
+    if _MISSED not in child.metadata.annotations:
+        again = [write(Act.DELETE, body), write(Act.DELETE, proof), annotate(reference_to(child), _MISSED, "true")]
+        return pending(what, message, again)
     record = annotate(reference_to(child), BEFORE, f"{Before.GONE} {child.status.id}")
     return pending(what, "It is gone from Keystone.", [record])
 
@@ -191,7 +202,7 @@ def _disable(child: Child, before: Before, children: Manifests) -> list[Write]:
 def _write(child: Child, children: Manifests, *, enabled: bool, annotations: Body | None = None) -> Write:
     """Also renews the login, because that of a frozen order's child may be out of date."""
     change = {
-        "metadata": {"annotations": annotations or {}},
+        "metadata": {"annotations": {**(annotations or {}), _MISSED: None}},
         "spec": {"cloudCredentialsRef": children.plane.managed_cred_ref, "resource": {"enabled": enabled}},
     }
     log = "enabled after a lockout" if enabled else "disabled for a lockout"

@@ -160,6 +160,16 @@ async def test_nothing_counts_as_ended_while_a_gateway_answers(story, gateway, a
     await assert_restored(story, former)
 
 
+@story_test
+async def test_a_user_is_not_taken_for_gone_if_an_outage_ends_between_its_import_and_the_proof(story):
+    await story.gateway_answers("404")
+    lockout = LockedOut(story)
+    await lockout.take(1)
+    await story.keystone_answers()
+    assert all_done(await lockout.passes())
+    assert not user_row(story).fields["enabled"]
+
+
 @pytest.mark.parametrize("turns", [1, 2, 3])
 @story_test
 async def test_an_undo_that_was_interrupted_by_another_lockout_still_enables_the_user(story, turns):
