@@ -9,9 +9,10 @@ from activities.step.context import StepContext
 from workflows.api.kinds import LEASE
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
 from workflows.declaration.kind import OrderKind
-from workflows.keystone.membership import Membership
+from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystoneproject.kind import KIND as PROJECT
 from workflows.keystoneuser.kind import KIND as USER
 from workflows.reconcile.naming import order_named
@@ -26,6 +27,16 @@ async def read(ctx: StepContext, references: Mapping[str, Sequence[Object]]) -> 
         user_name=KeystoneUserSpec.model_validate(user["spec"]).effective_name(user["metadata"]["name"]),
         user=KeystoneUserStatus.model_validate(user.get("status") or {}),
         user_children=await _children(ctx, USER, user),
+        project=KeystoneProjectStatus.model_validate(project.get("status") or {}),
+        project_children=await _children(ctx, PROJECT, project),
+    )
+
+
+async def read_for_group(ctx: StepContext, group: Group, references: Mapping[str, Sequence[Object]]) -> GroupMembership:
+    """The referenced project must exist."""
+    (project,) = references["project"]
+    return GroupMembership(
+        group=group,
         project=KeystoneProjectStatus.model_validate(project.get("status") or {}),
         project_children=await _children(ctx, PROJECT, project),
     )

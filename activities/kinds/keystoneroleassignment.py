@@ -11,11 +11,12 @@ from activities.keystone.removal import read_joined
 from activities.step import references
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.api.kinds import KORC_ROLE, KORC_ROLE_ASSIGNMENT
+from workflows.api.kinds import KORC_DOMAIN, KORC_KEYSTONE_GROUP, KORC_ROLE, KORC_ROLE_ASSIGNMENT
 from workflows.children.removal import Removing
 from workflows.keystone.adoption import is_kept
 from workflows.keystone.answers import proof_kind
 from workflows.keystone.child import detach
+from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystoneroleassignment import decide, kind, manifests, reasons
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.observed import Seen
@@ -24,20 +25,29 @@ from workflows.reconcile.payloads import TRANSPORT_RETRY_FAILED
 
 @implements(kind.ASSIGN)
 async def assign_role(ctx: StepContext) -> Decision:
-    """Checks the consent and the references, then imports the role and binds it."""
+    """Checks the consent and the references, then imports the role and any group, and binds the role."""
     if refused := decide.not_allowed(ctx.inputs):
         return Decision(verdict=refused)
     found = await references.targets(ctx)
     if refused := decide.refusal(ctx.inputs, found):
         return Decision(verdict=refused)
-    member, children = await membership.read(ctx, found), ctx.children
+    children = ctx.children
+    listed = {KORC_ROLE_ASSIGNMENT, KORC_ROLE, proof_kind(ctx.plane)}
+    member: Membership | GroupMembership
+    if group := decide.group_of(ctx.inputs.order.spec, ctx.plane):
+        member = await membership.read_for_group(ctx, group, found)
+        listed |= {KORC_KEYSTONE_GROUP, KORC_DOMAIN}
+    else:
+        member = await membership.read(ctx, found)
     await ctx.record_cluster()
     async with await ctx.projection() as projection:
-        await projection.list(ctx.plane.namespace, {KORC_ROLE_ASSIGNMENT, KORC_ROLE, proof_kind(ctx.plane)})
+        await projection.list(ctx.plane.namespace, listed)
         await read_joined(ctx, projection)
         await projection.get_missing(
             manifests.assignment(children, member), *manifests.joined(children, member).values()
         )
+        if group:
+            await projection.get_missing(manifests.domain(children, group))
         try:
             return await projection.drive(partial(decide.decide, ctx.inputs.order.spec["role"], children, member))
         except ApplicationError as error:

@@ -11,7 +11,7 @@ from activities.clients.kube.cluster import Object
 from activities.step.context import StepContext
 from workflows.api.kinds import Kind
 from workflows.declaration.kind import Registry
-from workflows.declaration.references import Reference
+from workflows.declaration.references import Reference, name_at
 from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.verdict import FROZEN_SECONDS, Verdict, not_ready
 
@@ -58,7 +58,7 @@ async def referring(ctx: StepContext, kind: Kind, names: Mapping[str, str]) -> l
         return [
             each
             for each in found["items"]
-            if all(((each.get("spec") or {}).get(field) or {}).get("name") == name for field, name in names.items())
+            if all(name_at(each.get("spec") or {}, field) == name for field, name in names.items())
         ]
     return []
 

@@ -68,7 +68,7 @@ class PlaneViews:
         if entry is None or not needs_entry:
             return [shared]
         reads_roles = kind.plane is not None and kind.plane.reads_roles
-        return [shared, entry.model_dump(exclude=None if reads_roles else {"allowed_roles"})]
+        return [shared, entry.model_dump(exclude=None if reads_roles else {"allowed_roles", "allowed_groups"})]
 
 
 def _shared(plane: ControlPlane, kind: OrderKind, login: str, *, remote: bool) -> object:

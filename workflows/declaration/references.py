@@ -40,13 +40,13 @@ class Reference:
 
     def source_key(self, spec: Spec) -> tuple[str, ...]:
         """Equals the `target_key` of the orders that this spec refers to."""
-        return tuple(_name_at(spec, path) for path in self.fields)
+        return tuple(name_at(spec, path) for path in self.fields)
 
     def target_key(self, name: str, spec: Spec) -> tuple[str, ...]:
-        return tuple(_name_at(spec, path) for path in self.target_fields) or (name,)
+        return tuple(name_at(spec, path) for path in self.target_fields) or (name,)
 
 
-def _name_at(spec: Spec, path: str) -> str:
+def name_at(spec: Spec, path: str) -> str:
     """The name in the reference at this dotted path, or empty."""
     found: Any = spec
     for field in (*path.split("."), "name"):

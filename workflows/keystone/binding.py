@@ -1,4 +1,4 @@
-"""Decides on one role of a user on a project: the import of the role, and the RoleAssignment."""
+"""Decides on one role of a user or group on a project: the import of the role, and the RoleAssignment."""
 
 from __future__ import annotations
 
@@ -26,17 +26,17 @@ def decide_binding(
     if role.child is not None and korc.stalled(role.child, seen.now):
         hint = "(K-ORC has not found it for minutes, so it may not exist in Keystone)"
         role = replace(role, message=f"{role.message} {hint}")
-    lost = _lost(role, imported, assigned, marks, seen)
+    lost = repeat_if_lost(role, imported, assigned, marks, seen)
     # A foreign import could resolve to any role.
     states = [lost or role] if lost or role.phase is Phase.REFUSED else [role, assignment]
     name = imported["spec"]["import"]["filter"]["name"]
     return [replace(each, message=f"Role {name!r}: {each.message}") for each in states]
 
 
-def _lost(state: ChildState, imported: Body, assigned: Body, marks: Marks, seen: Seen) -> ChildState | None:
-    """Recreates the import of a role that was deleted in Keystone, because K-ORC does not search for it again.
+def repeat_if_lost(state: ChildState, imported: Body, assigned: Body, marks: Marks, seen: Seen) -> ChildState | None:
+    """Recreates the import of a resource that was deleted in Keystone, because K-ORC does not search for it again.
 
-    The assignment is deleted first and recreated last, because K-ORC holds a Role while an assignment refers to it.
+    The assignment is deleted first and recreated last, because K-ORC holds an import while an assignment refers to it.
     """
     bound = seen.of(assigned)
     if state.child is None or (bound is not None and not marks.own(bound.metadata)):

@@ -13,7 +13,14 @@ from typing import Any
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER
+from workflows.api.kinds import (
+    KORC_APPLICATION_CREDENTIAL,
+    KORC_KEYSTONE_GROUP,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_ROLE_ASSIGNMENT,
+    KORC_USER,
+)
 from workflows.children.state import ChildState, Phase, decide_declared, foreign_or_deleting
 from workflows.keystone import korc
 from workflows.keystone.adoption import BY_NAME, deletable, gets_name
@@ -184,10 +191,10 @@ def detach_without_login(child: Child, log: str = _DETACHED) -> Write:
 def _holders(child: Child, marks: Marks, seen: Seen) -> list[Child]:
     """The order's children that block this child's deletion by referring to it. They are recreated with it.
 
-    Dependents of an import stay, except for a role's: deleting an import removes nothing from Keystone, but deleting
-    its user would. A child whose deletion could remove a foreign resource stays too.
+    Dependents of an import stay, except for a role's or group's: deleting an import removes nothing from Keystone, but
+    deleting its user would. A child whose deletion could remove a foreign resource stays too.
     """
-    if child.spec.get("managementPolicy") != "managed" and child.kind != KORC_ROLE:
+    if child.spec.get("managementPolicy") != "managed" and child.kind not in (KORC_ROLE, KORC_KEYSTONE_GROUP):
         return []
     referring = (other for other in seen.children.values() if _refers(other.spec, child))
     return [

@@ -17,9 +17,9 @@ from workflows.reconcile.decision import Write, patch
 from workflows.reconcile.observed import reference_to
 
 CAUSE = (
-    "the user has this role on the project as an inherited grant, which K-ORC takes for the ordered one and cannot"
-    " remove. Ask Keystone's administrator to run `openstack role remove --inherited`; `c5c3-orders audit` prints the"
-    " whole command. The deletion then goes on by itself"
+    "the user or group has this role on the project as an inherited grant, which K-ORC takes for the ordered one and"
+    " cannot remove. Ask Keystone's administrator to run `openstack role remove --inherited`; `c5c3-orders audit`"
+    " prints the whole command. The deletion then goes on by itself"
 )
 
 _SEVERAL_MATCHES = "found more than one matching"

@@ -1,4 +1,4 @@
-"""The user and the project that a role assignment or an application credential refers to."""
+"""The user or group, and the project, that a role assignment or an application credential refers to."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from workflows.api.kinds import KEYSTONE_PROJECT, KEYSTONE_USER
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.orders.keystoneuser import KeystoneUserStatus
+from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
 from workflows.reconcile.observed import Body
 from workflows.reconcile.order import plane_of
@@ -49,10 +50,25 @@ class Membership:
         return f"user {self.user_name!r} on project {self.project.project_name!r}"
 
 
+@dataclass(frozen=True)
+class GroupMembership:
+    """A group with its domain, and the referenced project's status and children."""
+
+    group: Group
+    project: KeystoneProjectStatus
+    project_children: Manifests
+
+    def __str__(self) -> str:
+        return f"{self.group} on project {self.project.project_name!r}"
+
+
 def refusal(type_: str, inputs: StepInput, references: Mapping[str, Sequence[Body]]) -> Verdict | None:
     """User, then project, must exist beside the order, belong to its plane, and be provisioned."""
     for noun in _REFERENCED:
-        if refused := unusable(type_, inputs, noun, inputs.order.spec[f"{noun}Ref"]["name"], references[noun]):
+        reference = inputs.order.spec.get(f"{noun}Ref")
+        if reference is None:  # a group's assignment has no user
+            continue
+        if refused := unusable(type_, inputs, noun, reference["name"], references[noun]):
             return refused
     return None
 

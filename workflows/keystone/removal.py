@@ -14,7 +14,7 @@ from datetime import timedelta
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_GROUP, KORC_SERVICE
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_GROUP, KORC_KEYSTONE_GROUP, KORC_SERVICE
 from workflows.api.meta import find
 from workflows.children.controller import Controller, Pending, Sweep
 from workflows.children.state import ChildState, Phase
@@ -50,6 +50,8 @@ class _Korc(Controller):
         for child in sweep.leaving:
             if KORC_APPLICATION_CREDENTIAL in kinds and revocation.login_needs(child):
                 needs.add(child.metadata.name)
+            if child.kind == KORC_KEYSTONE_GROUP and not child.deleting:
+                needs.add(revocation.domain_of(child))
             if child.kind == KORC_SERVICE and shared_service.is_searched(child):
                 needs |= shared_service.probes_of(child)
         if proof := _proof(sweep, sweep.plane):
@@ -191,7 +193,7 @@ def _revocations(sweep: Sweep) -> list[revocation.Revocation]:
 
 
 def _user_stays(references: Mapping[str, str], sweep: Sweep) -> bool:
-    """Keystone removes the assignments and credentials of a deleted user by itself."""
+    """Keystone removes the assignments and credentials of a deleted user by itself. A group always stays."""
     user = references.get("userRef", "")
     return sweep.keeps(user) or not user.startswith(sweep.marks.prefix)
 

@@ -25,6 +25,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import (
     KORC_APPLICATION_CREDENTIAL,
     KORC_DOMAIN,
+    KORC_KEYSTONE_GROUP,
     KORC_PROJECT,
     KORC_ROLE,
     KORC_ROLE_ASSIGNMENT,
@@ -152,8 +153,17 @@ def _has_users_login(credential: Child) -> bool:
 
 def probes_of(child: Child) -> set[str]:
     """The names of the children that the first stage needs."""
-    role = (child.spec.get("resource") or {}).get("roleRef", "")
-    return {child.metadata.name + PROBE, role}
+    return {child.metadata.name + PROBE} | _imports(child.spec.get("resource") or {})
+
+
+def _imports(references: Body) -> set[str]:
+    """The names of the order's own imports that an assignment refers to."""
+    return {references[field] for field in ("roleRef", "groupRef") if field in references}
+
+
+def domain_of(group: Child) -> str:
+    """The name of the Domain without which K-ORC cannot resolve this import of a group."""
+    return str((group.spec.get("import") or {}).get("filter", {}).get("domainRef", ""))
 
 
 @dataclass(frozen=True)
@@ -177,12 +187,17 @@ class Revocation:
     def uses(self) -> set[str]:
         """The names of the children that stay until the revocation is over."""
         helpers = {self.name + suffix for suffix in (PROBE, SEARCH, ANSWER, _ADOPTER)}
-        return helpers | {self.filter.get("roleRef", "")}
+        return helpers | _imports(self.filter)
 
     @property
     def joined(self) -> list[Body]:
         """The objects that the search refers to. They may be children of other orders."""
-        kinds = {"roleRef": KORC_ROLE, "userRef": KORC_USER, "projectRef": KORC_PROJECT}
+        kinds = {
+            "roleRef": KORC_ROLE,
+            "userRef": KORC_USER,
+            "groupRef": KORC_KEYSTONE_GROUP,
+            "projectRef": KORC_PROJECT,
+        }
         names = self.filter
         namespace = self.probe.metadata.namespace
         return [reference(kind, namespace, names[field]) for field, kind in kinds.items() if field in names]
@@ -230,10 +245,15 @@ def decide_gone(revocation: Revocation, plane: ControlPlane, seen: Seen) -> Chil
 
 
 def _found_nothing(search: Child, revocation: Revocation, seen: Seen) -> bool:
-    """A search that K-ORC can never make counts too: its user, project or role does not exist, so the access cannot."""
+    """A search that K-ORC can never make counts too: something that it names does not exist, so the access cannot."""
     if korc.pending_external(search) or korc.words(search).endswith(" to be created"):
         return True
     joined = [live for body in revocation.joined if (live := seen.of(body))]
+    for group in [live for live in joined if live.kind == KORC_KEYSTONE_GROUP and not live.status.id]:
+        domain = seen.children.get(Key(KORC_DOMAIN, group.metadata.namespace, domain_of(group)))
+        if domain is None:
+            return True
+        joined.append(domain)
     return any(korc.pending_external(live) or (korc.idle(live) and not korc.available(live)) for live in joined)
 
 

@@ -1,1 +1,1 @@
-"""KeystoneRoleAssignment: one role of an ordered user on an ordered project."""
+"""KeystoneRoleAssignment: one role of an ordered user, or of an existing group, on an ordered project."""

@@ -8,16 +8,20 @@ from dataclasses import replace
 from functools import partial
 
 from workflows.api.child import Child
-from workflows.api.kinds import KORC_ROLE, KORC_ROLE_ASSIGNMENT
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import KORC_DOMAIN, KORC_GROUP, KORC_KEYSTONE_GROUP, KORC_ROLE, KORC_ROLE_ASSIGNMENT
+from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
 from workflows.children.removal import decide_removal
 from workflows.children.state import Phase, blocking, writes
 from workflows.keystone import binding, membership
 from workflows.keystone.answers import PROBE
 from workflows.keystone.child import blocked, decide_child
-from workflows.keystone.declared import ASSIGNMENTS, PROOFS
+from workflows.keystone.declared import ASSIGNMENTS, GROUPS, PROOFS
+from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystone.revocation import revocations
 from workflows.keystoneroleassignment import manifests, reasons
+from workflows.keystoneroleassignment.group import decide_group, imports_another, key
 from workflows.reconcile import unknown
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import keystone_name_key
@@ -29,15 +33,29 @@ from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 LONGEST_ROLE = 64
 """K-ORC's limit for the name of a role."""
 
-CHILDREN = (ASSIGNMENTS, *PROOFS)
-"""`PROOFS` includes the kind of the role's import."""
+CHILDREN = (ASSIGNMENTS, GROUPS, *PROOFS)
+"""`PROOFS` includes the kinds of the imports of the role and of a group's domain."""
+
+_SUFFIXES = {KORC_ROLE: "role", KORC_DOMAIN: "domain", KORC_KEYSTONE_GROUP: "group", KORC_ROLE_ASSIGNMENT: "assignment"}
 
 _REASONS = {Phase.REFUSED: reasons.ERROR, Phase.FAILED: reasons.FAILED, Phase.WAITING: reasons.WAITING}
+_GROUP_REASONS = _REASONS | {Phase.WAITING: reasons.WAITING_FOR_GROUP, Phase.COLLISION: reasons.GROUP_MISMATCH}
 
 References = Mapping[str, Sequence[Body]]
 
 
+def group_of(spec: Body, plane: ControlPlane) -> Group | None:
+    """The group of an order, with its domain. None if the order is for a user."""
+    if "group" not in spec:
+        return None
+    return Group.model_validate(spec["group"]).with_default(plane.admin_domain)
+
+
 def not_allowed(inputs: StepInput) -> Verdict | None:
+    return _role_not_allowed(inputs) or _group_not_allowed(inputs)
+
+
+def _role_not_allowed(inputs: StepInput) -> Verdict | None:
     """The role must be in `allowedRoles` of the order's entry, spelled exactly."""
     ref, plane, role = inputs.ref, inputs.admitted_plane, inputs.order.spec["role"]
     entry = plane.assignment(ref.namespace, ref.cluster)
@@ -52,6 +70,29 @@ def not_allowed(inputs: StepInput) -> Verdict | None:
     )
 
 
+def _group_not_allowed(inputs: StepInput) -> Verdict | None:
+    """The group and its domain must be in `allowedGroups` of the order's entry, spelled exactly."""
+    ref, plane = inputs.ref, inputs.admitted_plane
+    group = group_of(inputs.order.spec, plane)
+    entry = plane.assignment(ref.namespace, ref.cluster)
+    allowed = [each.with_default(plane.admin_domain) for each in entry.allowed_groups] if entry else []
+    if group is None or group in allowed:
+        return None
+    message = (
+        f'ControlPlane {plane.key} does not admit the {group} for namespace "{ref.namespace}" on {ref.location}; the'
+        " order is frozen until allowedGroups of that entry in spec.namespaceAssignments has the group."
+    )
+    if allowed:
+        message += f" It has {', '.join(map(str, allowed))}."
+    else:
+        # The API server drops an unknown field without a trace, and the worker may not read definitions.
+        message += (
+            " The entry has no allowedGroups. CobaltCore's definition of ControlPlane drops that field, so no group"
+            " can be allowed on a cluster with that definition."
+        )
+    return _refuse(reasons.GROUP_NOT_ALLOWED, message)
+
+
 def refusal(inputs: StepInput, references: References) -> Verdict | None:
     return (
         membership.refusal(reasons.ASSIGNMENT_READY, inputs, references)
@@ -60,16 +101,21 @@ def refusal(inputs: StepInput, references: References) -> Verdict | None:
     )
 
 
-def decide(role: str, children: Manifests, member: membership.Membership, seen: Seen) -> Decision:
+def decide(role: str, children: Manifests, member: Membership | GroupMembership, seen: Seen) -> Decision:
     """The order's condition, status and next writes."""
     if KORC_ROLE_ASSIGNMENT in seen.unserved:
         return Decision(
             verdict=not_ready(reasons.ASSIGNMENT_READY, reasons.ERROR, f"Role {role!r} {binding.UNSERVED}.")
         )
+    group = member.group if isinstance(member, GroupMembership) else None
+    if group and KORC_KEYSTONE_GROUP in seen.unserved:
+        message = f"The management cluster does not serve Group ({KORC_GROUP}/v1alpha1). Install K-ORC's definition."
+        return Decision(verdict=_refuse(reasons.ERROR, message))
     wanted, joined = manifests.assignment(children, member), manifests.joined(children, member)
     unserved = unknown.unknown_children(children.marks, seen, partial(_could_make, children))
-    if _left_by_another(role, children, wanted, seen):
-        spared = unknown.names_to_keep(unserved, must_go=lambda name: name == children.name("role"))
+    if _left_by_another(role, children, wanted, seen) or (group and imports_another(group, children, seen)):
+        own = {children.name(suffix) for suffix in _SUFFIXES.values()}
+        spared = unknown.names_to_keep(unserved, must_go=own.__contains__)
         removing = decide_removal(CHILDREN, children.marks, children.plane, seen, spared.__contains__)
         message = (
             "An earlier order of this name has left another assignment. The order waits for"
@@ -77,6 +123,8 @@ def decide(role: str, children: Manifests, member: membership.Membership, seen: 
         )
         verdict = not_ready(reasons.ASSIGNMENT_READY, reasons.WAITING, message)
         return Decision(verdict=verdict, do=removing.do, fields=dict.fromkeys(joined), stays=True)
+    if group and not (found := decide_group(group, wanted, children, seen)).ready:
+        return replace(blocked(reasons.ASSIGNMENT_READY, children.plane, found, _GROUP_REASONS), do=found.do)
     assignment = decide_child(wanted, children.marks, seen, joined if seen.of(wanted) else None)
     states = binding.decide_binding(manifests.role(children, role), wanted, assignment, children.marks, seen)
     probes = decide_removal(CHILDREN, children.marks, children.plane, seen, lambda name: not name.endswith(PROBE)).do
@@ -95,7 +143,7 @@ def decide(role: str, children: Manifests, member: membership.Membership, seen: 
 
 def _could_make(children: Manifests, child: Child) -> bool:
     name = child.metadata.name
-    return name in (children.name("role"), children.name("assignment")) or name.endswith(PROBE)
+    return _SUFFIXES.get(child.kind) == name.removeprefix(children.marks.prefix) or name.endswith(PROBE)
 
 
 def _left_by_another(role: str, children: Manifests, wanted: Body, seen: Seen) -> bool:
@@ -129,7 +177,19 @@ def bound_by_another(inputs: StepInput, references: References) -> bool:
 
 def _same_role(inputs: StepInput, references: References) -> list[Body]:
     role = keystone_name_key(inputs.order.spec["role"])
-    return [each for each in references["siblings"] if keystone_name_key(each["spec"]["role"]) == role]
+    siblings = [each for each in references["siblings"] if keystone_name_key(each["spec"]["role"]) == role]
+    return [each for each in siblings if _same_group(inputs, each)]
+
+
+def _same_group(inputs: StepInput, sibling: Body) -> bool:
+    """True also if both orders are for a user, because a user's siblings have the same user."""
+    own = group_of(inputs.order.spec, inputs.admitted_plane)
+    other = group_of(sibling["spec"], inputs.admitted_plane)
+    if own is None or other is None:
+        return True
+    # After a rename in Keystone, two names have led to one group.
+    id_ = inputs.order.status.get("groupID")
+    return key(own) == key(other) or (id_ is not None and id_ == (sibling.get("status") or {}).get("groupID"))
 
 
 def _duplicate(inputs: StepInput, references: References) -> Verdict | None:
@@ -140,9 +200,10 @@ def _duplicate(inputs: StepInput, references: References) -> Verdict | None:
     _, oldest = min(ages, default=("", inputs.ref.name))
     if oldest == inputs.ref.name:
         return None
+    actor = "group" if "group" in inputs.order.spec else "user"
     return _refuse(
         reasons.DUPLICATE,
-        f"KeystoneRoleAssignment {inputs.ref.namespace}/{oldest} is older and names the same user, project and role;"
+        f"KeystoneRoleAssignment {inputs.ref.namespace}/{oldest} is older and names the same {actor}, project and role;"
         " delete one of the two.",
     )
 

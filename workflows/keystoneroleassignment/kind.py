@@ -27,6 +27,7 @@ KIND = OrderKind(
             _RESOURCE, ("userRef",), kinds.KEYSTONE_USER, HOLD, "user", "Keystone removes a deleted user's roles."
         ),
         Reference(_RESOURCE, ("projectRef",), kinds.KEYSTONE_PROJECT, HOLD, "project"),
+        # The orders for groups have no user, so those of one project are all siblings.
         Reference(_RESOURCE, ("userRef", "projectRef"), _RESOURCE, "", "siblings"),
     ),
     steps=(ASSIGN,),

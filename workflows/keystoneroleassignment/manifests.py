@@ -2,10 +2,18 @@
 
 from __future__ import annotations
 
-from workflows.api.kinds import KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER
+from workflows.api.kinds import (
+    KORC_DOMAIN,
+    KORC_KEYSTONE_GROUP,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_ROLE_ASSIGNMENT,
+    KORC_USER,
+)
+from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
 from workflows.keystone.manifests import imported, managed
-from workflows.keystone.membership import Membership
+from workflows.keystone.membership import GroupMembership, Membership
 from workflows.reconcile.naming import child_prefix, ownership_labels
 from workflows.reconcile.observed import Body
 from workflows.reconcile.order import OrderRef
@@ -20,19 +28,28 @@ def role(children: Manifests, name: str) -> Body:
     return imported(children, KORC_ROLE, "role", {"name": name})
 
 
-def assignment(children: Manifests, membership: Membership) -> Body:
-    resource = {
-        "roleRef": children.name("role"),
-        "userRef": membership.user_children.name("user"),
-        "projectRef": membership.project_children.name("project"),
-    }
+def domain(children: Manifests, named: Group) -> Body:
+    return imported(children, KORC_DOMAIN, "domain", {"name": named.domain_name})
+
+
+def group(children: Manifests, named: Group) -> Body:
+    return imported(children, KORC_KEYSTONE_GROUP, "group", {"name": named.name, "domainRef": children.name("domain")})
+
+
+def assignment(children: Manifests, membership: Membership | GroupMembership) -> Body:
+    references = joined(children, membership)
+    resource = {f"{field.removesuffix('ID')}Ref": body["metadata"]["name"] for field, body in references.items()}
     return managed(children, KORC_ROLE_ASSIGNMENT, "assignment", resource)
 
 
-def joined(children: Manifests, membership: Membership) -> dict[str, Body]:
+def joined(children: Manifests, membership: Membership | GroupMembership) -> dict[str, Body]:
     """The objects that the assignment refers to, by the field of its status that has their id."""
+    if isinstance(membership, GroupMembership):
+        actor = {"groupID": children.child(KORC_KEYSTONE_GROUP, "group")}
+    else:
+        actor = {"userID": membership.user_children.child(KORC_USER, "user")}
     return {
         "roleID": children.child(KORC_ROLE, "role"),
-        "userID": membership.user_children.child(KORC_USER, "user"),
+        **actor,
         "projectID": membership.project_children.child(KORC_PROJECT, "project"),
     }

@@ -40,7 +40,8 @@ def scope_of(inputs: StepInput, name: str, references: Mapping[str, Sequence[Bod
     if refused and refused.reason != membership.WAITING_FOR_PROJECT:
         return Scope(refused=refused)
     project = (references["project"][0].get("status") or {}).get("projectName")
-    users = {each["spec"]["userRef"]["name"] for each in membership.bound(references["role"])}
+    specs = (each["spec"] for each in membership.bound(references["role"]))
+    users = {spec["userRef"]["name"] for spec in specs if "userRef" in spec}
     if refused is None and inputs.ref.name not in users:
         message = (
             f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has bound a role of this user on"

@@ -61,11 +61,12 @@ EXPECTED: dict[str, tuple[list[tuple[str, str]], Object, Object, list[object]]] 
             ("User", "string"),
             ("Project", "string"),
             ("Role", "string"),
+            ("Group", "string"),
             ("Age", "date"),
         ],
         {**REFS, "role": "member"},
         {"conditions": [READY]},
-        ["True", "cp", "reader", "reporting", "member"],
+        ["True", "cp", "reader", "reporting", "member", None],
     ),
     "KeystoneApplicationCredential": (
         [

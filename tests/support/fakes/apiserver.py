@@ -289,7 +289,7 @@ def _selected(place: Place, live: Object, kind: Kind, namespace: str | None, que
     for each in filter(None, query.get("fieldSelector", "").split(",")):
         path, operator, wanted = re.split("(!?=)", each, maxsplit=1)
         value = reduce(lambda found, key: (found or {}).get(key), path.split("."), live)
-        if (value == wanted) != (operator == "="):
+        if ((value or "") == wanted) != (operator == "="):
             return False
     return True
 

@@ -28,6 +28,7 @@ _UNIQUE = {
     "Role": ("name",),
     "Project": ("name", "domainID"),
     "User": ("name", "domainID"),
+    "Group": ("name", "domainID"),
     "ApplicationCredential": ("name", "userID"),
 }
 _PARTS = ("RoleAssignment", "Endpoint", "ApplicationCredential")
@@ -109,8 +110,8 @@ class FakeKeystone:
     # -- for tests, also during an outage ---------------------------------------------------------------------------
 
     def add(self, kind: str, name: str, *, maker: str = SOMEBODY, **fields: Any) -> str:
-        """Creates a resource by hand, a user or project by default in the admin domain. Returns its id."""
-        defaults = {"domainID": DOMAIN} if kind in ("User", "Project") else {}
+        """Creates a resource by hand, by default in the admin domain if its kind has one. Returns its id."""
+        defaults = {"domainID": DOMAIN} if kind in ("User", "Group", "Project") else {}
         return self.create(kind, {"name": name, "enabled": True, **defaults, **fields}, maker)
 
     def id_of(self, kind: str, name: str, **fields: Any) -> str:
@@ -138,6 +139,8 @@ class FakeKeystone:
             stored |= self._expiry()
         if kind == "ApplicationCredential":
             self._admit_credential(stored)
+        if "groupID" in stored and stored["groupID"] not in self.rows:
+            raise Refused(404, f"Could not find group: {stored['groupID']}.")
         self._made += 1
         id_ = f"{self._made:032x}"
         self.rows[id_] = Resource(kind, maker, stored, secret)

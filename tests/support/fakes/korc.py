@@ -29,6 +29,7 @@ KINDS = (
     kinds.KORC_REGION,
     kinds.KORC_PROJECT,
     kinds.KORC_USER,
+    kinds.KORC_KEYSTONE_GROUP,
     kinds.KORC_SERVICE,
     kinds.KORC_ENDPOINT,
     kinds.KORC_ROLE_ASSIGNMENT,
@@ -42,7 +43,7 @@ INSTALLED = tuple(kind for kind in KINDS if kind != kinds.KORC_REGION)
 _BY_NAME = {kind.kind: kind for kind in (*KINDS, SECRET)}
 _ASSIGNMENT, _CREDENTIAL = "RoleAssignment", "ApplicationCredential"
 _REFERENCES = {"domainRef": "Domain", "serviceRef": "Service", "defaultProjectRef": "Project", "projectRef": "Project",
-               "regionRef": "Region", "roleRef": "Role", "userRef": "User"}  # fmt: skip
+               "regionRef": "Region", "roleRef": "Role", "userRef": "User", "groupRef": "Group"}  # fmt: skip
 _SECRETS = {"passwordRef": "password", "secretRef": "value"}
 """The fields that name a Secret, with the key that is read."""
 _ADOPTED_BY = {
@@ -50,7 +51,7 @@ _ADOPTED_BY = {
     "User": ("name", "domainID"),
     "Service": ("name", "type"),
     "Endpoint": ("serviceID", "interface", "url", "regionID"),
-    _ASSIGNMENT: ("roleID", "userID", "projectID"),
+    _ASSIGNMENT: ("roleID", "userID", "groupID", "projectID"),
     _CREDENTIAL: ("name", "userID", "description"),
 }
 _UPDATED = {
@@ -281,7 +282,7 @@ class FakeKorc:
         if row.kind == _CREDENTIAL:
             fields.pop("userID", None)
             fields.setdefault("unrestricted", False)
-        if row.kind == "Role":
+        if row.kind in ("Role", "Group"):
             fields.pop("enabled", None)
         if not self._serves_regions:
             fields.pop("regionID", None)

@@ -44,6 +44,7 @@ RULES = {
         "the applied password is recorded by a request of its own, before the conditions",
         "the other fields are written even if the password cannot be",
     ),
+    "K-ORC internal/controllers/group/actuator.go": ("a group is listed by name and domain, once that is Available",),
     "K-ORC internal/controllers/service/actuator.go": ("a service is listed by name and type",),
     "K-ORC internal/controllers/roleassignment/actuator.go": ("a role that is bound has no id, only what it joins",),
     "K-ORC internal/controllers/applicationcredential/actuator.go": (

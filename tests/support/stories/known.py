@@ -11,6 +11,7 @@ from tests.support import clock
 from tests.support.fakes.rules import MAIN, V2_6, V3_PRE, VERSIONS
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries
+from tests.support.stories.groups import Groups
 from tests.support.stories.planes import EditedPlane
 from tests.support.stories.projects import Projects
 from tests.support.stories.services import Services
@@ -24,6 +25,7 @@ KINDS: dict[type[Story], int] = {
     Databases: 60,
     Services: 30,
     Tenants: 15,
+    Groups: 10,
     Vhosts: 40,
     Entries: 20,
     EditedPlane: 8,

@@ -51,6 +51,13 @@ SYSTEMS = (
         "install a K-ORC that is newer than 2.6.0",
     ),
     System(
+        "K-ORC's Group",
+        (kinds.KORC_KEYSTONE_GROUP,),
+        "KeystoneRoleAssignment for a group",
+        lambda order: order.kind == kinds.KEYSTONE_ROLE_ASSIGNMENT.kind and "group" in order.spec,
+        "install all CustomResourceDefinitions of K-ORC",
+    ),
+    System(
         "External Secrets",
         (kinds.SECRET_STORE, kinds.PUSH_SECRET, kinds.EXTERNAL_SECRET, kinds.VAULT_DYNAMIC_SECRET),
         STORE_DISABLES,

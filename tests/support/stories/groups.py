@@ -1,0 +1,147 @@
+"""Two orders that give groups a role on one project, and an administrator who changes those groups."""
+
+from __future__ import annotations
+
+from tests.support.fakes.keystone import SOMEBODY
+from tests.support.stories.story import Story, event, ready
+from tests.support.tenants import PROJECT, prefix
+from tests.support.world import World
+from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_DOMAIN, KORC_KEYSTONE_GROUP
+from workflows.reconcile.order import OrderRef
+
+GROUP = {"name": "Équipe livres", "domainName": "corp"}
+SPELLINGS = {
+    "the same group": GROUP,
+    "that group in capitals": {"name": "ÉQUIPE LIVRES", "domainName": "CORP"},
+    "that name without its accent": {"name": "Equipe livres", "domainName": "corp"},
+    "that name in the plane's domain": {"name": "Équipe livres"},
+    "a group that is not allowed": {"name": "admins", "domainName": "corp"},
+}
+ALLOWED = [group for group in SPELLINGS.values() if group["name"] != "admins"]
+
+
+class Groups(Story):
+    """The order `one` is Ready at the start. Each group also has the role `reader`, from the administrator.
+
+    changed   a group was deleted behind K-ORC's back
+    replaced  the first order has lost its finalizer by hand
+    """
+
+    kind = KEYSTONE_ROLE_ASSIGNMENT
+    orders = ("one", "two", "project")
+
+    def __init__(self, korc: str, real: World | None = None) -> None:
+        super().__init__(korc, real)
+        self.changed = False
+        self.replaced = False
+        self.corp = self.keystone.add("Domain", "corp")
+        self.admins = self.add_group("admins", self.corp)
+        self.add_group(GROUP["name"], self.corp)
+
+    def add_group(self, name: str, domain: str) -> str:
+        id_ = self.keystone.add("Group", name, domainID=domain)
+        ids = {"roleID": self.keystone.id_of("Role", "reader"), "projectID": self.keystone.id_of("Project", "admin")}
+        self.keystone.create("RoleAssignment", {**ids, "groupID": id_}, SOMEBODY)
+        return id_
+
+    def ref(self, name: str) -> OrderRef:
+        kind = PROJECT if name == "project" else self.kind.kind
+        return OrderRef(kind=kind, cluster="", namespace=self.tenant, name=name)
+
+    async def begins(self) -> None:
+        await super().begins()
+        await self.allow(*ALLOWED)
+        await self.order(self.ref("project"))
+        await self.place("one")
+        await self.turns(10)
+        assert ready(await self.world.live(self.ref("one")))
+        await self.backup_is_made()
+
+    async def allow(self, *groups: dict[str, str]) -> None:
+        entry = {"namespace": self.tenant, "allowedRoles": ["member"], "allowedGroups": list(groups)}
+        await self.edit_plane(namespaceAssignments=[entry])
+
+    async def place(self, name: str, group: dict[str, str] = GROUP) -> None:
+        if name == "two" and self.replaced:
+            return
+        await self.order(self.ref(name), group=group, projectRef={"name": "project"}, role="member")
+
+    def granted(self) -> list[str]:
+        """The ids of the groups that have the ordered role."""
+        ids = self.keystone.list("RoleAssignment", {"roleID": self.keystone.id_of("Role", "member")})
+        return [self.keystone.rows[id_].fields["groupID"] for id_ in ids]
+
+    # -- events -----------------------------------------------------------------------------------------------------
+
+    @event("the second order names {}", *SPELLINGS, weight=2)
+    async def second_is_placed(self, spelling: str) -> None:
+        await self.place("two", SPELLINGS[spelling])
+
+    @event("the first order is replaced by force with one for {}", *SPELLINGS)
+    async def is_replaced(self, spelling: str) -> None:
+        """What the former order has left is revoked, even if a second order has taken it over meanwhile."""
+        if await self.find("two") is None:
+            self.replaced = True
+            await self.strip(self.ref("one"))
+            await self.place("one", SPELLINGS[spelling])
+            await self.turns(1, 1)  # until it has its finalizer, no order answers for the children
+
+    @event("the first order is lost and restored {} status", "with", "without")
+    async def is_restored(self, status: str) -> None:
+        live = await self.find("one")
+        if live and any(saved["metadata"]["uid"] == live["metadata"]["uid"] for _, saved in self._saved):
+            await self.lose_and_restore([self.ref("one")], status=status == "with")
+
+    @event("the first order's import of the {} is deleted", "group", "domain")
+    async def import_is_deleted(self, suffix: str) -> None:
+        kind = KORC_KEYSTONE_GROUP if suffix == "group" else KORC_DOMAIN
+        name = prefix(self.ref("one")) + suffix
+        live = await self.admin.get(kind, self.plane, name)
+        # A restored finalizer holds a child that somebody deletes, until it is removed by hand.
+        if live and "velero" not in str(live["metadata"].get("managedFields")):
+            await self.admin.delete(kind, self.plane, name, live["metadata"]["uid"])
+
+    @event("the project is deleted")
+    async def project_is_deleted(self) -> None:
+        await self.delete("project")
+
+    @event("no group is allowed any more")
+    async def groups_are_withdrawn(self) -> None:
+        await self.allow()
+
+    @event("the administrator deletes the group")
+    async def group_is_deleted(self) -> None:
+        for id_ in self.keystone.list("Group", {"name": GROUP["name"], "domainID": self.corp}):
+            self.keystone.remove(id_)
+            self.changed = True
+
+    @event("the administrator creates the group in {}", "corp", "Default")
+    async def group_is_created(self, domain: str) -> None:
+        domain_id = self.keystone.id_of("Domain", domain)
+        if not self.keystone.list("Group", {"name": GROUP["name"], "domainID": domain_id}):
+            self.add_group(GROUP["name"], domain_id)
+
+    @event("Keystone stops answering after {} more requests", "1", "2", "3", "4", "6")
+    async def keystone_stops_later(self, requests: str) -> None:
+        self.keystone.stops_after = int(requests)
+
+    async def heals(self) -> None:
+        await super().heals()
+        self.keystone.stops_after = None
+        await self.allow(*ALLOWED)
+
+    # -- invariants -------------------------------------------------------------------------------------------------
+
+    async def holds(self) -> None:
+        """Duplicates hand a grant over, so only the administrator's resources count as foreign."""
+        assert not [each for each in self.keystone.trespasses if each.endswith(SOMEBODY)]
+        assert self.admins not in self.granted(), "a group that is not allowed has the role"
+        if not (await self.find("one") or await self.find("two")):
+            assert not self.granted(), "a role outlives its order"
+
+    async def holds_in_the_end(self) -> None:
+        await super().holds_in_the_end()
+        for name in ("one", "two"):
+            live = await self.find(name)
+            if live and ready(live) and not self.changed:
+                assert live["status"]["groupID"] in self.granted(), f"{name!r} is Ready, and its group lacks the role"

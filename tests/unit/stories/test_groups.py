@@ -1,0 +1,144 @@
+"""Roles of groups: the product's steps against the fakes."""
+
+import pytest
+
+from tests.support.fakes.keystone import SOMEBODY
+from tests.support.stories.groups import GROUP, SPELLINGS, Groups
+from tests.support.stories.known import in_memory
+from tests.support.stories.tenants import reported
+from tests.support.tenants import USER, prefix
+from workflows.api.kinds import KORC_KEYSTONE_GROUP
+from workflows.reconcile.order import OrderRef
+
+story_test = in_memory(Groups)
+
+
+async def second(story, group, turns=8):
+    await story.place("two", group)
+    await story.turns(turns)
+    return await reported(story, story.ref("two"))
+
+
+def group_id(story):
+    return story.keystone.id_of("Group", GROUP["name"], domainID=story.corp)
+
+
+@pytest.mark.row("R26")
+@pytest.mark.parametrize(
+    "group",
+    [
+        {"name": "admins", "domainName": "corp"},
+        {"name": "équipe livres", "domainName": "corp"},
+        {"name": "Équipe livres", "domainName": "Default"},
+        {"name": "Équipe livres"},
+    ],
+)
+@story_test
+async def test_a_group_must_be_allowed_in_its_spelling_and_domain(story, group):
+    await story.allow(GROUP)
+    reason, message = await second(story, group, turns=2)
+    assert (reason, "It has group 'Équipe livres' of domain 'corp'." in message) == ("GroupNotAllowed", True)
+    assert not [name for _, _, name in story.admin.objects if name.startswith(prefix(story.ref("two")))]
+
+
+@pytest.mark.row("R26")
+@story_test
+async def test_a_group_that_is_allowed_only_elsewhere_keeps_its_role_until_the_order_is_deleted(story):
+    own = {"namespace": story.tenant, "allowedRoles": ["member"]}
+    others = [{**own, "namespace": "other"}, {**own, "targetClusterRef": {"name": "edge-1"}}]
+    await story.edit_plane(namespaceAssignments=[*({**each, "allowedGroups": [GROUP]} for each in others), own])
+    await story.turns(2)
+    reason, message = await reported(story, story.ref("one"))
+    assert (reason, "CobaltCore's definition of ControlPlane drops" in message) == ("GroupNotAllowed", True)
+    assert story.granted() == [group_id(story)]
+    await story.delete("one")
+    await story.turns(12)
+    assert (await story.find("one"), story.granted()) == (None, [])
+
+
+@pytest.mark.parametrize(
+    ("spelling", "expected"),
+    [("that group in capitals", "DuplicateRoleAssignment"), ("that name without its accent", "GroupNameMismatch")],
+)
+@story_test
+async def test_another_spelling_neither_binds_nor_revokes_the_same_role(story, spelling, expected):
+    assert (await second(story, SPELLINGS[spelling]))[0] == expected
+    await story.delete("two")
+    await story.turns(8)
+    assert (await story.find("two"), story.granted()) == (None, [group_id(story)])
+
+
+@story_test
+async def test_a_renamed_group_keeps_its_role_until_the_orders_for_both_names_are_deleted(story):
+    id_ = group_id(story)
+    story.keystone.rows[id_].fields["name"] = "books"
+    renamed = {"name": "books", "domainName": "corp"}
+    await story.allow(GROUP, renamed)
+    await second(story, renamed)
+    await story.delete("one")
+    await story.turns(12)
+    assert (await story.find("one"), story.granted()) == (None, [id_])
+    assert (await reported(story, story.ref("two")))[0] == "AllReady"
+
+
+@pytest.mark.row("R27")
+@story_test
+async def test_the_wait_for_a_domain_and_then_for_its_group_ends_by_itself(story):
+    group = {"name": "developers", "domainName": "partners"}
+    await story.allow(GROUP, group)
+    reason, message = await second(story, group)
+    assert (reason, "has no domain 'partners'" in message) == ("WaitingForGroup", True)
+
+    domain = story.keystone.add("Domain", "partners")
+    await story.turns(5)
+    reason, message = await reported(story, story.ref("two"))
+    assert (reason, "has no group 'developers' of domain 'partners'" in message) == ("WaitingForGroup", True)
+
+    id_ = story.add_group("developers", domain)
+    await story.turns(6)
+    status = (await story.find("two"))["status"]
+    assert (status["groupID"], "userID" in status, id_ in story.granted()) == (id_, False, True)
+
+
+@story_test
+async def test_a_group_that_is_made_again_before_it_has_its_role_is_searched_again(story):
+    await story.group_is_created("Default")
+    story.korc.stalled.add("RoleAssignment")
+    await second(story, {"name": GROUP["name"]})
+    story.keystone.remove(story.keystone.id_of("Group", GROUP["name"], domainID="default"))
+    id_ = story.add_group(GROUP["name"], "default")
+    story.korc.stalled.clear()
+    await story.turns(12)
+    assert (await story.find("two"))["status"]["groupID"] == id_
+
+
+@pytest.mark.row("R28")
+@pytest.mark.parametrize("requests", range(6))
+@story_test
+async def test_a_deletion_during_an_outage_takes_only_the_ordered_role(story, requests):
+    await story.keystone_stops_later(requests)
+    await story.delete("one")
+    await story.delete("project")
+    await story.turns(12)
+    await story.heals()
+    await story.rests()
+    await story.nothing_is_left()
+    (kept,) = story.keystone.list("RoleAssignment", {"groupID": group_id(story)})
+    assert story.keystone.rows[kept].maker == SOMEBODY
+
+
+@story_test
+async def test_a_group_gives_no_user_a_scope(story):
+    user = OrderRef(kind=USER, cluster="", namespace=story.tenant, name="ann")
+    story.all_refs = lambda: [user]
+    await story.order(user, secret={"projectRef": {"name": "project"}})
+    await story.turns(8)
+    assert (await reported(story, user))[0] == "NoRoleOnProject"
+
+
+@story_test
+async def test_a_cluster_without_the_kind_group_is_named(story):
+    story.admin.lacks.add(KORC_KEYSTONE_GROUP)
+    await story.group_is_created("Default")
+    reason, message = await second(story, {"name": GROUP["name"]}, turns=1)
+    assert (reason, "does not serve Group" in message) == ("RoleAssignmentError", True)

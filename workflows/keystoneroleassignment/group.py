@@ -1,0 +1,87 @@
+"""Finds the group of a KeystoneRoleAssignment, by one import of its domain and one of the group itself.
+
+The consent is given to a name, and Keystone's search for a name is loose. MariaDB ignores accents, and LDAP ignores
+repeated blanks and may match a second name of the entry. So an import counts only if the name that Keystone reports
+differs from the ordered one in nothing but case. Two orders that reach one group therefore have the same `key`.
+"""
+
+from __future__ import annotations
+
+import unicodedata
+from dataclasses import replace
+
+from workflows.api.plane_spec import Group
+from workflows.children.manifests import Manifests
+from workflows.children.state import ChildState, Phase
+from workflows.keystone import binding, korc
+from workflows.keystone.child import decide_child
+from workflows.keystoneroleassignment import manifests
+from workflows.reconcile.decision import Act, write
+from workflows.reconcile.observed import Body, Seen
+
+_NO_SUCH_GROUP = "Could not find group"
+"""Keystone's own words. A gateway's 404 lacks them."""
+
+
+def key(group: Group) -> tuple[str, str]:
+    """Equal for all spellings by which an order can reach the group."""
+    return _without_case(group.name), _without_case(group.domain_name)
+
+
+def decide_group(group: Group, assignment: Body, children: Manifests, seen: Seen) -> ChildState:
+    """READY once both imports have found what the order names. The assignment must not be written before."""
+    domain = manifests.domain(children, group)
+    state = decide_child(domain, children.marks, seen)
+    state = binding.repeat_if_lost(state, domain, assignment, children.marks, seen) or state
+    state = _as_named(state, group.domain_name, f"domain {group.domain_name!r}")
+    if not state.ready:
+        return state
+
+    imported = manifests.group(children, group)
+    state = decide_child(imported, children.marks, seen, {"domainID": domain})
+    state = binding.repeat_if_lost(state, imported, assignment, children.marks, seen) or state
+    state = _as_named(state, group.name, str(group))
+    if not state.ready or state.child is None:
+        return state
+
+    live = seen.of(assignment)
+    is_gone = live is not None and _NO_SUCH_GROUP in korc.words(live)
+    if is_gone and not korc.just_fetched(state.child, seen.now):
+        # K-ORC would try the former id forever, also if the group is created again.
+        message = f"The {group} was deleted in Keystone before it got the role. The search is repeated."
+        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, imported),))
+    return state
+
+
+def imports_another(group: Group, children: Manifests, seen: Seen) -> bool:
+    """True if one of the order's imports has searched for another name."""
+    for wanted in (manifests.domain(children, group), manifests.group(children, group)):
+        live = seen.of(wanted)
+        if live is not None and children.marks.own(live.metadata):
+            searched = (live.spec.get("import") or {}).get("filter", {}).get("name", "")
+            if _without_case(searched) != _without_case(wanted["spec"]["import"]["filter"]["name"]):
+                return True
+    return False
+
+
+def _as_named(state: ChildState, name: str, described: str) -> ChildState:
+    """Explains an import that has found nothing, and refuses one that has found another name."""
+    if state.child is None or state.do:
+        return state
+    if korc.pending_external(state.child):
+        # K-ORC takes a failed search for an empty one.
+        message = f"Keystone has no {described}, or could not be searched. The order goes on once it is found."
+        return replace(state, message=message)
+    found = state.child.status.resource.get("name", "")
+    if state.ready and _without_case(found) != _without_case(name):
+        message = (
+            f"Keystone's match for the {described} is named {found!r}. Delete this order. If that is the one you"
+            " mean, have it allowed in this spelling, and order it so."
+        )
+        return replace(state, phase=Phase.COLLISION, message=message)
+    return state
+
+
+def _without_case(name: str) -> str:
+    """An accented letter has two encodings, which look the same."""
+    return unicodedata.normalize("NFC", name).lower()
