@@ -62,12 +62,29 @@ class Selection(NamedTuple):
     plane: str = ""
 
 
+class GroupName(NamedTuple):
+    """A group in Keystone. An empty `domain` is the plane's."""
+
+    name: str
+    domain: str = ""
+
+    def __str__(self) -> str:
+        """The form that `group_name` parses."""
+        return f"{self.name}@{self.domain}" if self.domain or "@" in self.name else self.name
+
+
 class Assignment(NamedTuple):
-    """A namespace that may order, and the roles that its orders may request."""
+    """A namespace that may order, and the roles and groups that its orders may name."""
 
     namespace: str
     cluster: str
     roles: tuple[str, ...]
+    groups: tuple[GroupName, ...] = ()
+
+    @property
+    def has_parts(self) -> bool:
+        """False if the namespace is meant as a whole."""
+        return bool(self.roles or self.groups)
 
 
 class Goal(NamedTuple):
@@ -186,6 +203,14 @@ def assignment(text: str) -> Assignment:
         raise click.BadParameter(f"{text!r} is not NAMESPACE or NAMESPACE=ROLE,ROLE, as in books=member,reader.")
     named = tuple(filter(None, map(str.strip, roles.split(","))))
     return Assignment(object_name(name), "" if cluster == MANAGEMENT else cluster, named)
+
+
+def group_name(text: str) -> GroupName:
+    """Parses `NAME[@DOMAIN]`. The last `@` counts, because single sign-on names groups like mail addresses."""
+    name, _, domain = text.rpartition("@") if "@" in text else (text, "", "")
+    if not name.strip():
+        raise click.BadParameter(f"{text!r} is not NAME or NAME@DOMAIN, as in developers@corp.")
+    return GroupName(name.strip(), domain.strip())
 
 
 def duration(text: str) -> float:

@@ -18,6 +18,9 @@ DB_CREDENTIALS_READY = "DBCredentialsReady"
 NOT_REPORTED = "NotReported"
 """The reason of `Ready` in the default status of our definition. No controller has written that condition."""
 
+DEFAULT_DOMAIN = "Default"
+"""The domain of a plane that names none."""
+
 MOST_NAMESPACES = 2000
 """The limit of `namespaceAssignments` and of `allowedNamespaces` in our definition. CobaltCore's has 32."""
 
@@ -158,7 +161,7 @@ class ControlPlane(Model):
 
     @property
     def admin_domain(self) -> str:
-        return self.spec.korc.admin_credential.domain_name or "Default"
+        return self.spec.korc.admin_credential.domain_name or DEFAULT_DOMAIN
 
     @property
     def admin_project(self) -> str:

@@ -34,6 +34,10 @@ _ATTEMPTS = 30
 _KEYSTONE_SECONDS = 5
 _TOO_MANY = re.compile(r"(namespaceAssignments|allowedNamespaces): Too many: \d+: must have at most (\d+) item")
 _COBALTCORES_LIMIT = 32
+_NO_GROUPS = (
+    "no group can be allowed, because the cluster's definition of ControlPlane drops allowedGroups. CobaltCore's"
+    " definition lacks that field; that of c5c3-orders has it"
+)
 _REVOKE = "To end the access, see docs/how-to/take-access-away.md"
 _TOOLS = {
     "Flux": ("kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name", "kustomize-controller"),
@@ -123,7 +127,7 @@ async def unassign(
 
     edited, plane = await _write(target, edit)
     # KeystoneServices exist only on the management cluster.
-    namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.roles)]
+    namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.has_parts)]
     remaining = _remaining_services(ControlPlane.model_validate(plane), [*namespaces, *withdraw_services])
     return edited, [*_consequences(edited), *remaining, *_tool_warning(edited, plane)]
 
@@ -154,6 +158,9 @@ async def _write(target: _Target, edit: Callable[[Consents], None]) -> tuple[Edi
                 # The pause is random, so that commands that have collided do not collide again.
                 await asyncio.sleep(random.uniform(0, 0.05 * (attempt + 1)))
                 continue
+        if consents.has_groups and not Consents.of(plane).has_groups:
+            rest = "" if target.dry_run else " Any other change was stored."
+            raise NotDone(f"{_NO_GROUPS}.{rest}")
         if Consents.of(plane) != consents:
             raise NotDone(f"the cluster has not stored the change of {key}: its definition may lack the field")
         edited = Edited(plane=key, changed=bool(spec), dry_run=target.dry_run, changes=tuple(consents.changes))
@@ -227,6 +234,8 @@ def _consequences(edited: Edited) -> list[str]:
         )
     if any(change.removed_roles for change in edited.changes):
         notes.append(f"Orders for a removed role read RoleNotAllowed. A role that is granted stays. {_REVOKE}")
+    if any(change.removed_groups for change in edited.changes):
+        notes.append(f"Orders for a removed group read GroupNotAllowed. A role that is granted stays. {_REVOKE}")
     return notes
 
 

@@ -8,8 +8,9 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any
 
-from worker.cli.arguments import Assignment
+from worker.cli.arguments import Assignment, GroupName
 from worker.cli.plane.names import place
+from workflows.api.controlplane import DEFAULT_DOMAIN
 from workflows.api.meta import Model
 
 Entry = dict[str, Any]
@@ -33,15 +34,20 @@ class Change(Model):
     cluster: str = ""
     effect: Effect
     removed_roles: tuple[str, ...] = ()
+    removed_groups: tuple[str, ...] = ()
     message: str
 
 
 @dataclass
 class Consents:
-    """`entries` is `namespaceAssignments`, and `services` is `allowedNamespaces`. Each edit adds to `changes`."""
+    """`entries` is `namespaceAssignments`, and `services` is `allowedNamespaces`. Each edit adds to `changes`.
+
+    domain  the plane's domain, which is that of a group without one
+    """
 
     entries: list[Entry]
     services: list[str]
+    domain: str = DEFAULT_DOMAIN
     changes: list[Change] = field(default_factory=list, compare=False)
 
     @classmethod
@@ -49,7 +55,14 @@ class Consents:
         spec = plane.get("spec") or {}
         registrations = (spec.get("korc") or {}).get("serviceRegistrations") or {}
         entries = deepcopy(spec.get("namespaceAssignments") or [])
-        return cls(entries, list(registrations.get("allowedNamespaces") or []))
+        admin = (spec.get("korc") or {}).get("adminCredential") or {}
+        return cls(
+            entries, list(registrations.get("allowedNamespaces") or []), admin.get("domainName") or DEFAULT_DOMAIN
+        )
+
+    @property
+    def has_groups(self) -> bool:
+        return any(map(_groups, self.entries))
 
     def patch_from(self, before: Consents) -> dict[str, Any]:
         """The `spec` of a merge patch, with only the lists that differ."""
@@ -61,12 +74,14 @@ class Consents:
         return spec
 
     def assign(self, assignments: Iterable[Assignment], catalog_entries: bool | None = None) -> None:
-        """Adds or changes the entries. Roles and `catalog_entries` replace an entry's own, if they are given."""
+        """Adds or changes the entries. Roles, groups and `catalog_entries` replace an entry's own, if given."""
         for assignment in _merged(assignments):
             before = self._first(assignment)
             entry = dict(before or _new_entry(assignment))
             if assignment.roles and set(assignment.roles) != set(_roles(entry)):
                 entry["allowedRoles"] = list(assignment.roles)
+            if assignment.groups and self._with_domain(assignment.groups) != self._with_domain(_groups(entry)):
+                entry["allowedGroups"] = [_group_fields(group) for group in assignment.groups]
             if catalog_entries not in (None, entry.get("allowCatalogEntries", False)):
                 entry["allowCatalogEntries"] = catalog_entries
             if before is None:
@@ -76,17 +91,20 @@ class Consents:
                 self._replace(assignment, before, entry)
 
     def unassign(self, assignments: Sequence[Assignment]) -> None:
-        """Removes every entry of each namespace, or only the roles that are named."""
-        whole = [assignment for assignment in assignments if not assignment.roles]
-        with_roles = [assignment for assignment in assignments if assignment.roles]
-        for assignment in (*_merged(whole), *_merged(with_roles)):
+        """Removes every entry of each namespace, or only the roles and groups that are named."""
+        whole = [assignment for assignment in assignments if not assignment.has_parts]
+        in_part = [assignment for assignment in assignments if assignment.has_parts]
+        for assignment in (*_merged(whole), *_merged(in_part)):
             before = self._first(assignment)
             if before is None:
                 self._record(assignment, Effect.NONE, f"is not assigned{self._elsewhere(assignment)}")
-            elif assignment.roles:
+            elif assignment.has_parts:
                 entry = dict(before)
                 if set(assignment.roles) & set(_roles(before)):
                     entry["allowedRoles"] = [role for role in _roles(before) if role not in assignment.roles]
+                kept = self._without(_groups(before), assignment.groups)
+                if kept != _groups(before):
+                    entry["allowedGroups"] = [_group_fields(group) for group in kept]
                 self._replace(assignment, before, entry)
             else:
                 count = len(self.entries)
@@ -116,6 +134,13 @@ class Consents:
     def _first(self, assignment: Assignment) -> Entry | None:
         return next((entry for entry in self.entries if _matches(entry, assignment)), None)
 
+    def _with_domain(self, groups: Iterable[GroupName]) -> set[GroupName]:
+        return {GroupName(group.name, group.domain or self.domain) for group in groups}
+
+    def _without(self, groups: Iterable[GroupName], others: Iterable[GroupName]) -> list[GroupName]:
+        unwanted = self._with_domain(others)
+        return [group for group in groups if unwanted.isdisjoint(self._with_domain([group]))]
+
     def _replace(self, assignment: Assignment, before: Entry, entry: Entry) -> None:
         """Puts `entry` in the place of the first entry. The later ones have no effect, and are removed."""
         count = len(self.entries)
@@ -126,8 +151,9 @@ class Consents:
 
         if entry != before:
             removed = tuple(role for role in _roles(before) if role not in _roles(entry))
+            removed_groups = tuple(map(str, self._without(_groups(before), _groups(entry))))
             text = f"now has {_rights(entry)}; it had {_rights(before)}{duplicates}"
-            self._record(assignment, Effect.CHANGED, text, removed)
+            self._record(assignment, Effect.CHANGED, text, removed, removed_groups)
         elif duplicates:
             self._record(assignment, Effect.CHANGED, f"keeps {_rights(entry)}{duplicates}")
         else:
@@ -139,23 +165,35 @@ class Consents:
         places = [place(namespace, _cluster(entry)) for entry in self.entries if entry["namespace"] == namespace]
         return f"; still assigned: {', '.join(dict.fromkeys(places))}" if places else ""
 
-    def _record(self, subject: Assignment, effect: Effect, text: str, removed_roles: tuple[str, ...] = ()) -> None:
+    def _record(
+        self,
+        subject: Assignment,
+        effect: Effect,
+        text: str,
+        removed_roles: tuple[str, ...] = (),
+        removed_groups: tuple[str, ...] = (),
+    ) -> None:
         change = Change(
             namespace=subject.namespace,
             cluster=subject.cluster,
             effect=effect,
             removed_roles=removed_roles,
+            removed_groups=removed_groups,
             message=f"{place(subject.namespace, subject.cluster)}: {text}",
         )
         self.changes.append(change)
 
 
 def _merged(assignments: Iterable[Assignment]) -> list[Assignment]:
-    """A namespace that is given twice gets the roles of both."""
-    roles: dict[tuple[str, str], list[str]] = {}
+    """A namespace that is given twice gets the roles and groups of both."""
+    merged: dict[tuple[str, str], Assignment] = {}
     for assignment in assignments:
-        roles.setdefault((assignment.namespace, assignment.cluster), []).extend(assignment.roles)
-    return [Assignment(*key, tuple(dict.fromkeys(named))) for key, named in roles.items()]
+        key = assignment.namespace, assignment.cluster
+        earlier = merged.get(key, assignment)
+        roles = tuple(dict.fromkeys(earlier.roles + assignment.roles))
+        groups = tuple(dict.fromkeys(earlier.groups + assignment.groups))
+        merged[key] = Assignment(*key, roles, groups)
+    return list(merged.values())
 
 
 def _new_entry(assignment: Assignment) -> Entry:
@@ -173,13 +211,25 @@ def _roles(entry: Entry) -> list[str]:
     return list(entry.get("allowedRoles") or ())
 
 
+def _groups(entry: Entry) -> list[GroupName]:
+    return [GroupName(group["name"], group.get("domainName", "")) for group in entry.get("allowedGroups") or ()]
+
+
+def _group_fields(group: GroupName) -> dict[str, str]:
+    return {"name": group.name, "domainName": group.domain} if group.domain else {"name": group.name}
+
+
 def _matches(entry: Entry, assignment: Assignment) -> bool:
     return entry["namespace"] == assignment.namespace and _cluster(entry) == assignment.cluster
 
 
 def _rights(entry: Entry) -> str:
-    roles = f"the roles {','.join(_roles(entry))}" if _roles(entry) else "no roles"
-    return f"{roles} and catalog entries" if entry.get("allowCatalogEntries") else roles
+    rights = [f"the roles {','.join(_roles(entry))}" if _roles(entry) else "no roles"]
+    if groups := _groups(entry):
+        rights.append(f"the groups {', '.join(repr(str(group)) for group in groups)}")
+    if entry.get("allowCatalogEntries"):
+        rights.append("catalog entries")
+    return " and ".join(rights)
 
 
 def _duplicates(count: int) -> str:

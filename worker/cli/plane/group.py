@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import click
 from click import Argument, Option, Parameter
 
 from worker.cli import arguments, verbs
+from worker.cli.arguments import Assignment, GroupName
 
 _ENTRY = "NAMESPACE[@CLUSTER][=ROLE,...]"
 _NAMESPACE = Option(
@@ -26,6 +27,10 @@ _ALLOW_SERVICES = Option(
 )
 _ANY_ROLE = Option(["--any-role"], is_flag=True, help="Also accept admin, service, and roles that Keystone lacks.")
 _CONNECTION = [each for each in verbs.COMMON if each.name in ("kubeconfig", "context")]
+
+
+def _group(help_: str) -> Option:
+    return Option(["--group", "groups"], type=arguments.group_name, multiple=True, metavar="NAME[@DOMAIN]", help=help_)
 
 
 @click.group("plane")
@@ -51,6 +56,7 @@ def plane() -> None:
             metavar=_ENTRY,
             help="A namespace that may order, and the roles that it may request. Repeatable.",
         ),
+        _group("A group in Keystone to which the namespaces of --assign may give roles. Repeatable."),
         _ALLOW_SERVICES,
         _ANY_ROLE,
         Option(["--keep-assigned"], is_flag=True, help="Also print the namespaces that the live plane admits."),
@@ -65,6 +71,7 @@ def _init_plane(namespace: str | None, **given: Any) -> None:
     The admin's login is read as `openstack` reads it: from clouds.yaml, secure.yaml and the OS_* variables. It is tried
     once. Nothing is written.
     """
+    given["assign"] = _with_groups(given["assign"], given.pop("groups"))
     namespace = _namespace(namespace, given)
     from worker.cli.plane import init
 
@@ -86,6 +93,7 @@ def _edit(name: str, *options: Parameter) -> Callable[[Callable[..., None]], cli
 
 @_edit(
     "assign",
+    _group("A group in Keystone to which they may give roles. Default domain: the plane's. Repeatable."),
     _ALLOW_SERVICES,
     Option(["--catalog-entries/--no-catalog-entries"], default=None, help="Whether they may order catalog entries."),
     _ANY_ROLE,
@@ -93,15 +101,16 @@ def _edit(name: str, *options: Parameter) -> Callable[[Callable[..., None]], cli
 def _assign(name: str, namespace: str | None, **given: Any) -> None:
     """Let namespaces order from a live plane.
 
-    The roles replace those of an existing entry. Without roles, the entry keeps its own.
+    The roles replace those of an existing entry, and so do the groups. Without any, the entry keeps its own.
 
     \b
-    c5c3-orders plane assign mine -n my-cloud books=member,reader
+    c5c3-orders plane assign mine -n my-cloud books=member,reader --group developers@corp
     """
     if not (given["entries"] or given["allow_services"]):
         raise click.UsageError(f"Name the plane, and then {_ENTRY} or --allow-services NAMESPACE.")
     if given["catalog_entries"] is not None and not given["entries"]:
         raise click.UsageError(f"--catalog-entries and --no-catalog-entries need a {_ENTRY}.")
+    given["entries"] = _with_groups(given["entries"], given.pop("groups"))
     namespace, name = _place(name, namespace, given)
     from worker.cli.plane import assign
 
@@ -110,6 +119,7 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
 
 @_edit(
     "unassign",
+    _group("A group to remove from their entries, which stay. Repeatable."),
     Option(
         ["--withdraw-services"],
         type=arguments.object_name,
@@ -119,7 +129,7 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
     ),
 )
 def _unassign(name: str, namespace: str | None, **given: Any) -> None:
-    """Remove namespaces, or only the named roles, from a live plane.
+    """Remove namespaces, or only the named roles and groups, from a live plane.
 
     Their orders are frozen. Nothing is deleted or revoked.
 
@@ -128,10 +138,17 @@ def _unassign(name: str, namespace: str | None, **given: Any) -> None:
     """
     if not (given["entries"] or given["withdraw_services"]):
         raise click.UsageError(f"Name the plane, and then {_ENTRY} or --withdraw-services NAMESPACE.")
+    given["entries"] = _with_groups(given["entries"], given.pop("groups"))
     namespace, name = _place(name, namespace, given)
     from worker.cli.plane import assign
 
     assign.run(assign.unassign, namespace=namespace, name=name, **given)
+
+
+def _with_groups(entries: Sequence[Assignment], groups: tuple[GroupName, ...]) -> list[Assignment]:
+    if groups and not entries:
+        raise click.UsageError(f"--group needs a {_ENTRY}.")
+    return [entry._replace(groups=groups) for entry in entries]
 
 
 def _place(text: str, namespace_flag: str | None, given: dict[str, Any]) -> tuple[str, str]:

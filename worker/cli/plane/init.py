@@ -32,6 +32,7 @@ from worker.cli.plane.authority import Authority
 from worker.cli.plane.config import AdminCloud
 from worker.cli.plane.consents import Consents
 from worker.cli.plane.login import RESTRICTED, UNRESTRICT, Admin
+from worker.cli.plane.names import place
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.meta import Meta
@@ -178,7 +179,10 @@ def _places(consents: Consents) -> set[str]:
     places = {f"{namespace} (services)" for namespace in consents.services}
     for entry in consents.entries:
         cluster = (entry.get("targetClusterRef") or {}).get("name")
-        places.add(f"{entry['namespace']}@{cluster}" if cluster else entry["namespace"])
+        named = place(entry["namespace"], cluster or "")
+        places.add(named)
+        if entry.get("allowedGroups"):
+            places.add(f"{named} (groups)")
     return places
 
 
