@@ -12,9 +12,8 @@ import json
 import logging
 import random
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import replace
-from functools import partial
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
@@ -36,12 +35,14 @@ from watcher.informer.registrations import Registrations
 from watcher.informer.stream import Pace, Stream
 from watcher.metrics import Snapshot
 from watcher.queue.checkpoint import Checkpoint
+from watcher.queue.lockouts import Lockouts
 from watcher.queue.probes import Probes
 from watcher.queue.recovery import Recovery
 from watcher.queue.signals import Signaller
 from watcher.queue.start import Start
 from watcher.queue.workqueue import Rates, WorkQueue
-from workflows.api.kinds import CONTROL_PLANE, SECRET
+from workflows.api import lockout
+from workflows.api.kinds import CONTROL_PLANE, LEASE, SECRET
 from workflows.declaration.kind import Registry
 from workflows.reconcile.order import OrderRef
 
@@ -75,6 +76,7 @@ class Engine:
         self._checkpoint = Checkpoint(management, namespace, release, self.index, self.queue)
         self._start = Start(self.index, self.queue, self._checkpoint)
         self._recovery = Recovery(signaller, self.index, self.queue)
+        self._lockouts = Lockouts(signaller, self.index, self.queue)
         self._clusters_namespace = clusters_namespace
         self._pace = pace or Pace()
 
@@ -101,6 +103,10 @@ class Engine:
             )  # fmt: skip
             self.streams.append(secrets)
             group.create_task(secrets.run())
+            leases = Stream(self._management, LEASE, self._lockouts, labels=lockout.LABELS, pace=self._pace)
+            self.streams.append(leases)
+            group.create_task(leases.run())
+            group.create_task(self._lockouts.run())
 
     def stale(self, seconds: float) -> list[str]:
         """Describes each stream that counts for readiness and has received nothing for `seconds`, or nothing yet."""
@@ -188,7 +194,16 @@ class Engine:
                 here.update(self.index.with_keystone_on(cluster.name))
                 self.queue.cold((), [ref for ref in here if ref.kind == source.kind.kind])
 
-        enqueue = partial(self.queue.enqueue, of_child=source.is_child)
+        def enqueue(
+            orders: Iterable[OrderRef], *, irrelevant_when_ready: bool = False, origin: Hashable | None = None
+        ) -> None:
+            affected = list(orders)
+            self.queue.enqueue(
+                affected, of_child=source.is_child, irrelevant_when_ready=irrelevant_when_ready, origin=origin
+            )
+            if source.is_child:
+                self._lockouts.children_changed(affected)
+
         handler = EventHandler(source, cluster.name, self.index, enqueue, cold)
         return Stream(
             cluster, source.kind, handler, namespace=namespace, metadata_only=source.metadata_only, pace=self._pace,

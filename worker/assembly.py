@@ -23,6 +23,8 @@ from temporalio.worker import (
 
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
+from activities.lockout.activity import Enforcer
+from activities.lockout.passes import Passes
 from activities.orders.shared import Orders
 from activities.registry import FUNCTIONS
 from activities.step.functions import Functions
@@ -44,7 +46,9 @@ def activities_over(
     """The shared activities, and those of every kind in the registry."""
     runner = StepRunner(clusters, openbao, registry, functions, options)
     orders = Orders(clusters, runner)
-    return [orders.admit, orders.examine, orders.report, orders.release, orders.poll, *runner.activities.values()]
+    enforcer = Enforcer(clusters, registry, Passes(runner))
+    of_kinds = runner.activities.values()
+    return [orders.admit, orders.examine, orders.report, orders.release, orders.poll, enforcer.enforce, *of_kinds]
 
 
 def build(

@@ -31,6 +31,7 @@ from worker.runtime import temporal
 from worker.runtime.telemetry import providers as telemetry
 from worker.settings import WorkerSettings
 from workflows.declaration.kind import Registry
+from workflows.lockout.workflow import LockoutRun
 
 _log = logging.getLogger("worker")
 T = TypeVar("T")
@@ -109,7 +110,7 @@ async def serve(
         openbao = OpenBao(settings.service_account_token_file)
         options = _options(settings)
         activities = assembly.activities_over(clusters, openbao, registry, options=options)
-        worker = assembly.build(client, settings, registry.workflows, activities)
+        worker = assembly.build(client, settings, [*registry.workflows, LockoutRun], activities)
         polling = health.Polling(worker, identity)
 
         async def why_not_ready() -> str:

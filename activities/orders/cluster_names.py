@@ -88,6 +88,20 @@ class Registered:
         labelled = order_named(ref.kind, lease["metadata"].get("labels") or {})
         return ref.under((labelled or holder).cluster)
 
+    async def linked(self, plane_namespace: str, namespace: str, cluster: str) -> set[str]:
+        """This name of a target cluster, and its earlier and later names according to a namespace's claims."""
+        names = {cluster}
+        for kind in self._registry:
+            if not kind.on_targets:
+                continue
+            labels = {f"c5c3.io/{kind.name.lower()}-namespace": namespace}
+            for lease in (await self._clusters.management.list(LEASE, plane_namespace, labels=labels))["items"]:
+                holder = _parsed((lease.get("spec") or {}).get("holderIdentity"))
+                labelled = order_named(kind.name, lease["metadata"]["labels"])
+                if holder and labelled and cluster in (holder.cluster, labelled.cluster):
+                    names |= {holder.cluster, labelled.cluster}
+        return names - {""}
+
     async def _inherits_claim(self, holder: OrderRef, ref: OrderRef, uid: str) -> bool:
         """True if the holder's claim belongs to this order: its registration is gone, or reaches this order."""
         every = await self._registrations()

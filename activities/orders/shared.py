@@ -17,12 +17,14 @@ from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.clients.kube.namespaces import Namespaces
 from activities.orders.cluster_names import AnotherName, Registered
+from activities.orders.lockouts import Lockouts
+from activities.orders.planes import plane_of_tenant
 from activities.step.errors import another_attempt, at_boundary
 from activities.step.instrument import observe
 from activities.step.runner import CheckResult, StepRunner
-from workflows.api import probed
 from workflows.api.controlplane import PAUSED, ControlPlane, plane_for, without_consents
-from workflows.api.kinds import CONTROL_PLANE, LEASE
+from workflows.api.kinds import CONTROL_PLANE
+from workflows.api.lockout import Lockout, Phase, version_of
 from workflows.api.orders.mariadbdatabase import REFRESH
 from workflows.api.requests import RESYNC_REQUESTED, ROTATE, ROTATE_NOW
 from workflows.declaration.kind import OrderKind
@@ -44,6 +46,7 @@ class Orders:
     def __init__(self, clusters: Clusters, runner: StepRunner) -> None:
         self._clusters = clusters
         self._registered = Registered(clusters, runner.registry)
+        self._lockouts = Lockouts(clusters, self._registered)
         self._runner = runner
         self._kinds = runner.registry
         self._namespaces = Namespaces()
@@ -234,22 +237,27 @@ class Orders:
             return read.model_copy(update={"refused": kind.refused(order.spec, gate)}), raw, home
         try:
             read = read.model_copy(update={"plane": await self._plane(ref, order)})
+            # An order without consent is frozen anyway, and must cause no request beyond its plane.
+            has_consent = gated and kind.consent(ref, order.plane_key, read.plane) is None
+            lockouts = await self._lockouts.of(ref, order, read.plane) if has_consent else []
         except ClusterError as error:
             if another_attempt(error):
                 raise
             return read.model_copy(update={"trouble": str(error)}), raw, home
         if gated:
-            return await self._gated(ref, read, home), raw, home
+            return await self._gated(ref, read, home, lockouts), raw, home
         return _with_plane_pause(read), raw, home
 
-    async def _gated(self, ref: OrderRef, read: Admitted, home: Cluster) -> Admitted:
+    async def _gated(self, ref: OrderRef, read: Admitted, home: Cluster, lockouts: list[Lockout]) -> Admitted:
         """Adds the refusal of the first gate, or else the namespace's uid for owner references."""
         kind = self._kinds[ref.kind]
+        if closed := next((each for each in lockouts if each.closed), None):
+            return read.model_copy(update={"refused": kind.refused(read.order.spec, gates.locked_out(ref, closed))})
         gate = kind.consent(ref, read.order.plane_key, read.plane)
         if gate is None and read.plane is not None:
             # Only with consent: a pause would reveal to other tenants that the plane exists.
             gate = kind.gate(read.plane)
-            read = _with_plane_pause(read)
+            read = _with_plane_pause(_with_lifted_pause(read, lockouts))
         if gate is not None:
             return read.model_copy(update={"refused": kind.refused(read.order.spec, gate)})
         uid = await self._namespaces.uid(home, ref.namespace, read.order.uid) if kind.delivers else ""
@@ -269,23 +277,14 @@ class Orders:
             raise ApplicationError(str(error), type="BadKubeconfig", non_retryable=True) from None
 
     async def _plane(self, ref: OrderRef, order: OrderSeen) -> ControlPlane | None:
-        """The plane without the consents of other namespaces, because each step's input is stored in the history.
-
-        The orders of a served plane receive it with the login that was probed last.
-        """
         namespace, _, name = order.plane_key.partition("/")
-        reads = self._clusters.management.reads
-        raw = await reads.since_scheduled(CONTROL_PLANE, namespace, name) if name else None
+        management = self._clusters.management
+        raw = await management.reads.since_scheduled(CONTROL_PLANE, namespace, name) if name else None
         if not raw:
             return None
-        plane = plane_for(raw, ref.namespace, ref.cluster)
-
-        is_served = CONTROL_PLANE.kind in self._kinds.resources and self._kinds.serves(CONTROL_PLANE.kind, raw)
-        if not is_served or not plane.external or ref.kind == CONTROL_PLANE.kind:
-            return plane
-        # No Lease is watched, but the plane's status changes after each new record.
-        lease = await reads.since_scheduled(LEASE, namespace, probed.lease_name(plane))
-        return probed.as_probed(plane, probed.on_lease(lease))
+        if ref.kind == CONTROL_PLANE.kind:
+            return plane_for(raw, ref.namespace, ref.cluster)
+        return await plane_of_tenant(management, self._kinds, raw, ref.namespace, ref.cluster)
 
 
 def _broken(kind: OrderKind, result: CheckResult) -> bool:
@@ -301,6 +300,17 @@ def _unreported(kind: OrderKind, order: OrderSeen, result: CheckResult) -> bool:
         return False
     types = kind.condition_types_of(order.spec)
     return bool(conditions.changes(order.status, order.generation, types, verdicts, fields, "", now))
+
+
+def _with_lifted_pause(read: Admitted, lockouts: list[Lockout]) -> Admitted:
+    """A lockout takes access despite an order's pause, so its undo gives it back despite the pause.
+
+    That holds only for a spec that was carried out before, because the pause may be holding back an edit.
+    """
+    version = version_of(read.order.uid, read.order.generation)
+    if not any(each.phase is Phase.RESTORING and version in each.intact for each in lockouts):
+        return read
+    return read.model_copy(update={"order": read.order.model_copy(update={"paused": "", "restoring": True})})
 
 
 def _with_plane_pause(read: Admitted) -> Admitted:

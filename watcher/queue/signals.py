@@ -23,6 +23,8 @@ from temporalio.service import RPCError, RPCStatusCode
 
 from watcher.index.orders import Plane
 from workflows.api.controlplane import PAUSED
+from workflows.api.lockout import Lockout
+from workflows.lockout import contract
 from workflows.reconcile.naming import fairness_key
 from workflows.reconcile.order import CHANGED, OrderRef
 from workflows.run import search
@@ -62,6 +64,9 @@ class Signaller(Protocol):
 
         `plane` is the order's plane. None means that the order is not known to exist, so no run is started.
         """
+
+    async def signal_lockout(self, lockout: Lockout) -> None:
+        """Signals the lockout's run, and starts one if none is open. Raises `NotTaken`."""
 
     def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
         """The orders of a kind that have a run open. Raises NotTaken."""
@@ -134,6 +139,23 @@ class TemporalSignaller:
             static_details=_DETAILS,
             rpc_timeout=RPC_TIMEOUT,
         )
+
+    async def signal_lockout(self, lockout: Lockout) -> None:
+        lease = contract.LeaseRef(namespace=lockout.plane_namespace, name=lockout.name)
+        try:
+            await self._client.start_workflow(
+                contract.WORKFLOW,
+                lease,
+                id=f"{contract.WORKFLOW}:{lease.namespace}/{lease.name}",
+                task_queue=self._task_queue,
+                start_signal=CHANGED,
+                run_timeout=contract.LONGEST_RUN,
+                priority=contract.PRIORITY,
+                static_summary=f"lockout of namespace {lockout.namespace}",
+                rpc_timeout=RPC_TIMEOUT,
+            )
+        except RPCError as error:
+            raise NotTaken(_text(error), everybody=error.status not in OF_ONE_ORDER) from None
 
     async def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
         async for ref, _ in self._runs(_open(kind)):

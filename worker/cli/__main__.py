@@ -165,6 +165,23 @@ _COMMANDS = (
     _on_order("pause", "Stop all writes for an order, including its deletion."),
     _on_order("unpause", "Resume a paused order."),
     Verb(
+        "revoke",
+        "End all access of a namespace, and refuse its orders. No data is deleted.\n\nFor the platform team. The exit"
+        " code is 1 unless all access has ended or, with --undo, is back.",
+        [
+            Argument(["tenant"], metavar="NAMESPACE[@CLUSTER]"),
+            Option(["--cluster"], metavar="NAME", help="The namespace's target cluster. Default: management."),
+            Option(
+                ["--plane"], metavar="[NAMESPACE/]NAME", help="Only this ControlPlane, and others in its namespace."
+            ),
+            Option(["--undo"], is_flag=True, help="Give the access back, with new credentials."),
+            Option(["-y", "--yes"], is_flag=True, help="Do not ask."),
+            verbs.duration("--timeout", "5m", "How long to wait for the result."),
+            output(),
+        ],
+        resolve.tenant,
+    ),
+    Verb(
         "doctor",
         "Check the installation and suggest remedies. Read-only.\n\n-o wide also lists the checks that have passed.",
         [

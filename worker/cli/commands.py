@@ -17,6 +17,7 @@ from worker.cli.errors import NotDone
 from worker.cli.explain import report
 from worker.cli.listing import listing
 from worker.cli.reach import Reach, cause, settings
+from worker.cli.revoke import revoke
 from worker.cli.waiting import wait
 from worker.runtime.start import allow_deep_objects
 from worker.settings import BadSettings
@@ -133,6 +134,7 @@ _FUNCTIONS: dict[str, Callable[..., Awaitable[object]]] = {
     "refresh": _refresh,
     "pause": partial(_pause, paused=True),
     "unpause": partial(_pause, paused=False),
+    "revoke": revoke.run,
     "doctor": _doctor,
     "audit": _audit,
 }

@@ -78,6 +78,17 @@ def awaited(ctx: Context) -> None:
         raise click.UsageError("Name an ORDER, a file with -f, or all orders of a namespace with --all.")
 
 
+def tenant(ctx: Context) -> None:
+    typed = ctx.params.pop("tenant")
+    namespace, _, cluster = typed.partition("@")
+    cluster = arguments.agreed("cluster", cluster, ctx.params["cluster"])
+    # An empty variable in a script must not select the management cluster.
+    if not namespace or (not cluster and (typed != namespace or ctx.params["cluster"] is not None)):
+        raise click.UsageError("The name of the namespace or of the cluster is empty.")
+    ctx.params["namespace"] = arguments.namespace(namespace)
+    ctx.params["cluster"] = "" if cluster == MANAGEMENT else cluster
+
+
 def _order(
     ctx: Context, words: Sequence[str], namespace: str | None, cluster: str | None, default_kind: str = ""
 ) -> OrderName:

@@ -81,6 +81,11 @@ class Report(Model):
     omitted: int = 0
     trouble: str = ""
 
+    @property
+    def text(self) -> str:
+        """The annotation's value."""
+        return self.model_dump_json(by_alias=True, exclude_defaults=True)
+
     def listing(self, accesses: Sequence[Access]) -> Self:
         """The report with these entries, at a bounded size. Those that are done are the first to be omitted."""
         ranked = sorted(accesses, key=lambda each: (each.done, each.final, each.order, each.what))

@@ -6,11 +6,13 @@ Each gate is a pure function. The first refusal decides, and its verdict is set 
 from __future__ import annotations
 
 from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane
+from workflows.api.lockout import Lockout
 from workflows.api.meta import find
 from workflows.reconcile.naming import LABEL_LIMIT
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
 
+ACCESS_REVOKED = "AccessRevoked"
 CLUSTER_NAME_TOO_LONG = "ClusterNameTooLong"
 CONTROL_PLANE_NOT_FOUND = "ControlPlaneNotFound"
 NAMESPACE_NOT_ASSIGNED = "NamespaceNotAssigned"
@@ -32,6 +34,15 @@ def cluster_name(order: OrderRef) -> Gate | None:
         reason=CLUSTER_NAME_TOO_LONG,
         message=f"The cluster is registered under the name {order.cluster!r}, longer than the {LABEL_LIMIT} characters"
         " a label value carries; register it under a shorter name.",
+    )
+
+
+def locked_out(order: OrderRef, lockout: Lockout) -> Gate:
+    return Gate(
+        reason=ACCESS_REVOKED,
+        message=f"The platform team has revoked the access of namespace {order.namespace!r} on {order.location}. No"
+        f" data is deleted, and the order is not served until the team runs `{lockout.undo_command}`.",
+        requeue_after=FROZEN_SECONDS,
     )
 
 

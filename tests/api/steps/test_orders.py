@@ -378,7 +378,7 @@ async def test_a_look_writes_nothing_and_says_when_the_next_is(world: World) -> 
     assert "waits for the test" in said.message
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert [f"{one.verb} {one.resource}" for one in asked] == [
-        "get keystoneprojects", "get controlplanes", "get projects", "get projects",
+        "get keystoneprojects", "get controlplanes", "get leases", "get projects", "get projects",
     ]  # fmt: skip
 
 

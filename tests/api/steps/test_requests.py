@@ -18,7 +18,7 @@ async def test_an_order_becomes_ready_within_15_requests(world: World, cluster: 
         await world.reconcile(ref)
     asked = await home.asked(world.plane_ns, world.order_ns) + await target.asked(world.order_ns)
     assert await world.reason(ref) == reasons.PROVISIONED, [str(one) for one in asked]
-    assert len(asked) <= 15, [str(one) for one in asked]
+    assert len(asked) <= 16, [str(one) for one in asked]
     print(len(asked), "requests:", *asked, sep="\n  ")
     # Every write is wanted: none is repeated and none is refused.
     assert sorted(one.split(" ->")[0].split("/")[0] for one in writes(asked)) == sorted(
@@ -30,14 +30,14 @@ async def test_an_order_becomes_ready_within_15_requests(world: World, cluster: 
     assert [one for one in asked if one.code >= 400 and one.verb != "get"] == []
 
 
-async def test_a_reconciliation_that_changes_nothing_reads_four_objects_and_writes_none(world: World) -> None:
+async def test_a_reconciliation_that_changes_nothing_reads_five_objects_and_writes_none(world: World) -> None:
     await world.plane()
     ref = await world.ready()
     audit = Audit(world.stack)
     await world.reconcile(ref)
     asked = await audit.asked(world.plane_ns, world.order_ns)
     assert [f"{one.verb} {one.resource}" for one in asked] == [
-        "get keystoneprojects", "get controlplanes", "get projects", "get projects",
+        "get keystoneprojects", "get controlplanes", "get leases", "get projects", "get projects",
     ]  # fmt: skip
 
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from deploy.local import kube
 from tests import ROOT
 from tests.support.pages import blocks
 from tests.support.stack.shell import Shell
-from tests.support.stack.stage import PLANES, Plane, until
+from tests.support.stack.stage import Plane, until
 from tests.support.stack.tenants import Ordered
 
 PLANE = Plane("cp-ext", "openstack-ext")
@@ -17,12 +16,10 @@ SAMPLE = "deploy/samples/tenant.yaml"
 
 @pytest.fixture
 async def shell(real_stack, tmp_path):
-    """With the sample tenant. The plane gets its entries back afterwards."""
-    shell, plane = Shell(real_stack, tmp_path), (real_stack.stack, "management", PLANES, PLANE.namespace, PLANE.name)
-    entries = (await kube.get(*plane))["spec"]["namespaceAssignments"]
+    """With the sample tenant."""
+    shell = Shell(real_stack, tmp_path)
     await shell.run(f"kubectl apply -f {SAMPLE}; kubectl wait -f {SAMPLE} --for=condition=Ready --timeout=150s")
     yield shell
-    await kube.patch(*plane, {"spec": {"namespaceAssignments": entries}})
     await shell.run(f"kubectl delete -f {SAMPLE}")
 
 
@@ -31,7 +28,7 @@ async def test_each_step_of_the_page_ends_the_access_that_it_names(real_stack, s
         Ordered(real_stack, kind, name, "team-ext", "management", PLANE, {})
         for kind, name in (("KeystoneUser", "shop-owner"), ("KeystoneApplicationCredential", "shop-app"))
     )
-    *leaks, one_user, tenant = (block.text for block in blocks(ROOT / "docs/how-to/take-access-away.md", "sh"))
+    *leaks, one_user, revoke, undo = (block.text for block in blocks(ROOT / "docs/how-to/take-access-away.md", "sh"))
 
     async def logins():
         return [bool(await order.logs_in()) for order in (user, credential)]
@@ -53,8 +50,8 @@ async def test_each_step_of_the_page_ends_the_access_that_it_names(real_stack, s
     await shell.run(audit.partition("If that is not intended: ")[2].splitlines()[0])
     await until(logins, all)
 
-    await shell.run(tenant)
-    await until(logins, lambda works: not any(works))
-    await user.resync()
+    await shell.run(revoke)
     assert await real_stack.keystone.assignments(user=(await user.status())["userID"]) == []
     assert await logins() == [False, False]
+    await shell.run(undo)
+    assert await logins() == [True, True]

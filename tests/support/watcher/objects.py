@@ -9,6 +9,7 @@ from typing import Any
 
 from watcher.index.orders import Plane
 from watcher.queue.signals import NotTaken
+from workflows.api.lockout import Lockout
 from workflows.reconcile.order import OrderRef
 
 Object = dict[str, Any]
@@ -116,6 +117,7 @@ class Recorder:
 
     def __init__(self) -> None:
         self.signals: list[tuple[float, OrderRef, bool]] = []
+        self.lockouts: list[Lockout] = []
         self.tries = 0
         self.refusing: NotTaken | None = None
         self.poison: OrderRef | None = None
@@ -142,6 +144,11 @@ class Recorder:
             return "rung" if start else "signalled"
         finally:
             self.at_once -= 1
+
+    async def signal_lockout(self, lockout: Lockout) -> None:
+        if self.refusing:
+            raise self.refusing
+        self.lockouts.append(lockout)
 
     async def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
         if self.refusing:

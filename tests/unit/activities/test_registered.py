@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+from datetime import UTC, datetime
 from typing import Any, cast
 
 import pytest
@@ -11,7 +12,11 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, Registration, Unregistered
 from activities.orders.cluster_names import AnotherName, Registered
+from activities.orders.lockouts import Lockouts
+from tests.support.fakes.apiserver import FakeApiServer
+from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, Kind
+from workflows.api.lockout import Lockout
 from workflows.keystoneproject import manifests
 from workflows.reconcile.naming import claim_name, ownership_labels
 from workflows.reconcile.order import OrderRef
@@ -161,3 +166,23 @@ async def test_a_claim_of_the_management_cluster_is_never_taken_over() -> None:
     known.claimed(ref(""))
     assert await names_of(known).with_children(ref("edge-1"), SEEN, None) == ref("edge-1")
     assert known.management.patches == []
+
+
+@pytest.mark.parametrize(("revoked", "holds"), [("edge-1", True), ("renamed", True), ("other", False), ("", False)])
+async def test_a_lockout_holds_under_every_name_of_its_cluster_also_for_a_new_order(revoked: str, holds: bool) -> None:
+    known: Any = Known({"renamed": Held({"reporting": "u1", "new": "u3"}), "other": Held({"reporting": "u2"})})
+    known.claimed(ref("edge-1"))
+    claim = known.management.objects[LEASE.plural, CLAIM]
+    known.management = FakeApiServer()
+    now = datetime.now(UTC)
+    lockout = Lockout(plane_namespace="openstack", namespace="team-a", cluster=revoked, since=now, requested=now)
+    await known.management.create(LEASE, lockout.lease())
+    meta = {"name": CLAIM, "namespace": "openstack", "labels": claim["metadata"]["labels"]}
+    await known.management.create(LEASE, {**claim, "metadata": meta})
+    lockouts = Lockouts(known, names_of(known))
+    plane = ControlPlane.model_validate({"metadata": {"name": "cp", "namespace": "openstack"}})
+
+    paused = SEEN.model_copy(update={"paused": "by its annotation"})
+    assert bool(await lockouts.of(ref("renamed"), paused, plane)) is holds
+    new = ref("renamed").model_copy(update={"name": "new"})
+    assert bool(await lockouts.of(new, OrderSeen(uid="u3", plane_key="openstack/cp"), plane)) is holds

@@ -94,7 +94,7 @@ def _declared(name: str) -> Iterator[tuple[str, str]]:
     if kind.removal is None:  # such kinds have no gates either
         return
     yield from product(kind.condition_types, [DELETING])
-    for gate in (gates.cluster_name, kind.plane.consent, *kind.plane.gates):
+    for gate in (gates.cluster_name, gates.locked_out, kind.plane.consent, *kind.plane.gates):
         yield from product(kind.condition_types, _gates().get(gate.__name__, ()))
     holds = (each.hold for each in REGISTRY.references if each.target.kind == name and each.hold)
     yield from product(kind.condition_types[:1], holds)

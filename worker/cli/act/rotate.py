@@ -29,6 +29,7 @@ _HALTED = frozenset(
     {
         PAUSED,
         "NamespaceNotAllowed",  # a KeystoneService's
+        gates.ACCESS_REVOKED,
         gates.NAMESPACE_NOT_ASSIGNED,
         gates.CONTROL_PLANE_NOT_FOUND,
         gates.WAITING_FOR_ADMIN_CREDENTIAL,

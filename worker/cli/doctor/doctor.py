@@ -16,6 +16,7 @@ from worker.cli import orders, show
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.doctor import (
     leftovers,
+    lockouts,
     management,
     own_temporal,
     planes,
@@ -107,6 +108,7 @@ async def _clusters(
         asked("planes", planes.checks(clusters, found.orders)),
         asked("orders", leftovers.children(clusters, registry)),
         asked("orders", ready_orders.shared_types(clusters.management, found.orders)),
+        asked("orders", lockouts.checks(clusters.management)),
         versions.of_kubernetes(clusters.management),
         versions.of_workloads(clusters.management),
     )

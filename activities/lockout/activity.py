@@ -1,0 +1,158 @@
+"""One pass of a lockout: reads its Lease and the namespace's orders, acts on the children, and writes the report."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import traceback
+from datetime import UTC, datetime
+
+from temporalio import activity
+
+from activities.clients.errors import ClusterError, Failure, NotServed
+from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
+from activities.lockout.passes import Passes
+from activities.orders.cluster_names import Registered
+from activities.orders.planes import plane_of_tenant
+from activities.projection.errors import Moved
+from activities.step.errors import at_boundary
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import CONTROL_PLANE, LEASE
+from workflows.api.lockout import INTACT, REPORT, Lockout, Phase, Report, shortened
+from workflows.api.meta import Condition, Meta
+from workflows.declaration.kind import OrderKind, Registry
+from workflows.lockout import contract, decide
+from workflows.lockout.contract import LeaseRef, Next
+from workflows.lockout.decide import Order, Tenant
+from workflows.reconcile import gates
+from workflows.reconcile.order import OrderRef, plane_of
+
+_log = logging.getLogger(__name__)
+
+_TARGET_SECONDS = 3.0
+"""A tenant's cluster that does not respond must not delay the lockout."""
+
+
+class Enforcer:
+    def __init__(self, clusters: Clusters, registry: Registry, passes: Passes) -> None:
+        self._clusters = clusters
+        self._registry = registry
+        self._registered = Registered(clusters, registry)
+        self._passes = passes
+
+    @activity.defn(name=contract.ACTIVITY)
+    async def enforce(self, lease: LeaseRef) -> Next:
+        with at_boundary():
+            management = self._clusters.management
+            found = await management.get(LEASE, lease.namespace, lease.name)
+            lockout = Lockout.of(found) if found else None
+            if lockout is None:
+                return Next()
+            report = decide.begun(lockout, datetime.now(UTC))
+            if decide.is_expired(report, datetime.now(UTC)):
+                # Bound to the version, because the command may have just written a new request.
+                await management.delete(LEASE, lease.namespace, lease.name, lockout.uid, lockout.resource_version)
+                return Next()
+            try:
+                report = await self._advance(lockout, report)
+            except Moved:
+                return Next(seconds=decide.FIRST_PAUSE)  # the Lease has another request
+            except (Failure, BadKubeconfig, Unregistered) as error:
+                report = report.model_copy(update={"trouble": shortened(str(error))})
+            except Exception as error:  # its text may quote a Secret, and the command must not wait without a reason
+                _log.error("a lockout's pass failed at\n%s", "".join(traceback.format_tb(error.__traceback__)))
+                trouble = f"unexpected {type(error).__name__}; see the worker's log"
+                report = report.model_copy(update={"trouble": trouble})
+            if report != lockout.report:
+                await self._annotate(lockout, {REPORT: report.text})
+                _log_progress(lockout, report)
+            return Next(seconds=decide.pause(report, datetime.now(UTC)))
+
+    async def _advance(self, lockout: Lockout, report: Report) -> Report:
+        if report.phase is Phase.RESTORED:
+            return report
+        planes = await self._planes(lockout)
+        if not planes:
+            return decide.without_plane(lockout, report, datetime.now(UTC))
+        tenant = await self._tenant(lockout, planes)
+        if report.phase is Phase.RESTORING:
+            return decide.after_restoring(lockout, report, tenant, datetime.now(UTC))
+        intact = decide.intact(lockout, tenant)
+        if lockout.report is None or intact != lockout.intact:
+            # A pass can take long. The first report shows that a worker is at work, and wakes the orders.
+            await self._annotate(lockout, {INTACT: " ".join(sorted(intact)), REPORT: report.text})
+        accesses = await self._passes.run(await self._with_other_names(lockout, tenant), planes)
+        if lockout.undo:
+            return decide.after_giving_back(report, accesses, tenant, datetime.now(UTC))
+        return decide.after_taking(report, accesses, tenant, datetime.now(UTC))
+
+    async def _with_other_names(self, lockout: Lockout, tenant: Tenant) -> Lockout:
+        """Children carry the name that a target cluster had at their creation."""
+        if not lockout.cluster:
+            return lockout
+        names = await self._registered.linked(lockout.plane_namespace, lockout.namespace, lockout.cluster)
+        if tenant.orders:
+            order = tenant.orders[0]  # any order shows which registrations reach its cluster
+            names.update(await self._registered.names(order.ref, order.meta.uid))
+        return lockout.model_copy(update={"other_names": frozenset(names - {lockout.cluster})})
+
+    async def _planes(self, lockout: Lockout) -> list[ControlPlane]:
+        management = self._clusters.management
+        listed = await management.list(CONTROL_PLANE, lockout.plane_namespace)
+        return [
+            await plane_of_tenant(management, self._registry, raw, lockout.namespace, lockout.cluster)
+            for raw in listed["items"]
+        ]
+
+    async def _tenant(self, lockout: Lockout, planes: list[ControlPlane]) -> Tenant:
+        if not lockout.cluster:
+            return await self._orders(lockout, planes)
+        try:
+            async with asyncio.timeout(_TARGET_SECONDS):
+                return await self._orders(lockout, planes)
+        except Unregistered:
+            return Tenant()  # no order is served under this name
+        except TimeoutError:
+            return Tenant(unread=f"cluster {lockout.cluster} does not respond")
+        except (ClusterError, BadKubeconfig) as error:
+            return Tenant(unread=str(error))
+        except (KeyError, TypeError, ValueError, AttributeError):  # the tenant may control that server
+            return Tenant(unread=f"the responses of cluster {lockout.cluster} cannot be read")
+
+    async def _orders(self, lockout: Lockout, planes: list[ControlPlane]) -> Tenant:
+        home = await self._clusters.get(lockout.cluster)
+        by_key = {plane.key: plane for plane in planes}
+        kinds = [kind for kind in self._registry if kind.plane and kind.resource != CONTROL_PLANE]
+        lists = [_orders_of(home, kind, lockout, by_key) for kind in kinds if kind.on_targets or not lockout.cluster]
+        return Tenant(tuple(order for orders in await asyncio.gather(*lists) for order in orders))
+
+    async def _annotate(self, lockout: Lockout, annotations: dict[str, str]) -> None:
+        body = {"metadata": {"uid": lockout.uid, "annotations": annotations}}
+        await self._clusters.management.patch(LEASE, lockout.plane_namespace, lockout.name, body)
+
+
+async def _orders_of(home: Cluster, kind: OrderKind, lockout: Lockout, planes: dict[str, ControlPlane]) -> list[Order]:
+    try:
+        listed = await home.list(kind.resource, lockout.namespace)
+    except NotServed:
+        return []
+    orders = []
+    for raw in listed["items"]:
+        meta = Meta.model_validate(raw["metadata"])
+        ref = OrderRef(kind=kind.name, cluster=lockout.cluster, namespace=lockout.namespace, name=meta.name)
+        plane = planes.get("/".join(plane_of(raw)))
+        # An order with a name that is too long never passes the first gates.
+        if plane is None or meta.deletion_timestamp or gates.order_name(ref):
+            continue
+        conditions = (raw.get("status") or {}).get("conditions") or ()
+        orders.append(Order(kind, ref, plane, meta, tuple(map(Condition.model_validate, conditions))))
+    return orders
+
+
+def _log_progress(lockout: Lockout, report: Report) -> None:
+    subject = f"lockout of namespace {lockout.namespace} from the planes in {lockout.plane_namespace}"
+    if report.trouble:
+        _log.warning("%s: %s", subject, report.trouble, extra={"cluster": lockout.cluster})
+    elif lockout.report is None or report.phase is not lockout.phase:
+        _log.info("%s: %s", subject, report.phase, extra={"cluster": lockout.cluster})

@@ -1,0 +1,49 @@
+"""Finds the lockouts of an order, with one request.
+
+The request is sent after the admission was scheduled, and the watcher signals the orders after a lockout has changed.
+So no order stays admitted on an outdated read, as it could with a cache.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from activities.clients.kube.clusters import Clusters
+from activities.orders.cluster_names import AnotherName, Registered
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import CONTROL_PLANE, LEASE
+from workflows.api.lockout import NAMESPACE_LABEL, Lockout, lease_name
+from workflows.reconcile.order import OrderRef
+from workflows.reconcile.payloads import OrderSeen
+
+
+class Lockouts:
+    def __init__(self, clusters: Clusters, registered: Registered) -> None:
+        self._clusters = clusters
+        self._registered = registered
+
+    async def of(self, ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> list[Lockout]:
+        """There can be several, because a target cluster can have several names."""
+        if plane is None or ref.kind == CONTROL_PLANE.kind:
+            return []
+        if ref.cluster:
+            return await self._on_target(ref, order, plane)
+        name = lease_name(plane.namespace, ref.namespace, "")
+        lease = await self._clusters.management.reads.since_scheduled(LEASE, plane.namespace, name)
+        lockout = Lockout.of(lease) if lease else None
+        return [lockout] if lockout else []
+
+    async def _on_target(self, ref: OrderRef, order: OrderSeen, plane: ControlPlane) -> list[Lockout]:
+        listed = await self._clusters.management.list(LEASE, plane.namespace, labels={NAMESPACE_LABEL: ref.namespace})
+        parsed = filter(None, map(Lockout.of, listed["items"]))
+        lockouts = [each for each in parsed if each.cluster]
+        if not lockouts:
+            return []
+        # This moves the order's claim to the cluster's present name, which links that name to the children's.
+        with suppress(AnotherName):  # the admission reports it, and writes nothing either
+            await self._registered.with_children(ref, order.model_copy(update={"paused": ""}), plane)
+        if all(each.cluster == ref.cluster for each in lockouts):
+            return lockouts
+        names = await self._registered.linked(plane.namespace, ref.namespace, ref.cluster)
+        names.update(await self._registered.names(ref, order.uid))
+        return [each for each in lockouts if each.cluster in names]

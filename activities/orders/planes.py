@@ -1,0 +1,25 @@
+"""A plane as the steps of one tenant receive it."""
+
+from __future__ import annotations
+
+from activities.clients.kube.cluster import Cluster, Object
+from workflows.api import probed
+from workflows.api.controlplane import ControlPlane, plane_for
+from workflows.api.kinds import CONTROL_PLANE, LEASE
+from workflows.declaration.kind import Registry
+
+
+async def plane_of_tenant(
+    management: Cluster, kinds: Registry, raw: Object, namespace: str, cluster: str
+) -> ControlPlane:
+    """The plane without the consents of other namespaces, because each step's input is stored in the history.
+
+    A served plane has the login that was probed last.
+    """
+    plane = plane_for(raw, namespace, cluster)
+    is_served = CONTROL_PLANE.kind in kinds.resources and kinds.serves(CONTROL_PLANE.kind, raw)
+    if not is_served or not plane.external:
+        return plane
+    # That Lease is not watched, but the plane's status changes after each new record.
+    lease = await management.reads.since_scheduled(LEASE, plane.namespace, probed.lease_name(plane))
+    return probed.as_probed(plane, probed.on_lease(lease))

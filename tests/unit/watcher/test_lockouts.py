@@ -1,0 +1,58 @@
+"""When the watcher signals a lockout's run, and the orders that the lockout concerns."""
+
+from __future__ import annotations
+
+import asyncio
+from datetime import UTC, datetime
+
+from tests.support import clock
+from tests.support.waiting import until
+from tests.support.watcher.objects import child, order, plane, ready, ref
+from tests.support.watcher.running import running
+from tests.unit.watcher.test_engine import rig  # noqa: F401
+from watcher.queue.signals import NotTaken
+from workflows.api.lockout import REPORT, Lockout, Phase, Report
+
+NOW = datetime(2026, 1, 1, tzinfo=UTC)
+
+
+def lease(phase: Phase | None = None):
+    found = Lockout(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW).lease()
+    if phase:
+        found["metadata"]["annotations"][REPORT] = Report(requested=NOW, phase=phase, entered=NOW).text
+    return found
+
+
+@clock.virtual
+async def test_a_request_starts_the_run_and_its_phases_wake_the_namespaces_orders(rig):  # noqa: F811
+    rig.server.objects = [ready(order()), ready(order("other", "team-b"))]
+    rig.server.of("controlplanes").objects = [plane()]
+    leases, signaller = rig.server.of("leases"), rig.signaller
+
+    async def effect(of):
+        signaller.signals.clear()
+        signaller.lockouts.clear()
+        await of
+        await asyncio.sleep(3)
+        return len(signaller.lockouts), signaller.signalled
+
+    async with running(rig.engine):
+        await until(lambda: len(signaller.signals) == 2)
+        assert await effect(leases.say("ADDED", lease())) == (1, [])
+        assert await effect(leases.say("MODIFIED", lease(Phase.TAKING))) == (0, [ref()])
+        assert await effect(leases.say("MODIFIED", lease(Phase.TAKING))) == (0, [])
+        foreign = child("foreign", of=ref("other", "team-b"), status="False")
+        assert (await effect(rig.server.of("projects").say("ADDED", foreign)))[0] == 0
+        orphan = child(of=ref("gone"), status="False")
+        assert (await effect(rig.server.of("projects").say("ADDED", orphan)))[0] == 1
+        assert await effect(leases.say("DELETED", lease(Phase.TAKING))) == (0, [ref()])
+
+
+@clock.virtual
+async def test_a_start_signals_each_lockout_once_temporal_accepts_it(rig):  # noqa: F811
+    rig.server.of("leases").objects = [lease(Phase.TAKEN)]
+    rig.signaller.refusing = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
+    async with running(rig.engine):
+        await asyncio.sleep(2)
+        rig.signaller.refusing = None
+        await until(lambda: rig.signaller.lockouts)

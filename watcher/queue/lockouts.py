@@ -1,0 +1,122 @@
+"""Follows the Leases of lockouts: signals the workflow that carries each out, and the orders that it concerns.
+
+A lockout's run ends when it has nothing to wait for. It is signalled, and so started, after a new request, after a
+change of one of the namespace's children, and at intervals. The intervals also replace a run that Temporal has lost.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+
+from activities.clients.kube.cluster import Object
+from watcher.index.orders import Index
+from watcher.queue.signals import NotTaken, Signaller
+from watcher.queue.workqueue import WorkQueue
+from workflows.api.lockout import Lockout
+from workflows.reconcile.gates import ACCESS_REVOKED
+from workflows.reconcile.order import OrderRef
+
+SETTLED_SECONDS = 900.0
+UNSETTLED_SECONDS = 60.0
+_FOLD_SECONDS = 1.0
+_RETRY_SECONDS = 5.0
+
+_log = logging.getLogger(__name__)
+
+_Key = tuple[str, str]
+"""Namespace and name of a Lease."""
+
+
+class Lockouts:
+    """The listener of the Leases' stream. `run` sends the signals."""
+
+    def __init__(self, signaller: Signaller, index: Index, queue: WorkQueue) -> None:
+        self._signaller = signaller
+        self._index = index
+        self._queue = queue
+        self._known: dict[_Key, Lockout] = {}
+        self._present: set[_Key] = set()
+        self._due: dict[_Key, float] = {}
+        self._changed = asyncio.Event()
+
+    def listed(self, items: Sequence[Object], *, begins: bool = True, ends: bool = True) -> None:
+        if begins:
+            self._present = set()
+        for lease in items:
+            self._present.add(_key(lease))
+            self._record(_key(lease), Lockout.of(lease))
+        if ends:
+            for key in self._known.keys() - self._present:
+                self._record(key, None)
+
+    def on_event(self, type_: str, found: Object) -> None:
+        self._record(_key(found), None if type_ == "DELETED" else Lockout.of(found))
+
+    def children_changed(self, orders: Iterable[OrderRef]) -> None:
+        places = set(map(_place, orders))
+        for key, lockout in self._known.items():
+            if lockout.closed and _place(lockout) in places:
+                self._signal_soon(key)
+
+    async def run(self) -> None:
+        while True:
+            self._changed.clear()
+            for key in [key for key, due in self._due.items() if due <= time.monotonic()]:
+                await self._signal(key)
+            await asyncio.sleep(_FOLD_SECONDS)
+            pause = min(self._due.values()) - time.monotonic() if self._due else None
+            with suppress(TimeoutError):
+                async with asyncio.timeout(pause):
+                    await self._changed.wait()
+
+    def _record(self, key: _Key, now: Lockout | None) -> None:
+        before = self._known.pop(key, None)
+        if now is None:
+            self._due.pop(key, None)
+            if before is not None:
+                self._queue.enqueue(self._orders(before))
+            return
+        self._known[key] = now
+        if before is None or (before.uid, before.requested) != (now.uid, now.requested):
+            self._signal_soon(key)
+        # The orders wait for the first report, because the first pass reads the status that they had before.
+        if now.report is not None and (before is None or before.report is None or before.phase is not now.phase):
+            self._queue.enqueue(self._orders(now))
+
+    def _signal_soon(self, key: _Key) -> None:
+        self._due[key] = 0.0
+        self._changed.set()
+
+    async def _signal(self, key: _Key) -> None:
+        lockout = self._known.get(key)
+        if lockout is None:
+            return
+        self._due[key] = time.monotonic() + (SETTLED_SECONDS if lockout.settled else UNSETTLED_SECONDS)
+        if lockout.closed and lockout.report is not None:
+            # At a start, the Lease may have been listed before the orders.
+            here = [ref for ref in self._orders(lockout) if ref.cluster == lockout.cluster]
+            self._queue.enqueue(ref for ref in here if not self._index.reports(ref, ACCESS_REVOKED))
+        try:
+            await self._signaller.signal_lockout(lockout)
+        except NotTaken as error:
+            _log.warning("the signal for Lease %s/%s was not accepted and is retried: %s", *key, error)
+            if key in self._due:
+                self._due[key] = time.monotonic() + _RETRY_SECONDS
+
+    def _orders(self, lockout: Lockout) -> list[OrderRef]:
+        planes = [plane for plane in self._index.planes if plane[0] == lockout.plane_namespace]
+        orders = (ref for plane in planes for ref in self._index.of_plane(plane))
+        return [ref for ref in orders if _place(ref) == _place(lockout)]
+
+
+def _place(of: OrderRef | Lockout) -> tuple[str, bool]:
+    """The namespace, and whether it is on a target cluster. Names are not compared, as a cluster can have several."""
+    return of.namespace, bool(of.cluster)
+
+
+def _key(lease: Object) -> _Key:
+    return lease["metadata"]["namespace"], lease["metadata"]["name"]

@@ -1,0 +1,29 @@
+"""Names the namespaces whose access is revoked. A lockout is intended, so only an unfinished one is a warning."""
+
+from __future__ import annotations
+
+from activities.clients.kube.cluster import Cluster
+from worker.cli.doctor.check import Check, ok, warn
+from worker.cli.orders import age
+from worker.cli.plane.names import place, some
+from workflows.api.kinds import LEASE
+from workflows.api.lockout import LABELS, Lockout, Phase
+
+AREA = "orders"
+
+
+async def checks(management: Cluster) -> list[Check]:
+    leases = (await management.list(LEASE, labels=LABELS))["items"]
+    return [_check(each) for each in map(Lockout.of, leases) if each and each.phase is not Phase.RESTORED]
+
+
+def _check(lockout: Lockout) -> Check:
+    tenant = place(lockout.namespace, lockout.cluster)
+    command = f"c5c3-orders revoke {tenant}" + (" --undo" if lockout.undo else "")
+    subject = f"`{command}` was run {age(lockout.since)} ago for the planes in {lockout.plane_namespace}"
+    if lockout.report is None:
+        return warn(AREA, f"{subject}, and no worker has answered", "check the watcher's and the worker's log")
+    left = [f"{each.order} ({each.what})" for each in lockout.report.accesses if not each.done]
+    if problem := lockout.report.trouble or some(left):
+        return warn(AREA, f"{subject}, and is not complete: {problem}", f"run it again for the details: {command}")
+    return ok(AREA, f"{subject} (phase {lockout.phase})")

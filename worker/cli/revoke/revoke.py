@@ -1,0 +1,209 @@
+"""Prints the plan, asks, writes the Leases, and follows the worker's reports.
+
+The request stays on the Lease, so the worker carries it out also after a timeout or an interruption.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import time
+from collections.abc import Sequence
+
+from activities.clients.errors import ClusterError, Conflict
+from activities.clients.kube.cluster import Cluster
+from worker.cli import show
+from worker.cli.arguments import MANAGEMENT
+from worker.cli.errors import NotDone, complain, plain
+from worker.cli.plane.names import place
+from worker.cli.reach import Reach
+from worker.cli.revoke.plan import Plan, elsewhere, plans
+from workflows.api.kinds import LEASE
+from workflows.api.lockout import Access, Lockout, Phase
+from workflows.api.meta import Model
+from workflows.declaration.kind import Registry
+
+_POLL_SECONDS = 0.5
+_SILENT_SECONDS = 15.0
+_NO_WORKER = "no worker has answered. The request is recorded, and `c5c3-orders doctor` checks watcher and worker"
+
+
+class Outcome(Model):
+    """The state in one namespace of planes.
+
+    answered  a worker has reported on the request
+    omitted   the number of further entries
+    trouble   why the worker's last pass failed
+    """
+
+    plane_namespace: str
+    phase: Phase
+    answered: bool = False
+    accesses: tuple[Access, ...] = ()
+    omitted: int = 0
+    trouble: str = ""
+
+
+class Revoked(Model):
+    """The result of `revoke`. `complete` is True if all access has ended or, after `--undo`, is back."""
+
+    namespace: str
+    cluster: str
+    undo: bool
+    complete: bool
+    lockouts: tuple[Outcome, ...]
+
+
+async def run(
+    reach: Reach, *, namespace: str, cluster: str, plane: str | None, undo: bool, yes: bool, timeout: float, output: str
+) -> int:
+    management = (await reach.clusters()).management
+    found = await plans(management, reach.registry, namespace, cluster, plane or "", undo=undo)
+    others = elsewhere(found)
+    if undo:
+        found = [each for each in found if each.recorded]
+    if found:
+        for line in _preview(reach.registry, found, others):
+            complain(line)
+        if not yes:
+            _confirm()
+
+    lockouts = [await _request(management, each) for each in found]
+    lockouts = await _followed(management, lockouts, timeout)
+    result = Revoked(
+        namespace=namespace,
+        cluster=cluster or MANAGEMENT,
+        undo=undo,
+        complete=all(map(_is_complete, lockouts)),
+        lockouts=tuple(map(_outcome, lockouts)),
+    )
+    if output in show.DATA:
+        show.data(result, output)
+    else:
+        _show(result, lockouts, place(namespace, cluster))
+    return 0 if result.complete else 1
+
+
+def _preview(registry: Registry, found: Sequence[Plan], others: Sequence[str]) -> list[str]:
+    lines = []
+    for plan in found:
+        request = plan.request
+        where = f"cluster {request.cluster}" if request.cluster else "the management cluster"
+        tenant = f"namespace {request.namespace} on {where}"
+        planes = ", ".join(each.key for each in plan.planes) or f"the planes in {request.plane_namespace}"
+        if request.undo:
+            lines.append(f"This gives {tenant} its access to {planes} back, with new credentials.")
+            continue
+        lines.append(f"This ends the access of {tenant} to {planes}, and refuses its orders. No data is deleted.")
+        for order in plan.orders:
+            purposes = ", ".join(cutoff.purpose for cutoff in registry[order.kind].cutoffs)
+            lines.append(f"- {order.kind} {order.name}: {purposes}")
+        if any(request.namespace in (each.namespace, *each.spec.services.namespaces) for each in plan.planes):
+            lines.append(f"warning: {request.namespace} belongs to the plane itself, whose own services may stop")
+    if others and not found[0].request.undo:
+        lines.append(f"This does not concern {', '.join(others)}.")
+    return lines
+
+
+def _confirm() -> None:
+    if not sys.stdin.isatty():
+        raise NotDone("nothing was changed, because there is no terminal to ask on. Add --yes", 2)
+    print("Continue? [y/N] ", end="", file=sys.stderr, flush=True)
+    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise NotDone("nothing was changed")
+
+
+async def _request(management: Cluster, plan: Plan) -> Lockout:
+    """Writes the request. An undo that is under way is only followed, because a new request would close the gate."""
+    request, recorded = plan.request, plan.recorded
+    if recorded and recorded.undo and request.undo:
+        return recorded
+    if recorded is not None:
+        try:
+            await management.patch(LEASE, request.plane_namespace, request.name, request.lease())
+            return request
+        except ClusterError as error:
+            if not error.absent:  # the worker deletes the Lease after an undo
+                raise
+    try:
+        await management.create(LEASE, request.lease())
+    except Conflict:
+        await management.patch(LEASE, request.plane_namespace, request.name, request.lease())
+    return request
+
+
+async def _followed(management: Cluster, lockouts: list[Lockout], timeout: float) -> list[Lockout]:
+    """The lockouts once all are settled, or as they are at the timeout."""
+    began = time.monotonic()
+    warned = False
+    while not all(each.settled for each in lockouts) and time.monotonic() - began < timeout:
+        await asyncio.sleep(_POLL_SECONDS)
+        lockouts = [each if each.settled else await _reread(management, each) for each in lockouts]
+        if not warned and time.monotonic() - began > _SILENT_SECONDS and any(not each.report for each in lockouts):
+            complain(f"still waiting: {_NO_WORKER}")
+            warned = True
+    return lockouts
+
+
+async def _reread(management: Cluster, lockout: Lockout) -> Lockout:
+    try:
+        lease = await management.get(LEASE, lockout.plane_namespace, lockout.name)
+    except ClusterError as error:
+        if not error.passing:
+            raise
+        return lockout
+    current = Lockout.of(lease) if lease else None
+    if current is None:
+        raise NotDone(f"Lease {lockout.plane_namespace}/{lockout.name} with the request was deleted. Run this again")
+    if current.undo != lockout.undo:
+        raise NotDone(f"another `c5c3-orders revoke{' --undo' if current.undo else ''}` has replaced this request")
+    return current
+
+
+def _is_complete(lockout: Lockout) -> bool:
+    """Entries that are not done are listed first, so one of them is listed if any is omitted."""
+    report = lockout.report
+    return report is not None and lockout.settled and not report.trouble and all(each.done for each in report.accesses)
+
+
+def _outcome(lockout: Lockout) -> Outcome:
+    if lockout.report is None:
+        return Outcome(plane_namespace=lockout.plane_namespace, phase=lockout.phase)
+    reported = lockout.report.model_dump(include={"phase", "accesses", "omitted", "trouble"})
+    return Outcome(plane_namespace=lockout.plane_namespace, answered=True, **reported)
+
+
+def _show(result: Revoked, lockouts: Sequence[Lockout], tenant: str) -> None:
+    if not lockouts:
+        print(f"{tenant} is not revoked. If its Lease was deleted by hand, revoke it again and then undo that.")
+        return
+    table = show.grid("STATE", "ORDER", "ACCESS", last="MESSAGE", fold=True)
+    accesses = [access for outcome in result.lockouts for access in outcome.accesses]
+    for access in sorted(accesses, key=lambda each: (not each.done, each.order, each.what)):
+        state = show.said(_state(access, undo=result.undo), "green" if access.done else "yellow")
+        table.add_row(state, *map(show.said, (access.order, access.what, access.message)))
+    if accesses:
+        show.put(show.console(), table)
+    if omitted := sum(outcome.omitted for outcome in result.lockouts):
+        print(f"and {omitted} more")
+    for outcome in result.lockouts:
+        if problem := outcome.trouble if outcome.answered else _NO_WORKER:
+            complain(f"error: {outcome.plane_namespace}: {problem}")
+    print(plain(_conclusion(result, lockouts, tenant)))
+
+
+def _state(access: Access, *, undo: bool) -> str:
+    if access.pending:
+        return "waiting"
+    if undo:
+        return "back" if access.done else "not back"
+    return "ended" if access.done else "not ended"
+
+
+def _conclusion(result: Revoked, lockouts: Sequence[Lockout], tenant: str) -> str:
+    if not all(each.settled for each in lockouts):
+        return "Timed out. The request stays, and the worker goes on with it. Run the command again to wait for that."
+    if result.undo:
+        return f"{tenant} has its access back" + ("." if result.complete else ", except as listed above.")
+    ended = f"The access of {tenant} has ended" + ("." if result.complete else ", except as listed above.")
+    return f"{ended} To give it back: {lockouts[0].undo_command}"
