@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 
 from activities.clients.kube.cluster import Object
 from watcher import changes, metrics
-from watcher.events.mapping import Source, keystone_of, references_of, wants_us
+from watcher.events.mapping import Source, keystone_of, nested_secrets, references_of, wants_us
 from watcher.events.snapshots import Name, Snapshot, is_routine
 from watcher.index.orders import Index
 from watcher.index.tally import Total
@@ -177,6 +177,8 @@ class EventHandler:
             self._index.place(key, _unless_malformed(lambda: keystone_of(found)))
             self._index.refer(key, _unless_malformed(lambda: references_of(found, self._index.registry)) or frozenset())
             return self._count("news", self._index.edit(key, found))
+        if self._source.is_followed:
+            self._nest(key, found)
         just_created = before is None and self._source.is_child and changes.without_status(found)
         if just_created and not self._undeclared(event):
             orders = event.looked_up - event.named  # the order that created it needs no signal
@@ -188,6 +190,8 @@ class EventHandler:
         before = self._forget(event.key)
         if self._source.is_plane:
             self._index.drop_plane(event.key)
+        if self._source.is_followed:
+            self._nest(event.key, {})
         former = before.orders if before else frozenset()
         orders = self._concerned(event.key, event.named | former) | event.looked_up
         if self._source.is_order:
@@ -217,6 +221,11 @@ class EventHandler:
         if before := self._known.pop(key, None):
             self._index.tally.add(before.orders or [(self._cluster, *key)], Total(-1, -before.number))
         return before
+
+    def _nest(self, key: Name, found: Object) -> None:
+        followed = (self._source.kind, self._cluster, *key)
+        secrets = _unless_malformed(lambda: nested_secrets(followed, found, self._index.registry))
+        self._index.nest(followed, secrets or frozenset())
 
     def _index_order(self, event: _Event) -> None:
         found = event.found

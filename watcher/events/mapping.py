@@ -72,6 +72,7 @@ class Source:
     awaited_by             the orders whose wait an event of the object may end, even if `facts` are unchanged
     kept                   whether to track an object of this name that names no order, to detect its deletion
     on_targets             the kind is watched on target clusters too
+    is_followed            planes name the objects, and the Secrets that these name count too
     is_child               the objects are created for the orders that they affect
     irrelevant_when_ready  whether a Ready order can ignore this state, if only the controller changed the object
     keeps                  an order's declared children; others with its labels may come from a restored backup
@@ -86,6 +87,7 @@ class Source:
     kept: Callable[[str], bool] = never
     on_targets: bool = False
     is_order: bool = False
+    is_followed: bool = False
     is_child: bool = False
     irrelevant_when_ready: Callable[[Object], bool] = never
     keeps: Callable[[OrderRef, Object], Keeps | None] = keeps_all
@@ -223,6 +225,22 @@ def references_of(found: Object, registry: Registry) -> frozenset[Dependency]:
     return frozenset(named)
 
 
+def nested_secrets(followed: Dependency, found: Object, registry: Registry) -> frozenset[Dependency]:
+    """The Secrets that a followed object names, in its own namespace."""
+    resource, cluster, namespace, _ = followed
+    readers = [kind.plane.nested[resource] for kind in registry if kind.plane and resource in kind.plane.nested]
+    return frozenset((SECRET, cluster, namespace, name) for read in readers for name in read(found.get("spec") or {}))
+
+
+def by_nested_secret(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
+    """Maps a Secret to the orders that follow an object which names it."""
+    for followed in index.naming((SECRET, cluster, _namespace(found), found["metadata"]["name"])):
+        for ref in index.built_from(followed):
+            use = index.registry[ref.kind].plane
+            if use is not None and followed[0] in use.nested:
+                yield ref
+
+
 def by_secret_name(delivering: Sequence[str]) -> Lookup:
     """An unlabelled Secret concerns the orders that deliver under its name, and those whose plane names it."""
 
@@ -233,6 +251,7 @@ def by_secret_name(delivering: Sequence[str]) -> Lookup:
             if ref in index:
                 yield ref
         yield from by_reference(SECRET)(cluster, found, index)
+        yield from by_nested_secret(cluster, found, index)
 
     return orders
 

@@ -1,4 +1,4 @@
-"""Looks up the Secrets that a plane begins to name.
+"""Looks up the Secrets that a plane, or an object that it names, begins to name.
 
 Unrelated Secrets are not remembered, so one that is older than its plane is unknown. The checkpoint would lack it, and
 the next start would take it for a change.

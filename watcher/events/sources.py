@@ -56,7 +56,7 @@ def _orders(registry: Registry, kind: OrderKind) -> Source:
 def _followed(registry: Registry, resource: Kind) -> Source:
     following = [kind.name for kind in registry if kind.plane and resource in kind.plane.follows]
     lookup = mapping.of_kinds(following, mapping.by_reference(resource))
-    return Source(resource, changes.followed, looked_up=lookup, kept=lambda _: True)
+    return Source(resource, changes.followed, looked_up=lookup, kept=lambda _: True, is_followed=True)
 
 
 def _keeps(kind: OrderKind, ref: OrderRef, found: Object) -> Keeps | None:

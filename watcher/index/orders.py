@@ -57,6 +57,7 @@ class Index:
         self._cites: dict[OrderRef, frozenset[str]] = {}
         self._keystones: dict[Plane, Place] = {}
         self._references: dict[Plane, frozenset[Dependency]] = {}
+        self._nested: dict[Dependency, frozenset[Dependency]] = {}
         self._entries: dict[OrderRef, _Entry] = {}
         self._orders_of: dict[Plane, set[OrderRef]] = {}
 
@@ -95,8 +96,9 @@ class Index:
         views, followed = self.planes.get(plane), self.registry.followed_kinds
         named = sum(
             self.tally.at((cluster, namespace, name)).digest
-            for kind, cluster, namespace, name in self._references.get(plane, ())
-            if kind not in followed or (use is not None and kind in use.follows)
+            for reference in self._references.get(plane, ())
+            if reference[0] not in followed or (use is not None and reference[0] in use.follows)
+            for _, cluster, namespace, name in (reference, *self._nested.get(reference, ()))
         )
         clusters = (ref.cluster, self._keystones.get(plane, ("", ""))[0])
         registrations = b"".join(self.registrations.get(name, b"") for name in clusters)
@@ -206,6 +208,19 @@ class Index:
             del self._references[plane]
         self.named_changed.set()
 
+    def nest(self, followed: Dependency, secrets: frozenset[Dependency]) -> None:
+        """Records the Secrets that a followed object names."""
+        if secrets == self._nested.get(followed, frozenset()):
+            return
+        self._nested[followed] = secrets
+        if not secrets:
+            del self._nested[followed]
+        self.named_changed.set()
+
+    def naming(self, secret: Dependency) -> list[Dependency]:
+        """The followed objects that name the Secret."""
+        return [followed for followed, secrets in self._nested.items() if secret in secrets]
+
     def built_from(self, reference: Dependency) -> frozenset[OrderRef]:
         """The orders of all planes that name the object."""
         planes = (plane for plane, references in self._references.items() if reference in references)
@@ -213,11 +228,11 @@ class Index:
 
     @property
     def named(self) -> frozenset[Dependency]:
-        """The objects that any plane names. `named_changed` is set when they may have changed."""
-        return frozenset[Dependency]().union(*self._references.values())
+        """The objects that a plane or a followed object names. `named_changed` is set when they may have changed."""
+        return frozenset[Dependency]().union(*self._references.values(), *self._nested.values())
 
     def is_named(self, reference: Dependency) -> bool:
-        return any(reference in references for references in self._references.values())
+        return any(reference in each for named in (self._references, self._nested) for each in named.values())
 
     def has_keystone(self, cluster: str, namespace: str) -> bool:
         """Whether some plane has its Keystone, and so the database that its orders share, in this namespace."""

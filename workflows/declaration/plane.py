@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
+from typing import Any
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
@@ -43,6 +44,7 @@ class PlaneUse:
     reads_roles  the kind reads `allowedRoles` of its namespace's entry
     secrets      the Secrets that the plane names and the kind reads
     follows      other objects that the plane names, by kind. A change of their status reconciles the kind's orders
+    nested       the names of the Secrets in the spec of a followed object, by its kind. They are followed too
     awaits       the reasons with which an order waits for each dependency. The watcher ends these waits
     """
 
@@ -53,4 +55,5 @@ class PlaneUse:
     reads_roles: bool = False
     secrets: Callable[[ControlPlane], Iterable[Location]] = lambda _plane: ()
     follows: Mapping[Kind, Callable[[ControlPlane], Iterable[Location]]] = field(default_factory=dict)
+    nested: Mapping[Kind, Callable[[Mapping[str, Any]], Iterable[str]]] = field(default_factory=dict)
     awaits: Mapping[Awaited | Server, tuple[str, ...]] = field(default_factory=dict)
