@@ -10,6 +10,7 @@ import ssl
 from base64 import b64encode
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
 from urllib.parse import quote
@@ -27,6 +28,18 @@ class NoAnswer(Exception):
     """The broker could not be asked, so nothing is known."""
 
 
+class Unverified(NoAnswer):
+    """The broker's certificate was not accepted, so no password was sent."""
+
+
+class DemandsCertificate(NoAnswer):
+    """The broker admits no client without a certificate. Only TLS 1.3 has an alert of its own for that."""
+
+
+class TakesNoPassword(NoAnswer):
+    """The broker offers no mechanism for a login with a password."""
+
+
 class Refused(Exception):
     """The broker has refused a login, with an AMQP reply code."""
 
@@ -35,22 +48,56 @@ class Refused(Exception):
         self.code = code
 
 
+@dataclass(frozen=True)
+class Trust:
+    """How the broker's certificate is verified.
+
+    certificates  the trusted ones, as PEM
+    server_name   the name for which the certificate has to be valid; empty for the host that is connected to
+    """
+
+    certificates: str = ""
+    server_name: str = ""
+
+    @property
+    def ascii(self) -> str:
+        """`ssl` refuses other characters, which the comments in a bundle may have."""
+        return self.certificates.encode("ascii", "ignore").decode()
+
+
 @lru_cache(maxsize=16)
-def _trusting(authority: str) -> ssl.SSLContext:
-    """The system's authorities and this one."""
+def _trusting(certificates: str) -> ssl.SSLContext:
+    """The system's authorities and these certificates, which need not be roots."""
     context = ssl.create_default_context()
-    if authority:
-        context.load_verify_locations(cadata=authority)
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    if certificates:
+        context.load_verify_locations(cadata=certificates)
     return context
 
 
-async def log_in(to: Address, vhost: str, user: str, password: str, authority: str | None) -> None:
-    """Opens the vhost and closes it again, with the client of oslo.messaging. `authority` is None without TLS."""
-    tls = {"context": {"cadata": authority or None, "check_hostname": True}, "server_hostname": to.host}
+def _refusal_of_tls(error: BaseException) -> NoAnswer | None:
+    """aiohttp wraps the errors of `ssl`, so the causes are searched too."""
+    cause: BaseException | None = error
+    while cause is not None:
+        if isinstance(cause, ssl.SSLCertVerificationError) and hasattr(cause, "verify_message"):
+            return Unverified(cause.verify_message.rstrip("."))
+        if isinstance(cause, ssl.SSLError) and getattr(cause, "reason", "") == "TLSV13_ALERT_CERTIFICATE_REQUIRED":
+            return DemandsCertificate("it demands a client certificate")
+        cause = cause.__cause__
+    return None
+
+
+async def log_in(to: Address, vhost: str, user: str, password: str, trust: Trust | None) -> None:
+    """Opens the vhost and closes it again, with the client of oslo.messaging. `trust` is None without TLS.
+
+    Like a consumer, it trusts the system's authorities only if it has no others.
+    """
+    tls: dict[str, object] | bool = False
+    if trust is not None:
+        context = {"cadata": trust.ascii or None, "check_hostname": True}
+        tls = {"context": context, "server_hostname": trust.server_name or to.host}
     limits = dict.fromkeys(("connect_timeout", "read_timeout", "write_timeout"), SECONDS)
-    connection = amqp.Connection(
-        str(to), user, password, virtual_host=vhost, ssl=authority is not None and tls, **limits
-    )
+    connection = amqp.Connection(str(to), user, password, virtual_host=vhost, ssl=tls, **limits)
 
     def open_and_close() -> None:
         try:
@@ -66,29 +113,35 @@ async def log_in(to: Address, vhost: str, user: str, password: str, authority: s
     except amqp.AMQPError as error:
         if error.reply_code in (403, 530):
             raise Refused(error.reply_code, str(error.reply_text)) from None
+        if "appropriate auth mechanism" in str(error):  # the client's own error, which has no code
+            raise TakesNoPassword(str(error)) from None
         raise NoAnswer(str(error)) from None
     except (OSError, ValueError) as error:
-        raise NoAnswer(getattr(error, "strerror", "") or str(error) or type(error).__name__) from None
+        words = getattr(error, "strerror", "") or str(error) or type(error).__name__
+        raise _refusal_of_tls(error) or NoAnswer(words) from None
 
 
 class Management:
     """A session with the management API."""
 
-    def __init__(self, session: aiohttp.ClientSession, url: str, tls: ssl.SSLContext | bool) -> None:
+    def __init__(self, session: aiohttp.ClientSession, url: str, tls: ssl.SSLContext | bool, name: str | None) -> None:
         self._session = session
         self._url = url
         self._tls = tls
+        self._server_name = name
 
     async def get(self, *path: str, columns: str) -> Any:
         """The document below /api, or None if the broker has no such object. Raises NoAnswer."""
         url = f"{self._url}/api/{'/'.join(quote(part, safe='') for part in path)}?disable_stats=true&columns={columns}"
         try:
-            async with self._session.get(URL(url, encoded=True), ssl=self._tls, allow_redirects=False) as response:
+            async with self._session.get(
+                URL(url, encoded=True), ssl=self._tls, server_hostname=self._server_name, allow_redirects=False
+            ) as response:
                 if response.status not in (200, 404):
                     raise NoAnswer(f"it answers with {response.status}")
                 document = await response.json()
-        except (aiohttp.ClientError, TimeoutError, ValueError) as error:
-            raise NoAnswer(getattr(error, "strerror", "") or type(error).__name__) from None
+        except (aiohttp.ClientError, OSError, ValueError) as error:
+            raise _refusal_of_tls(error) or NoAnswer(getattr(error, "strerror", "") or type(error).__name__) from None
         if response.status == 200:
             return document
         # A proxy, or a wrong path, answers 404 too.
@@ -98,12 +151,16 @@ class Management:
 
 
 @asynccontextmanager
-async def management(url: str, user: str, password: str, authority: str) -> AsyncIterator[Management]:
+async def management(url: str, user: str, password: str, trust: Trust) -> AsyncIterator[Management]:
     """Proxy variables are ignored, because the broker is inside the cluster."""
-    try:
-        tls = await asyncio.to_thread(_trusting, authority) if url.startswith("https:") else True
-    except (ssl.SSLError, ValueError):
-        raise NoAnswer("its CA certificate is not in PEM format") from None
+    tls: ssl.SSLContext | bool = True
+    server_name = None
+    if url.startswith("https:"):
+        server_name = trust.server_name or None
+        try:
+            tls = await asyncio.to_thread(_trusting, trust.ascii)
+        except (ssl.SSLError, ValueError):
+            raise Unverified("its CA certificate is not in PEM format") from None
     headers = {"Authorization": "Basic " + b64encode(f"{user}:{password}".encode()).decode()}
     async with aiohttp.ClientSession(headers=headers, timeout=aiohttp.ClientTimeout(total=SECONDS)) as session:
-        yield Management(session, url, tls)
+        yield Management(session, url, tls, server_name)

@@ -1,25 +1,17 @@
-"""The plane's message bus: the gate, the addresses of its RabbitmqCluster, and the answers of the broker."""
+"""The plane's message bus: the gate, what the watcher follows, and the answers of the broker."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
 from enum import Enum
 
-from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import RABBITMQ_CLUSTER
-from workflows.api.meta import find, is_true
 from workflows.declaration.plane import Location, PlaneUse
-from workflows.delivery.address import Address
-from workflows.rabbitmqvhost import reasons
+from workflows.rabbitmqvhost import cluster, reasons
 from workflows.reconcile.gates import Gate
 from workflows.reconcile.verdict import REFRESH_SECONDS
-
-_MANAGEMENT_URL = "rabbitmq.com/operator-connection-uri"
-_PLAIN_PORT = 5672
 
 
 def cluster_name(plane: ControlPlane | None) -> str:
@@ -46,73 +38,8 @@ PLANE_USE = PlaneUse(
     gates=(managed,),
     ignores=("region", "korc", "services", "infrastructure.database", "infrastructure.published_database_endpoint"),
     follows={RABBITMQ_CLUSTER: _cluster},
+    nested={RABBITMQ_CLUSTER: cluster.followed_secrets},
 )
-
-
-@dataclass(frozen=True)
-class Bus:
-    """A RabbitmqCluster. `service` is the address in its default user's Secret."""
-
-    cluster: Child
-    service: Address
-
-    @property
-    def name(self) -> str:
-        return self.cluster.metadata.name
-
-    def __str__(self) -> str:
-        return f"RabbitmqCluster {self.cluster.metadata.namespace}/{self.name}"
-
-    @property
-    def tls_only(self) -> bool:
-        return bool(self._tls.get("secretName") and self._tls.get("disableNonTLSListeners"))
-
-    @property
-    def authority_secret(self) -> str:
-        """The Secret whose `ca.crt` has signed the broker's certificate; empty without TLS."""
-        return self._tls.get("caSecretName") or self._tls.get("secretName") or ""
-
-    @property
-    def address(self) -> Address:
-        """With TLS the Secret names the TLS port, even if the plain one is open."""
-        has_both = self._tls.get("secretName") and not self.tls_only
-        return Address(host=self.service.host, port=_PLAIN_PORT) if has_both else self.service
-
-    @property
-    def management_url(self) -> str:
-        """The address that the topology operator uses, or else the Service."""
-        if named := self.cluster.metadata.annotations.get(_MANAGEMENT_URL):
-            return (named if named.startswith("http") else f"http://{named}").rstrip("/")
-        settings = (self.cluster.spec.get("rabbitmq") or {}).get("additionalConfig") or ""
-        prefix = re.search(r"^[ \t]*management\.path_prefix[ \t]*=[ \t]*(\S+)", settings, re.MULTILINE)
-        scheme, port = ("https", 15671) if self.tls_only else ("http", 15672)
-        return (
-            f"{scheme}://{Address(host=self.service.host, port=port)}/{prefix[1].strip('/') if prefix else ''}".rstrip(
-                "/"
-            )
-        )
-
-    @property
-    def unavailable(self) -> str:
-        """Why nothing can be created or deleted now; empty if it can. One replica is enough."""
-        conditions = self.cluster.status.conditions
-        if self.cluster.spec.get("replicas") == 0:
-            return f"{self} is scaled to zero."
-        if is_true(conditions, "ClusterAvailable") or is_true(conditions, "AllReplicasReady"):
-            return ""
-        return f"{self} is not available yet."
-
-    @property
-    def whole_since(self) -> datetime | None:
-        """Since when all replicas are ready. Only then does a list of connections have them all."""
-        ready = find(self.cluster.status.conditions, "AllReplicasReady")
-        if ready is None or ready.status != "True":
-            return None
-        return ready.last_transition_time or self.cluster.metadata.creation_timestamp
-
-    @property
-    def _tls(self) -> Mapping[str, str]:
-        return self.cluster.spec.get("tls") or {}
 
 
 class Access(Enum):
@@ -122,12 +49,13 @@ class Access(Enum):
     NO_USER = "the broker refuses user or password"
     NO_VHOST = "the broker has no such vhost"
     NO_PERMISSION = "the user has no permission in the vhost"
+    UNSUPPORTED = "the broker asks for something other than a password"
     UNKNOWN = "the broker does not answer"
 
 
 @dataclass(frozen=True)
 class Login:
-    """`words` are the broker's, or the network's."""
+    """`words` are the broker's if it has refused the user, and otherwise whole sentences."""
 
     access: Access
     words: str = ""
@@ -141,6 +69,7 @@ class Answers:
     tags       of the vhost; None if the broker has no such vhost
     protected  an administrator has protected the vhost from deletion
     permitted  the users that have a permission in this vhost and in no other
+    narrowed   those of them whose permission is less than the declared one
     others     the other users that exist, among those that were asked for
     connected  the replaced users that have a connection
     """
@@ -149,10 +78,13 @@ class Answers:
     tags: frozenset[str] | None = None
     protected: bool = False
     permitted: frozenset[int] = frozenset()
+    narrowed: frozenset[int] = frozenset()
     others: frozenset[int] = frozenset()
     connected: frozenset[int] = frozenset()
     logins: Mapping[int, Login] = field(default_factory=dict)
 
     @property
     def refused(self) -> bool:
-        return any(each.access not in (Access.OPEN, Access.UNKNOWN) for each in self.logins.values())
+        """True if the topology operator has to declare something again."""
+        lost = (Access.NO_USER, Access.NO_VHOST, Access.NO_PERMISSION)
+        return bool(self.narrowed) or any(each.access in lost for each in self.logins.values())

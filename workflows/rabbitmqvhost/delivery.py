@@ -8,7 +8,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.delivery import backup
 from workflows.delivery.address import Address
 from workflows.rabbitmqvhost import reasons
-from workflows.rabbitmqvhost.bus import Bus
+from workflows.rabbitmqvhost.cluster import TLS_PORT, Bus
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
@@ -23,7 +23,7 @@ LAYOUT = backup.Layout(
 
 def skipped(blocker: Verdict) -> Verdict:
     """A wait for the bus reads the same on both conditions."""
-    if blocker.reason in (reasons.WAITING_FOR_ADMIN, reasons.WAITING_FOR_BROKER):
+    if blocker.reason in (reasons.WAITING_FOR_ADMIN, reasons.WAITING_FOR_BROKER, reasons.NOT_SUPPORTED):
         return blocker.model_copy(update={"type": backup.DELIVERY_READY})
     return LAYOUT.skipped(blocker)
 
@@ -39,6 +39,33 @@ def address(order: OrderRef, plane: ControlPlane, bus: Bus) -> Address | Verdict
         return not_ready(backup.DELIVERY_READY, reasons.NOT_PUBLISHED, message, REFRESH_SECONDS)
     message = f"{field} is {endpoint!r}, which is not HOST:PORT with a port from 1 to 65535 ([HOST]:PORT for IPv6)."
     return Address.parse(endpoint) or not_ready(backup.DELIVERY_READY, backup.DELIVERY_ERROR, message, REFRESH_SECONDS)
+
+
+def has_tls(order: OrderRef, plane: ControlPlane, bus: Bus) -> bool:
+    """Whether the delivered address has TLS. The plane names no scheme, so a published endpoint's port decides."""
+    if bus.tls_only:
+        return True
+    published = Address.parse(plane.spec.infrastructure.published_messaging_endpoint)
+    if not order.cluster or published is None:
+        return False
+    return published.port == TLS_PORT or (bus.has_tls and published.port == bus.tls_address.port)
+
+
+def checked(delivered: Verdict, order: OrderRef, to: Address, bus: Bus, *, tls: bool) -> Verdict:
+    """The condition once the Secret is written. A wrong certificate does not hold a new password back."""
+    if tls and not bus.is_valid_for(to.host):
+        message = (
+            f"The certificate of {bus} is not valid for {to.host!r}, so clients refuse it. Add that name to the"
+            f" certificate in Secret {bus.cluster.metadata.namespace}/{bus.certificate_secret}, which has"
+            f" {', '.join(bus.names)}."
+        )
+        return not_ready(backup.DELIVERY_READY, reasons.CERTIFICATE_MISMATCH, message, REFRESH_SECONDS)
+    if not order.cluster:
+        return delivered
+    note = " The published endpoint was not tried, because the worker may not reach it."
+    if bus.has_tls and not tls:
+        note += f" It counts as an endpoint without TLS, because its port is not {TLS_PORT}."
+    return delivered.model_copy(update={"message": delivered.message + note})
 
 
 def values(to: Address, vhost: str, user: str, password: str, *, tls: bool) -> dict[str, str]:

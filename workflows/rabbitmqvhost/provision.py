@@ -19,7 +19,7 @@ from workflows.children.state import ChildState, Phase, foreign_or_deleting
 from workflows.rabbitmqvhost import reasons, removal, topology
 from workflows.rabbitmqvhost.bus import Access
 from workflows.rabbitmqvhost.topology import MADE_FOR, TAG, decide_child
-from workflows.rabbitmqvhost.users import UNUSED_SINCE, Users, UserTerms
+from workflows.rabbitmqvhost.users import Users, UserTerms
 from workflows.reconcile.decision import Act, Decision, Write, patch, write
 from workflows.reconcile.observed import Body, Seen, reference_to
 from workflows.reconcile.times import nearest, parsed, rfc3339
@@ -182,10 +182,18 @@ def _login(users: Users, number: int) -> _Stop | None:
     login, name = users.terms.answers.logins.get(number), made.user_name(number)
     if login is None:
         return _Stop(reasons.WAITING_FOR_BROKER, f"The login of user {name!r} is about to be tried.")
+    if login.access is Access.OPEN and number in users.terms.answers.narrowed:
+        message = (
+            f"The permission of user {name!r} in vhost {made.vhost_name!r} was narrowed in the broker, and is being"
+            " declared again."
+        )
+        return _Stop(reasons.LOGIN_REFUSED, message, _redeclare(made.permission(number), seen))
     if login.access is Access.OPEN:
         return None
     if login.access is Access.UNKNOWN:
-        return _Stop(reasons.WAITING_FOR_BROKER, f"{users.terms.bus} does not answer a login: {login.words}")
+        return _Stop(reasons.WAITING_FOR_BROKER, login.words)
+    if login.access is Access.UNSUPPORTED:
+        return _Stop(reasons.NOT_SUPPORTED, login.words)
     missing = {Access.NO_USER: made.user(number), Access.NO_VHOST: made.vhost()}.get(
         login.access, made.permission(number)
     )
@@ -200,7 +208,7 @@ def _older(users: Users, kept: set[int]) -> _Stop | None:
     made, answers = users.terms.topology, users.terms.answers
     lost = [
         number
-        for number in sorted(kept - answers.permitted)
+        for number in sorted(kept - (answers.permitted - answers.narrowed))
         if number < users.live and not (answers.silence or users.ended(number)) and users.has_secret(number)
     ]
     bodies = [body for number in lost for body in (made.user(number), made.permission(number))]
@@ -223,7 +231,7 @@ def _connected(users: Users) -> list[str]:
     return [
         users.id_of(number)
         for number, old in sorted(users.replaced.items())
-        if old.stays and (old.do or UNUSED_SINCE in users.permissions[number].metadata.annotations)
+        if old.stays and users.was_connected(number)
     ]
 
 
@@ -242,6 +250,9 @@ def _working(users: Users, successor: _Stop | None, removing: Removing, *, repai
             f"Clients have not reloaded the Secret, so these users are kept: {', '.join(connected)}. Restart the"
             f" clients, or set spec.passwordGeneration to {users.live} to cut them off."
         )
+    for number, old in sorted(users.replaced.items()):
+        if old.stays and not users.was_connected(number):
+            sentences.append(f"User {users.id_of(number)!r} ends once two checks have found no connection.")
     lost = _lost(users.seen.of(terms.topology.vhost()))
     if lost is not None and now < lost + _LOSS_REPORTED:
         sentences.append(f"The broker had lost the vhost. It was made again at {rfc3339(lost)}, without its messages.")

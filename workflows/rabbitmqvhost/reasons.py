@@ -6,6 +6,7 @@ VHOST_READY = "VhostReady"
 
 NOT_DECLARED = "MessagingNotDeclared"
 NOT_MANAGED = "MessagingNotManaged"
+NOT_SUPPORTED = "MessagingNotSupported"
 WAITING_FOR_ADMIN = "WaitingForMessagingCredentials"
 WAITING_FOR_BROKER = "WaitingForMessaging"
 
@@ -21,3 +22,4 @@ ERROR = "VhostError"
 
 WAITING_FOR_PASSWORD = "WaitingForPassword"  # noqa: S105
 NOT_PUBLISHED = "MessagingNotPublished"
+CERTIFICATE_MISMATCH = "MessagingCertificateMismatch"

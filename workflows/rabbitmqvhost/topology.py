@@ -38,6 +38,8 @@ STRAY = "stray-v"
 TAG = "c5c3-orders"
 """Tag of a vhost that an order has made. It stays with a retained vhost."""
 
+RIGHTS = {"configure": ".*", "write": ".*", "read": ".*"}
+
 MADE_FOR = "c5c3.io/order-uid"
 """Annotation of a User. Another uid than the order's shows that it has come out of a backup."""
 
@@ -85,8 +87,7 @@ class Topology:
         return self._child(BROKER_USER, f"{stem}{number}", {"importCredentialsSecret": {"name": secret}})
 
     def permission(self, number: int) -> dict[str, Any]:
-        rights = dict.fromkeys(("configure", "write", "read"), ".*")
-        spec = {"vhost": self.vhost_name, "user": self.user_name(number), "permissions": rights}
+        spec = {"vhost": self.vhost_name, "user": self.user_name(number), "permissions": dict(RIGHTS)}
         return self._child(BROKER_PERMISSION, f"{PERMISSION}{number}", spec)
 
     def _child(self, kind: Kind, suffix: str, spec: Body) -> dict[str, Any]:

@@ -16,7 +16,8 @@ from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST
 from workflows.children.manifests import requested, revoked
 from workflows.children.state import Phase
 from workflows.delivery.overlap import Overlap, Terms
-from workflows.rabbitmqvhost.bus import Answers, Bus
+from workflows.rabbitmqvhost.bus import Answers
+from workflows.rabbitmqvhost.cluster import Bus
 from workflows.rabbitmqvhost.topology import MADE_FOR, PASSWORD, PERMISSION, STRAY, USER, Topology, state_of
 from workflows.reconcile.decision import Write, annotate
 from workflows.reconcile.observed import reference_to
@@ -24,9 +25,11 @@ from workflows.reconcile.times import parsed, rfc3339
 
 UNUSED_SINCE = "c5c3.io/unused-since"
 """Annotation of the Permission of a kept user: empty while that has a connection, else the first time without."""
+_CHECKED = "c5c3.io/found-unused"
+"""The same time for a user that has never had a connection after its grace period, and so raises no alert."""
 
 RECHECK = timedelta(minutes=10)
-"""The time between the two empty lists after which a kept user is deleted. A restart of the broker empties one."""
+"""The time between the two empty lists after which a user is deleted. A client that reconnects is missing from one."""
 _RECONNECT = timedelta(seconds=30)
 """The longest pause of oslo.messaging between two attempts to connect."""
 
@@ -151,6 +154,10 @@ class Users(Overlap):
             if number < self.live and number not in (self.previous, self.delivered) and not child.deleting
         }
 
+    def was_connected(self, number: int) -> bool:
+        """True if a replaced user with a Permission has had a connection after its grace period."""
+        return number in self.terms.answers.connected or UNUSED_SINCE in self.permissions[number].metadata.annotations
+
     def _is_begun(self, number: int) -> bool:
         return number in self.credentials and not self.credentials[number].deleting
 
@@ -160,19 +167,33 @@ class Users(Overlap):
         cut_off = number < self.declared <= self.live and not self.in_grace
         if cut_off or number <= self.revoked or permission is None or permission.deleting:
             return Replaced(stays=False)
-        mark, whole = permission.metadata.annotations.get(UNUSED_SINCE), self.terms.bus.whole_since
         if number in answers.connected:
-            do = () if mark == "" else (annotate(reference_to(permission), UNUSED_SINCE, ""),)
+            is_marked = permission.metadata.annotations.get(UNUSED_SINCE) == ""
+            do = () if is_marked else (annotate(reference_to(permission), UNUSED_SINCE, ""),)
             return Replaced(stays=True, until=now + RECHECK, do=do)
+        whole = self.terms.bus.whole_since
         if answers.silence or whole is None:
             return Replaced(stays=True, until=now + RECHECK)
         if now < whole + _RECONNECT:
             return Replaced(stays=True, until=whole + _RECONNECT)
-        if mark is None:
-            return Replaced(stays=False)
-        since = parsed(mark)
-        if since is None or since < whole:
-            return Replaced(
-                stays=True, until=now + RECHECK, do=(annotate(reference_to(permission), UNUSED_SINCE, rfc3339(now)),)
-            )
-        return Replaced(stays=True, until=since + RECHECK) if now < since + RECHECK else Replaced(stays=False)
+        return self._unused(number, permission, whole)
+
+    def _unused(self, number: int, permission: Child, whole: datetime) -> Replaced:
+        """A user without a connection ends at the second check. All replicas have been ready since `whole`."""
+        now = self.seen.now
+        if self.was_connected(number):
+            key = UNUSED_SINCE
+            pause = RECHECK
+        else:
+            key = _CHECKED
+            pause = min(RECHECK, self.terms.schedule.grace_period)  # a short grace period asks for a quick end
+            # A user that was replaced by hand, or has come out of a backup, may have leaked.
+            if not pause or number < self.declared or number <= self.spent:
+                return Replaced(stays=False)
+
+        first_check = parsed(permission.metadata.annotations.get(key, ""))
+        if first_check is None or first_check < whole:
+            return Replaced(stays=True, until=now + pause, do=(annotate(reference_to(permission), key, rfc3339(now)),))
+        if now < first_check + pause:
+            return Replaced(stays=True, until=first_check + pause)
+        return Replaced(stays=False)

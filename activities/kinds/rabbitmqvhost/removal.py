@@ -49,7 +49,7 @@ async def _remove(ctx: StepContext, decide: _Decide) -> Removing:
         names = sorted(key.name for key in seen.children if key.kind in topology.KINDS)
         if seen.unserved.issuperset(topology.KINDS) or not (names or ctx.inputs.order.status.get("vhost")):
             return Removing()
-        found = await broker.find(ctx, made.cluster)
+        found = await broker.find(ctx.management, ctx.inputs.order.plane_namespace, made.cluster)
         if ctx.plane_is_gone or (isinstance(found, Missing) and found.gone):
             if names and ctx.guard is not None:
                 text = "the plane or its broker is gone, so the removal from the broker is not checked: %s"

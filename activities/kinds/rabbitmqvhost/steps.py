@@ -30,12 +30,15 @@ async def provision_vhost(ctx: StepContext) -> Decision:
     """Makes the vhost, and makes, switches and removes generations of its user."""
     async with await children.projection_of(ctx) as projection:
         made = await children.read(ctx, projection)
-        found = await broker.find(ctx, made.cluster)
+        found = await broker.find(ctx.management, ctx.plane.namespace, made.cluster)
         if isinstance(found, Missing):
             if found.gone and made.cluster != bus.cluster_name(ctx.plane):
                 return await _leave(ctx, projection, found)
-            return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_ADMIN, found.message))
+            return Decision(verdict=not_ready(reasons.VHOST_READY, found.reason, found.message))
         is_new = not ctx.inputs.order.status.get("passwordGeneration")
+        # An order that has users goes on, because the older ones still have to end.
+        if is_new and (cause := found.unsupported(tls=delivery.has_tls(ctx.inputs.ref, ctx.plane, found.bus))):
+            return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.NOT_SUPPORTED, cause))
         if is_new and ctx.options.backup and (fault := await store_fault(ctx, ctx.plane.namespace)):
             return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.STORE_NOT_READY, fault))
         await ctx.record_cluster()
@@ -47,23 +50,25 @@ async def provision_vhost(ctx: StepContext) -> Decision:
 async def deliver_vhost(ctx: StepContext) -> Decision:
     """Delivers the live generation, with the address that the order's cluster reaches."""
     made = await _topology(ctx)
-    if isinstance(found := await broker.find(ctx, made.cluster), Missing):
-        return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_ADMIN, found.message))
+    found = await broker.find(ctx.management, ctx.plane.namespace, made.cluster)
+    if isinstance(found, Missing):
+        return Decision(verdict=not_ready(DELIVERY_READY, found.reason, found.message))
     if isinstance(to := delivery.address(ctx.inputs.ref, ctx.plane, found.bus), Verdict):
         return Decision(verdict=to)
+    tls = delivery.has_tls(ctx.inputs.ref, ctx.plane, found.bus)
+    if tls and found.lacks:  # a delivery would take the CA out of a working Secret
+        return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_ADMIN, found.lacks))
     number = users_in(ctx.inputs.order.status).generation or 0
     if not (password := await read_value(ctx, ctx.children, f"{topology.PASSWORD}{number}", "password")):
         message = f"The password of generation {number} is lost; the next generation is delivered."
         return Decision(verdict=not_ready(DELIVERY_READY, reasons.WAITING_FOR_PASSWORD, message, REFRESH_SECONDS))
-    values = delivery.values(to, made.vhost_name, made.user_name(number), password, tls=found.bus.tls_only)
-    additional = {delivery.CA: found.authority} if found.bus.tls_only and found.authority else {}
+    values = delivery.values(to, made.vhost_name, made.user_name(number), password, tls=tls)
+    authority = found.certificate.authority
+    additional = {delivery.CA: authority} if tls and authority else {}
     decision = await deliver(ctx, delivery.LAYOUT, values, additional)
     if not decision.verdict.status:
         return decision
-    note = (
-        " The published endpoint was not tried, because the worker may not reach it." if ctx.inputs.ref.cluster else ""
-    )
-    verdict = decision.verdict.model_copy(update={"message": decision.verdict.message + note})
+    verdict = delivery.checked(decision.verdict, ctx.inputs.ref, to, found.bus, tls=tls)
     return replace(decision, verdict=verdict, fields={**decision.fields, "host": to.host, "port": to.port})
 
 
@@ -87,6 +92,8 @@ async def _provision(ctx: StepContext, projection: Projection, made: Topology, f
         limits=dict(ctx.options.vhost_limits),
     )
 
+    tls = delivery.has_tls(ctx.inputs.ref, ctx.plane, found.bus)
+
     def users(answers: Answers) -> Users:
         return Users(replace(terms, answers=answers), status, projection.seen).recovered()
 
@@ -95,7 +102,7 @@ async def _provision(ctx: StepContext, projection: Projection, made: Topology, f
         answers = await found.look(made, projection.seen, lambda answers: users(answers).wanted)
         wanted = users(answers).wanted
         await projection.get_missing(made.secret(wanted), made.user(wanted), made.permission(wanted))
-        return replace(answers, logins=await found.logins(ctx, made, users(answers).to_try))
+        return replace(answers, logins=await found.logins(ctx, made, users(answers).to_try, tls=tls))
 
     def decide(answers: Answers, seen: Seen) -> Decision:
         return provision.decide(replace(terms, answers=answers), status, seen, retains=spec.deletion_policy != "Delete")

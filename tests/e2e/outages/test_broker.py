@@ -4,43 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from deploy.local.parts import openbao, rabbitmq
-from deploy.local.provide import venvs
 from deploy.openbao.bootstrap import Bootstrap
-from tests import ROOT
 from tests.support.stack.leaks import metrics
 from tests.support.stack.stage import until
-from tests.support.stack.vhosts import needs_broker, opens
+from tests.support.stack.vhosts import needs_broker, opens, oslo
 
 pytestmark = [pytest.mark.timeout(900), needs_broker]
-QUORUM = "[oslo_messaging_rabbit]\nrabbit_quorum_queue = true\nrabbit_transient_quorum_queue = true\n"
-
-
-@asynccontextmanager
-async def oslo(bus, role, folder):
-    """Yields a function that sends a URL to the program and returns its answer."""
-    (folder / "oslo.conf").write_text(QUORUM)
-    python = await venvs.provide(bus.stage.stack.home, "oslo") / "bin" / "python"
-    process = await asyncio.create_subprocess_exec(
-        python, "-I", ROOT / "tests/support/stack/rpc.py", role, folder / "oslo.conf",
-        stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE,
-    )  # fmt: skip
-
-    async def send(url):
-        process.stdin.write(f"{url}\n".encode())
-        return (await asyncio.wait_for(process.stdout.readline(), 180)).decode().strip()
-
-    try:
-        yield send
-    finally:
-        with suppress(ProcessLookupError):
-            process.kill()
-        await process.wait()
 
 
 async def replicas_ready(bus, status, ago=0):

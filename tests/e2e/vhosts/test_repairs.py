@@ -42,6 +42,17 @@ async def test_what_the_broker_has_lost_is_declared_again_without_a_rotation(bus
     assert ("without its messages" in message) == lost.startswith("/vhosts")
 
 
+@pytest.mark.row("Q30")
+async def test_a_narrowed_permission_is_declared_again(bus):
+    order = await bus.ready()
+    path = f"/permissions/{order.vhost}/{order.vhost}-v1"
+    await bus.api("PUT", path, {"configure": "^$", "write": "^$", "read": "^$"})
+    await order.resync()
+    await order.ready_with(passwordGeneration=1)
+    await order.send("permitted")
+    assert await order.receive() == "permitted"
+
+
 @pytest.mark.row("Q23")
 async def test_the_delivered_secret_is_repaired_and_a_foreign_one_is_left_alone(bus):
     order, here = bus.order(), bus.stage.stack

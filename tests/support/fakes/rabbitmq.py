@@ -18,18 +18,22 @@ class FakeBroker:
     """vhosts       the tags of each vhost
     users        the password of each user
     permissions  pairs of vhost and user
+    narrowed     the users whose permission an administrator has narrowed
     connected    the users that have a connection
     dropped      the vhosts that were deleted, in order
     refuses      the kind of object that it answers with a 400
+    logins       the address and the TLS settings of each login
     """
 
     vhosts: dict[str, list[str]] = field(default_factory=dict)
     users: dict[str, str] = field(default_factory=dict)
     permissions: set[tuple[str, str]] = field(default_factory=set)
+    narrowed: set[str] = field(default_factory=set)
     connected: set[str] = field(default_factory=set)
     dropped: list[str] = field(default_factory=list)
     refuses: str = ""
     up: bool = True
+    logins: list[tuple[str, rabbitmq.Trust | None]] = field(default_factory=list)
 
     def opens(self, values: dict[str, str]) -> bool:
         user = values["username"]
@@ -45,8 +49,9 @@ class FakeBroker:
         self.connected -= {user for where, user in self.permissions if where == vhost}
         self.permissions = {pair for pair in self.permissions if pair[0] != vhost}
 
-    async def log_in(self, _address, vhost, user, password, _authority):
+    async def log_in(self, address, vhost, user, password, trust):
         self._answer()
+        self.logins.append((str(address), trust))
         if self.users.get(user) != password:
             raise rabbitmq.Refused(403, "ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN.")
         if vhost not in self.vhosts:
@@ -55,7 +60,7 @@ class FakeBroker:
             raise rabbitmq.Refused(530, f"NOT_ALLOWED - access to vhost '{vhost}' refused for user '{user}'")
 
     @asynccontextmanager
-    async def management(self, _url, user, password, _authority):
+    async def management(self, _url, user, password, _trust):
         if {"username": user, "password": password} != ADMIN:
             raise rabbitmq.NoAnswer("it answers with 401")
         yield self
@@ -66,7 +71,7 @@ class FakeBroker:
             case ("vhosts", name) if name in self.vhosts:
                 return {"tags": self.vhosts[name]}
             case ("vhosts", name, "permissions") if name in self.vhosts:
-                return [{"user": user} for vhost, user in self.permissions if vhost == name]
+                return [self._permission(user) for vhost, user in self.permissions if vhost == name]
             case ("users", name) if name in self.users:
                 return {"name": name}
             case ("users", name, "permissions") if name in self.users:
@@ -74,6 +79,9 @@ class FakeBroker:
             case ("connections", "username", name):
                 return [{"name": "a client"}] if name in self.connected else []
         return None
+
+    def _permission(self, user: str) -> dict[str, str]:
+        return {"user": user, "configure": ".*", "write": "^$" if user in self.narrowed else ".*", "read": ".*"}
 
     def _answer(self) -> None:
         if not self.up:
@@ -97,7 +105,8 @@ class FakeTopologyOperator:
     async def _reconcile(self, kind: Kind, live: Object) -> None:
         meta, name = live["metadata"], live["spec"]["rabbitmqClusterReference"]["name"]
         cluster = await self.cluster.get(RABBITMQ_CLUSTER, self.namespace, name)
-        admin = await self.cluster.get(SECRET, self.namespace, f"{name}-default-user")
+        binding = (cluster or {}).get("status", {}).get("binding")
+        admin = await self.cluster.get(SECRET, self.namespace, binding["name"]) if binding else None
         usable = cluster is not None and cluster["spec"].get("replicas") != 0 and admin is not None
         where = (kind, self.namespace, meta["name"])
         if "deletionTimestamp" in meta:
@@ -136,6 +145,7 @@ class FakeTopologyOperator:
             if spec["vhost"] not in broker.vhosts or spec["user"] not in broker.users:
                 return "Error 400 (bad_request): vhost_or_user_not_found", {}
             broker.permissions.add((spec["vhost"], spec["user"]))
+            broker.narrowed.discard(spec["user"])
         else:
             secret = await self.cluster.get(SECRET, self.namespace, spec["importCredentialsSecret"]["name"])
             if secret is None or "rabbitmq.com/topology-operator" not in secret["metadata"]["labels"]:

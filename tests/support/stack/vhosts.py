@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 
 import amqp
 import pytest
@@ -15,12 +16,14 @@ from deploy.local.commands import run
 from deploy.local.demo.bus import connection
 from deploy.local.parts import openbao, planes, rabbitmq
 from deploy.local.provide import rabbitmq as installed
+from deploy.local.provide import venvs
 from tests.support.stack.databases import Estate, estate
 from tests.support.stack.stage import PLANES, Object, Plane, Stage, unique
 from tests.support.stack.tenants import Ordered
 
 HAS_BROKER = installed.is_obtainable(stack.home())
 needs_broker = pytest.mark.skipif(not HAS_BROKER, reason=installed.SKIPPED)
+_QUORUM = "[oslo_messaging_rabbit]\nrabbit_quorum_queue = true\nrabbit_transient_quorum_queue = true\n"
 
 
 @asynccontextmanager
@@ -42,6 +45,28 @@ async def opens(url: str, vhost: str = "") -> bool:
             return True
     except (amqp.AccessRefused, amqp.NotAllowed):
         return False
+
+
+@asynccontextmanager
+async def oslo(bus: Bus, role: str, folder: Path, settings: str = "") -> AsyncIterator[Callable[[str], Awaitable[str]]]:
+    """Runs `rpc.py`. Yields a function that sends it a URL and returns its answer."""
+    (folder / "oslo.conf").write_text(_QUORUM + settings)
+    python = await venvs.provide(bus.stage.stack.home, "oslo") / "bin" / "python"
+    process = await asyncio.create_subprocess_exec(
+        python, "-I", Path(__file__).with_name("rpc.py"), role, folder / "oslo.conf",
+        stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE,
+    )  # fmt: skip
+
+    async def send(url: str) -> str:
+        process.stdin.write(f"{url}\n".encode())
+        return (await asyncio.wait_for(process.stdout.readline(), 180)).decode().strip()
+
+    try:
+        yield send
+    finally:
+        with suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()
 
 
 def _jobs(opened: amqp.Connection) -> amqp.Channel:

@@ -69,6 +69,7 @@ class Vhosts(Story):
         states = {"ClusterAvailable": available, "AllReplicasReady": whole}
         reference = {"name": "rabbitmq-default-user", "namespace": self.plane, "keys": {}}
         status = {
+            "binding": {"name": reference["name"]},
             "defaultUser": {"secretReference": reference},
             "conditions": [
                 {"type": each, "status": str(value), "lastTransitionTime": now} for each, value in states.items()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from base64 import b64encode
 from unittest import mock
 
 import pytest
@@ -17,7 +16,7 @@ from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
-from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
+from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET
 
 story_test = in_memory(Vhosts)
 
@@ -282,27 +281,31 @@ async def test_a_restored_user_that_was_revoked_is_replaced_without_a_grace_peri
     assert (story.users(), story.broker.opens(await story.login())) == ([3], True)
 
 
-@pytest.mark.parametrize(
-    ("tls", "address", "query"),
-    [
-        ({"secretName": "tls"}, ":5672/", ""),
-        ({"secretName": "tls", "disableNonTLSListeners": True}, ":5671/", "?ssl=true"),
-    ],
-)
+@pytest.mark.row("Q09")
 @story_test
-async def test_a_broker_with_tls_is_delivered_with_a_port_that_the_url_can_use(story, tls, address, query):
-    await story.admin.create(
-        SECRET,
-        {"metadata": {"name": "tls", "namespace": story.plane}, "data": {"ca.crt": b64encode(b"the CA").decode()}},
-    )
-    await story.admin.patch(
-        SECRET, story.plane, "rabbitmq-default-user", {"data": {"port": b64encode(b"5671").decode()}}
-    )
-    await story.admin.patch(RABBITMQ_CLUSTER, story.plane, "rabbitmq", {"spec": {"tls": tls}})
+async def test_a_client_that_reconnects_at_the_end_of_the_grace_period_keeps_its_user(story):
+    await story.client_connects()
+    await story.edit(story.one, rotation={"gracePeriod": "1h"})
+    await story.is_due()
+    await story.turns(6, 1)
+    await story.clients_disconnect()
+    await asyncio.sleep(3600)
+    await story.turns(3, 150)
+    assert (story.users(), "connectedUsers" in await story.status()) == ([1, 2], False)
+    story.broker.connected.add(f"{story.vhost()}-v1")
+    await story.turns(3, 150)
+    assert (story.users(), (await story.status())["connectedUsers"]) == ([1, 2], [f"{story.vhost()}-v1"])
+
+
+@pytest.mark.row("Q30")
+@story_test
+async def test_a_narrowed_permission_is_not_ready_until_it_is_declared_again(story):
     await served(story)
-    login = await story.login()
-    assert login["transport_url"].endswith(f"{address}{story.vhost()}{query}")
-    assert login.get("ca.crt") == ("the CA" if query else None)
+    story.broker.narrowed.add(f"{story.vhost()}-v1")
+    await story.world.reconcile(story.one)
+    assert await reasons(story) == ("LoginRefused", "Delivered")
+    await story.turns(2, 1)
+    assert (ready(await story.find("one")), story.broker.narrowed, story.users()) == (True, set(), [1])
 
 
 @pytest.mark.row("Q09")

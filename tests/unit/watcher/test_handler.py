@@ -6,7 +6,7 @@ from collections.abc import Hashable, Iterable, Sequence
 
 import pytest
 
-from tests.support.watcher.objects import Object, child, naming, order, plane, ready, ref, says
+from tests.support.watcher.objects import Object, child, naming, order, plane, ready, ref, says, secret
 from watcher.events.handler import EventHandler
 from watcher.events.sources import sources_of
 from watcher.index.orders import Index
@@ -16,6 +16,9 @@ from workflows.api.kinds import (
     KEYSTONE_PROJECT,
     KEYSTONE_ROLE_ASSIGNMENT,
     KORC_PROJECT,
+    RABBITMQ_CLUSTER,
+    RABBITMQ_VHOST,
+    SECRET,
     Kind,
 )
 from workflows.declaration.kind import Registry
@@ -317,3 +320,29 @@ def test_a_list_in_pages_is_one_list() -> None:
     assert house.changed() == set()
     handler.listed([ready(order("d"))], begins=False)
     assert house.changed() == {ref("a"), ref("c"), ref("d")}
+
+
+def test_a_secret_that_the_planes_broker_names_concerns_its_vhosts_alone() -> None:
+    house = House()
+    vhost = OrderRef.parse("RabbitMQVhost:team-a/jobs")
+    with_broker = plane()
+    with_broker["spec"]["infrastructure"] = {"messaging": {"clusterRef": {"name": "mq"}}}
+    broker = {**secret("mq", namespace="openstack"), "spec": {"tls": {"secretName": "tls"}}}
+    house.handler(CONTROL_PLANE).listed([with_broker])
+    house.handler(KEYSTONE_PROJECT).listed([ready(order("project", "team-a"))])
+    house.handler(RABBITMQ_VHOST).listed([ready(order("jobs", "team-a"))])
+    house.handler(RABBITMQ_CLUSTER).listed([broker])
+
+    def renewed(name: str, version: str) -> set[OrderRef]:
+        found = secret(name, namespace="openstack")
+        found["metadata"]["resourceVersion"] = version
+        house.handler(SECRET).on_event("MODIFIED", found)
+        return house.changed()
+
+    assert (SECRET, "", "openstack", "tls") in house.index.named
+    assert (renewed("tls", "1"), renewed("tls", "1"), renewed("other", "2")) == ({vhost}, set(), set())
+    checkpoint = house.index.surroundings(vhost)
+    assert renewed("tls", "3") == {vhost}
+    assert house.index.surroundings(vhost) != checkpoint
+    house.handler(RABBITMQ_CLUSTER).on_event("DELETED", broker)
+    assert (house.changed(), renewed("tls", "4")) == ({vhost}, set())

@@ -11,7 +11,8 @@ from workflows.children.manifests import Manifests
 from workflows.delivery.address import Address
 from workflows.delivery.secret import delivered_reference
 from workflows.rabbitmqvhost import delivery, topology
-from workflows.rabbitmqvhost.bus import Answers, Bus
+from workflows.rabbitmqvhost.bus import Answers
+from workflows.rabbitmqvhost.cluster import Bus, service_of
 from workflows.rabbitmqvhost.users import Users, UserTerms
 from workflows.reconcile.observed import Key, Seen, child_of
 from workflows.reconcile.order import OrderRef
@@ -19,6 +20,9 @@ from workflows.reconcile.order import OrderRef
 NOW = datetime(2026, 6, 1, tzinfo=UTC)
 ORDER, FAR = (OrderRef.parse(f"RabbitMQVhost:team-a/jobs{where}") for where in ("", "@edge-1"))
 SERVICE = Address(host="rabbitmq.openstack.svc", port=5672)
+BOTH = {"secretName": "tls"}
+ONLY = {"secretName": "tls", "disableNonTLSListeners": True}
+VAULT = {"vault": {"tls": {"pkiIssuerPath": "pki/issue/mq"}}}
 
 
 def plane(endpoint=""):
@@ -26,9 +30,10 @@ def plane(endpoint=""):
     return ControlPlane.model_validate({"metadata": {"name": "cp", "namespace": "openstack"}, "spec": spec})
 
 
-def bus(annotations=None, **spec):
+def bus(annotations=None, *, host=SERVICE.host, port="5672", names=(), config="", **spec):
     meta = {"name": "rabbitmq", "namespace": "openstack", "annotations": annotations or {}}
-    return Bus(child_of(RABBITMQ_CLUSTER, {"metadata": meta, "spec": spec}), SERVICE)
+    live = child_of(RABBITMQ_CLUSTER, {"metadata": meta, "spec": {**spec, "rabbitmq": {"additionalConfig": config}}})
+    return Bus(live, service_of(live, host, port), names)
 
 
 MADE = topology.Topology(Manifests(topology.marks(ORDER, "uid"), plane()), "rabbitmq")
@@ -83,17 +88,61 @@ def test_the_address_is_one_that_the_orders_cluster_reaches(order, endpoint, exp
     ("cluster", "url"),
     [
         (bus(), "http://rabbitmq.openstack.svc:15672"),
-        (bus(tls={"secretName": "tls"}), "http://rabbitmq.openstack.svc:15672"),
-        (bus(tls={"secretName": "tls", "disableNonTLSListeners": True}), "https://rabbitmq.openstack.svc:15671"),
+        (bus(tls=BOTH), "https://rabbitmq.openstack.svc:15671"),
+        (bus(tls=ONLY), "https://rabbitmq.openstack.svc:15671"),
+        (bus(secretBackend=VAULT), "https://rabbitmq.openstack.svc:15671"),
+        (bus(config="a = b\nmanagement.path_prefix = /mq/\n"), "http://rabbitmq.openstack.svc:15672/mq"),
         (
-            bus(rabbitmq={"additionalConfig": "a = b\nmanagement.path_prefix = /mq/\n"}),
-            "http://rabbitmq.openstack.svc:15672/mq",
+            bus(config="management.path_prefix = /a\nmanagement.path_prefix='/b' # now\n# management.path_prefix = /c"),
+            "http://rabbitmq.openstack.svc:15672/b",
         ),
         (bus({"rabbitmq.com/operator-connection-uri": "mq.example.org:80/"}), "http://mq.example.org:80"),
     ],
 )
 def test_the_management_address(cluster, url):
     assert cluster.management_url == url
+
+
+@pytest.mark.parametrize(
+    ("cluster", "address"),
+    [
+        (bus(tls=BOTH, port="5671"), "rabbitmq.openstack.svc:5672"),
+        (bus(tls=ONLY, port="5671"), "rabbitmq.openstack.svc:5671"),
+        (bus(tls=BOTH, port="5671", config="listeners.tcp = none"), "rabbitmq.openstack.svc:5671"),
+        (bus(tls={"disableNonTLSListeners": True}, secretBackend=VAULT), "rabbitmq.openstack.svc:5671"),
+        (bus(tls={"disableNonTLSListeners": True}), "rabbitmq.openstack.svc:5672"),
+        (bus(tls=ONLY, names=("a", "rabbitmq.openstack.svc.k8s.local")), "rabbitmq.openstack.svc.k8s.local:5671"),
+        (bus(tls=ONLY, names=("rabbitmq.openstack.svc.k8s.local", "*.openstack.svc")), "rabbitmq.openstack.svc:5671"),
+        (bus(host="", port=""), "rabbitmq.openstack.svc:5672"),
+        (bus(host="dmF1bHQtZGVmYXVsdC11c2VyLmRlZmF1bHQuc3Zj", port="5671"), "rabbitmq.openstack.svc:5672"),
+        (bus(host="::1", port="1"), "[::1]:1"),
+    ],
+)
+def test_the_address_on_the_management_cluster(cluster, address):
+    assert str(cluster.address) == address
+
+
+@pytest.mark.parametrize(
+    ("order", "endpoint", "tls", "expected"),
+    [
+        (ORDER, "bus:5671", BOTH, False),
+        (ORDER, "", ONLY, True),
+        (FAR, "bus:5671", BOTH, True),
+        (FAR, "bus:5671", {}, True),
+        (FAR, "bus:5672", BOTH, False),
+        (FAR, "bus:31000", ONLY, True),
+    ],
+)
+def test_an_address_has_tls_by_its_port_or_by_the_listeners(order, endpoint, tls, expected):
+    assert delivery.has_tls(order, plane(endpoint), bus(tls=tls)) == expected
+
+
+@pytest.mark.parametrize(
+    ("host", "expected"),
+    [("MQ.example.org", True), ("a.edge.org", True), ("a.b.edge.org", False), ("0::1", True), ("127.0.0.1", False)],
+)
+def test_the_hosts_for_which_a_certificate_is_valid(host, expected):
+    assert bus(names=("mq.example.org", "*.edge.org", "::1", "*.0.0.1")).is_valid_for(host) == expected
 
 
 def users(made, *, declared=1, age=1, grace=None, interval="720h", others=(), lost=()):

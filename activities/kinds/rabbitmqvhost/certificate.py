@@ -1,0 +1,82 @@
+"""Reads the broker's certificate, and finds its CA among the Secrets of `spec.tls`.
+
+`caSecretName` is the CA of the broker's clients. It often signs the broker's certificate too, and only then is it
+trusted and delivered. No private key leaves this module.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from cryptography import x509
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+from cryptography.x509.oid import NameOID
+
+from activities.clients.kube.cluster import Object
+from activities.delivery.backup import text_of
+from workflows.rabbitmqvhost.delivery import CA
+
+
+@dataclass(frozen=True)
+class Certificate:
+    """Each field is empty if it is unknown, as with a certificate from Vault.
+
+    chain      the broker's certificate and its intermediates, as PEM
+    authority  its CA, as PEM
+    names      the host names and addresses for which it is valid
+    """
+
+    chain: str = ""
+    authority: str = ""
+    names: tuple[str, ...] = ()
+
+
+def certificate_in(own_secret: Object | None, clients_secret: Object | None) -> Certificate:
+    """The arguments are the Secrets of `secretName` and `caSecretName`."""
+    own_ca = text_of(own_secret, CA)
+    clients_ca = text_of(clients_secret, CA)
+    pem = text_of(own_secret, "tls.crt")
+    chain = _parsed(pem)
+    if not chain:
+        return Certificate(authority=own_ca or clients_ca)
+
+    authority = own_ca
+    if not _has_signed(own_ca, chain) and _has_signed(clients_ca, chain):
+        # The own one stays, because it may be the root above an intermediate in the other.
+        authority = "\n".join(each for each in (own_ca, clients_ca) if each)
+    return Certificate(chain=pem, authority=authority, names=_names(chain[0]))
+
+
+def _parsed(pem: str) -> list[x509.Certificate]:
+    try:
+        return x509.load_pem_x509_certificates(pem.encode())
+    except (ValueError, x509.InvalidVersion):
+        return []
+
+
+def _has_signed(bundle: str, chain: list[x509.Certificate]) -> bool:
+    """Compares signatures, because a renewed CA usually keeps its name."""
+    for issuer in _parsed(bundle):
+        for certificate in chain:
+            try:
+                certificate.verify_directly_issued_by(issuer)
+            except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+                continue
+            return True
+    return False
+
+
+def _names(certificate: x509.Certificate) -> tuple[str, ...]:
+    """As in OpenSSL, the common name counts only if there is no DNS name."""
+    try:
+        alternatives = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except x509.ExtensionNotFound:
+        alternatives = x509.SubjectAlternativeName([])
+    except (ValueError, x509.DuplicateExtension):
+        return ()
+    hosts = alternatives.get_values_for_type(x509.DNSName)
+    addresses = [str(each) for each in alternatives.get_values_for_type(x509.IPAddress)]
+    if hosts:
+        return (*hosts, *addresses)
+    common = [str(each.value) for each in certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)]
+    return (*addresses, *common)
