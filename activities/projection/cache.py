@@ -15,7 +15,9 @@ from workflows.reconcile.observed import Key, Seen, child_of
 class Cache:
     """`Seen` describes the sets. `changed` is set whenever an object is recorded or forgotten."""
 
-    def __init__(self, uid: str, ids: Mapping[Kind, str]) -> None:
+    def __init__(
+        self, uid: str, ids: Mapping[Kind, str], *, resync: bool = False, admin_since: datetime | None = None
+    ) -> None:
         self.children: dict[Key, Child] = {}
         self.claims: dict[str, str] = {}
         self.absent: set[Key] = set()
@@ -25,6 +27,8 @@ class Cache:
         self._deleted: set[str] = set()
         self._uid = uid
         self._ids = ids
+        self._resync_at = datetime.now(UTC).replace(microsecond=0) if resync else None
+        self._admin_since = admin_since
 
     @property
     def seen(self) -> Seen:
@@ -36,6 +40,8 @@ class Cache:
             stranded=frozenset(self.stranded),
             uid=self._uid,
             ids=self._ids,
+            resync_at=self._resync_at,
+            admin_since=self._admin_since,
             now=datetime.now(UTC),
         )
 

@@ -1,7 +1,8 @@
 """A step's view of an order's children, and the loop of deciding and writing.
 
 A step loads children into a `Projection` and calls `drive` with its kind's pure decision function. `drive` performs the
-requested writes, waits briefly for the controllers' events, and decides again.
+requested writes, waits briefly for the controllers' events, and decides again. Once no write is due, it
+wakes the controllers that are failing on a child.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from activities.projection.errors import ChangedBack
 from activities.projection.guard import WriteGuard
 from activities.projection.reader import Reader
 from activities.projection.subscriptions import Subscriptions
+from activities.projection.waking import Waker
 from activities.projection.writes import Fill, Writer
 from workflows.api.child import Child
 from workflows.api.kinds import SECRET, Kind
@@ -35,6 +37,8 @@ LINGER_SECONDS = 6.0
 
 A controller reacts in about a second, and an event received here saves a signal and a reconciliation.
 """
+_LAST_WAKE_UP_SECONDS = 2.0
+"""This close to the step's deadline, a wake-up is left to the next reconciliation."""
 _MOST_ROUNDS = 12
 """Maximum rounds of writes in one step."""
 _MOST_ALIKE = 3
@@ -61,7 +65,9 @@ class Projection:
     guard  the write guard; without it the projection is read-only
     """
 
-    def __init__(self, reader: Reader, inputs: StepInput, marks: Marks, guard: WriteGuard | None, fill: Fill) -> None:
+    def __init__(
+        self, reader: Reader, inputs: StepInput, marks: Marks, guard: WriteGuard | None, fill: Fill, waker: Waker
+    ) -> None:
         self._reader = reader
         self._cache = reader.cache
         self._subscriptions = Subscriptions(reader, marks, inputs.order.plane_namespace)
@@ -69,6 +75,7 @@ class Projection:
         self._marks = marks
         self._guard = guard
         self._fill = fill
+        self._waker = waker
 
     async def __aenter__(self) -> Self:
         return self
@@ -148,6 +155,9 @@ class Projection:
                     self._raise_changed_back(decision.do)
                 rounds.append(decision.do)
                 await writer.perform(decision.do)
+            elif (wake_ups := self._waker.examine(self.seen)) and self._guard.left > _LAST_WAKE_UP_SECONDS:
+                rounds.append(wake_ups)
+                await writer.perform(wake_ups)
             elif not decision.stays:
                 if waited:
                     slots.completed(self._subscriptions.backend)
@@ -160,6 +170,8 @@ class Projection:
 
     async def _preview(self, decide: Callable[[Seen], D]) -> D:
         """Decides without writing. Claims are read instead of taken, so that a collision is still reported."""
+        if self._waker.examine(self.seen):
+            self._waker.retries.due = True
         decision, cluster = decide(self.seen), self._reader.management
         wanted = [write for write in decision.do if write.act is Act.CLAIM]
         for write in wanted:

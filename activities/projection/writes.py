@@ -70,6 +70,9 @@ class Writer:
                 case Act.PATCH if live is not None:
                     await self._patch(write, live, exact=write.exact)
                     self._log("child changed", write)
+                case Act.WAKE if live is not None:
+                    await self._patch(write, live, exact=False)
+                    self._log("controller woken", write)
                 case Act.DETACH if live is not None:
                     await self._patch(write, live, exact=True)
         if write.log:

@@ -14,6 +14,7 @@ from activities.projection.cache import Cache
 from activities.projection.guard import WriteGuard
 from activities.projection.projection import Projection
 from activities.projection.reader import Elsewhere, Reader
+from activities.projection.waking import Retries, Waker
 from activities.projection.writes import Fill
 from activities.step.options import Options
 from workflows.api.controlplane import ControlPlane
@@ -43,6 +44,7 @@ class StepContext:
     home     the order's cluster
     guard    None in a read-only check and for a paused order: the step then only reads
     earlier  in a read-only check, the objects that earlier steps have read
+    retries  is filled by the step's projections
     """
 
     kind: OrderKind
@@ -54,6 +56,7 @@ class StepContext:
     guard: WriteGuard | None = None
     earlier: list[Seen] = field(default_factory=list)
     options: Options = field(default_factory=Options)
+    retries: Retries = field(default_factory=Retries)
 
     @classmethod
     def of(cls, ctx: StepContext) -> Self:
@@ -121,6 +124,10 @@ class StepContext:
         """Like `projection`, for a step that connects to the other clusters itself."""
         order, marks = self.inputs.order, self.marks
         optional = {children.resource for children in self.kind.children if children.optional}
-        cache = Cache(order.uid, self.kind.identity.ids(order.status))
+        admin_since = self.inputs.plane.admin_credential_ready_since if self.inputs.plane else None
+        cache = Cache(
+            order.uid, self.kind.identity.ids(order.status), resync=self.inputs.resync, admin_since=admin_since
+        )
         reader = Reader(self.management, elsewhere, cache, marks.labels, {*optional, *may_lack})
-        return Projection(reader, self.inputs, marks, self.guard, fill)
+        waker = Waker(self.kind.children, marks, self.retries, removing=order.deleted is not None)
+        return Projection(reader, self.inputs, marks, self.guard, fill, waker)

@@ -70,7 +70,7 @@ class StepRunner:
             return decision.outcome
 
         outcome = await run_steps(ctx.kind, inputs, execute)
-        return CheckResult(outcome, due)
+        return CheckResult(_with_retries(outcome, ctx), due or ctx.retries.due)
 
     async def check_removal(self, inputs: StepInput) -> Remains:
         """Checks a deleted order without writing."""
@@ -100,8 +100,9 @@ class StepRunner:
     def _step(self, step: Step) -> Callable[[StepInput], Awaitable[Outcome]]:
         async def run(inputs: StepInput) -> Outcome:
             with at_boundary(), instrument(step.condition):
-                decision = await self.functions[step](await self._writing(inputs))
-                return decision.outcome
+                ctx = await self._writing(inputs)
+                decision = await self.functions[step](ctx)
+                return _with_retries(decision.outcome, ctx)
 
         return run
 
@@ -155,3 +156,7 @@ class StepRunner:
             restoring=inputs.order.restoring,
         )
         return replace(ctx, guard=guard)
+
+
+def _with_retries(outcome: Outcome, ctx: StepContext) -> Outcome:
+    return outcome.model_copy(update={"retried": ctx.retries.going_on})

@@ -63,8 +63,10 @@ def condition(
     message: str = "",
     *,
     generation: int | None = 3,
-    since: datetime = NOW - timedelta(minutes=1),
+    since: datetime | None = None,
 ) -> dict[str, Any]:
+    # An older failure would be due for a wake-up.
+    since = since or (NOW if reason == "TransientError" else NOW - timedelta(minutes=1))
     seen = {} if generation is None else {"observedGeneration": generation}
     return {"type": type_, "status": status, "reason": reason, "message": message,
             "lastTransitionTime": since.isoformat(), **seen}  # fmt: skip

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from datetime import datetime
 from typing import Any
 
-from workflows.api.meta import Condition, Meta, Model, is_true
+from workflows.api.meta import Condition, Meta, Model, find, is_true
 from workflows.api.plane_spec import ControlPlaneSpec, Database, NamespaceAssignment, SecretKeyRef
 from workflows.api.tenant_store import TENANT_STORE
 
@@ -194,6 +195,11 @@ class ControlPlane(Model):
     @property
     def admin_credential_ready(self) -> bool:
         return is_true(self.status.conditions, ADMIN_CREDENTIAL_READY)
+
+    @property
+    def admin_credential_ready_since(self) -> datetime | None:
+        condition = find(self.status.conditions, ADMIN_CREDENTIAL_READY)
+        return condition.last_transition_time if condition and self.admin_credential_ready else None
 
     @property
     def paused(self) -> bool:

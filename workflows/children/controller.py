@@ -1,4 +1,4 @@
-"""The policy for deleting the children of one controller.
+"""The policy for deleting and waking the children of one controller.
 
 The plain policy deletes a child at once and waits until it is gone. A controller that needs more has a subclass:
 `workflows.keystone.removal` for K-ORC, and `workflows.delivery.removal` for the PushSecrets of External Secrets.
@@ -14,6 +14,7 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.meta import find
 from workflows.children.state import ChildState, Phase
+from workflows.children.waking import WAKE_UPS, wake_if_due
 from workflows.reconcile.decision import Write
 from workflows.reconcile.observed import Seen
 from workflows.reconcile.ownership import Marks
@@ -85,6 +86,30 @@ class Controller:
         if ready is not None and ready.status != "True":
             cause += f"; {self.name}: {ready.message}"
         return cause
+
+    def failed_at(self, child: Child) -> datetime | None:
+        """The time of a failed attempt on the child. None if the controller is not failing on it."""
+        return None
+
+    def wake(self, child: Child, seen: Seen, *, removing: bool) -> tuple[Write, ...]:
+        """The write that ends the controller's pause, if it is due. `removing` is True for a deleted order."""
+        return wake_if_due(child, seen, self.failed_at(child))
+
+    def is_retried(self, child: Child, now: datetime) -> bool:
+        """True if the order causes attempts on the child, and should be reconciled often enough for that."""
+        return WAKE_UPS.go_on(child, now, self.failed_at(child))
+
+
+class Retrying(Controller):
+    """A controller that reports on the condition `Ready`, and pauses longer after each failure."""
+
+    def failed_at(self, child: Child) -> datetime | None:
+        if child.deleting:
+            return child.metadata.deletion_timestamp  # the topology operator reports no failed deletion
+        ready = find(child.status.conditions, "Ready")
+        if ready is None or ready.status != "False":
+            return None
+        return ready.last_transition_time or child.metadata.creation_timestamp
 
 
 PLAIN = Controller()

@@ -10,7 +10,7 @@ from datetime import timedelta
 
 from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET
-from workflows.children.controller import Controller, Sweep
+from workflows.children.controller import Retrying, Sweep
 from workflows.children.declared import Children
 from workflows.reconcile.decision import Act, Write, patch
 from workflows.reconcile.observed import Key, Seen, reference_to
@@ -20,7 +20,7 @@ STORE_GRACE = timedelta(seconds=30)
 """How long a PushSecret's deletion may take before its store is checked. A missing store may be recreated by then."""
 
 
-class _Pushes(Controller):
+class _Pushes(Retrying):
     def while_deleting(self, child: Child, sweep: Sweep) -> tuple[Write, ...]:
         body = reference_to(child)
         if not (_deletes_copy(child) and Key.of(body) in sweep.seen.stranded):
@@ -29,7 +29,7 @@ class _Pushes(Controller):
         return (patch(body, {"spec": {"deletionPolicy": "None"}}, act=Act.DETACH, log=log),)
 
 
-EXTERNAL_SECRETS = Controller("External Secrets")
+EXTERNAL_SECRETS = Retrying("External Secrets")
 PUSHES = _Pushes(EXTERNAL_SECRETS.name, outlasts_plane=True)
 BACKUPS = Children(PUSH_SECRET, controller=PUSHES, optional=True)
 """The PushSecret of `workflows.delivery.backup`."""

@@ -22,7 +22,7 @@ from workflows.api.kinds import (
     KORC_USER,
 )
 from workflows.children.state import ChildState, Phase, decide_declared, foreign_or_deleting
-from workflows.keystone import korc
+from workflows.keystone import korc, waking
 from workflows.keystone.adoption import BY_NAME, deletable, gets_name
 from workflows.reconcile.decision import Act, Decision, Write, patch, write
 from workflows.reconcile.observed import Body, Seen, mention, reference_to
@@ -46,13 +46,13 @@ def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Bod
         return _too_early(wanted, seen, joins) or state
     if not state.ready or state.child is None:
         return state
-    if stalled := overdue_refresh(state.child, seen.now):
+    if stalled := overdue_refresh(state.child, seen):
         return stalled
     if korc.transport_latched(state.child):
-        return retry_latched(state.child, seen.now)
+        return retry_latched(state.child, seen)
     reported = state_of(state.child)
     if not reported.ready:
-        return reported
+        return replace(reported, do=waking.guarded_wake_up(state.child, seen))
     return _outlived(state.child, marks, seen, joins) or reported
 
 
@@ -109,21 +109,21 @@ def state_of(child: Child, *, there: bool | None = None) -> ChildState:
     return ChildState(phase=Phase.READY, child=child)
 
 
-def overdue_refresh(child: Child, now: datetime) -> ChildState | None:
+def overdue_refresh(child: Child, seen: Seen) -> ChildState | None:
     """Wakes K-ORC if it has missed the refresh that follows an update."""
-    if not (korc.refresh_overdue(child, now) and korc.unlatch_due(child, now)):
+    if not (korc.refresh_overdue(child, seen.now) and korc.unlatch_due(child, seen)):
         return None
     message = f"{mention(reference_to(child))} was updated, and K-ORC has yet to read it again."
-    return ChildState(phase=Phase.WAITING, message=message, do=(unlatch(child, now),), child=child)
+    return ChildState(phase=Phase.WAITING, message=message, do=(unlatch(child, seen.now),), child=child)
 
 
-def retry_latched(child: Child, now: datetime) -> ChildState:
+def retry_latched(child: Child, seen: Seen) -> ChildState:
     """Clears the latched error after a pause. For a child on which K-ORC has stopped although a retry can succeed."""
     message = f"K-ORC has stopped on {mention(reference_to(child))}: {korc.terminal(child)}"
-    if not korc.unlatch_due(child, now):
+    if not korc.unlatch_due(child, seen):
         return ChildState(phase=Phase.FAILED, message=f"{message} (tried again after a pause)", child=child)
     return ChildState(
-        phase=Phase.FAILED, message=f"{message} (tried again now)", do=(unlatch(child, now),), child=child
+        phase=Phase.FAILED, message=f"{message} (tried again now)", do=(unlatch(child, seen.now),), child=child
     )
 
 
@@ -157,7 +157,7 @@ def unlatch(child: Child, now: datetime) -> Write:
         for condition in child.status.conditions
         if condition.type != "Progressing"
     ]
-    meta = {"resourceVersion": child.metadata.resource_version, "annotations": korc.unlatched(child, now)}
+    meta = {"resourceVersion": child.metadata.resource_version, "annotations": korc.CLEARINGS.with_another(child, now)}
     return patch(reference_to(child), {"metadata": meta, "status": {"conditions": kept}}, act=Act.UNLATCH)
 
 

@@ -89,7 +89,7 @@ def _managed(children: Manifests, seen: Seen) -> list[Child]:
 
 def _wakes(due: Write, live: Child) -> bool:
     """A change of the metadata alone does not wake K-ORC."""
-    return due.act is Act.UNLATCH or (due.act is Act.APPLY and not includes(live.spec, due.body["spec"]))
+    return due.act in (Act.UNLATCH, Act.WAKE) or (due.act is Act.APPLY and not includes(live.spec, due.body["spec"]))
 
 
 def _import(endpoint: Body, suffix: str, children: Manifests) -> Body:

@@ -3,18 +3,14 @@
 K-ORC lists assignments by user, project and role, and Keystone's list includes a grant with `--inherited`. K-ORC cannot
 delete that grant. If it is the only match, Keystone answers 404 to the deletion, and K-ORC's pauses grow to 1,000 s.
 Beside the ordered grant it is a second match, and K-ORC stops until the object changes. Keystone's administrator has to
-remove the grant, which causes no event. So the child is woken at intervals.
+remove the grant, which causes no event. So `waking` counts the child as failing.
 """
 
 from __future__ import annotations
 
-from datetime import datetime
-
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_ROLE_ASSIGNMENT
 from workflows.keystone import korc
-from workflows.reconcile.decision import Write, patch
-from workflows.reconcile.observed import reference_to
 
 CAUSE = (
     "the user or group has this role on the project as an inherited grant, which K-ORC takes for the ordered one and"
@@ -33,10 +29,3 @@ def blocks(child: Child) -> bool:
         return False
     message = korc.words(child)
     return _SEVERAL_MATCHES in message or _NO_DIRECT_GRANT in message
-
-
-def wake(child: Child, now: datetime) -> tuple[Write, ...]:
-    """K-ORC reconciles a deleted object after any change, so an annotation is enough."""
-    if not blocks(child) or not korc.unlatch_due(child, now):
-        return ()
-    return (patch(reference_to(child), {"metadata": {"annotations": korc.unlatched(child, now)}}),)

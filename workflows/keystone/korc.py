@@ -11,7 +11,9 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_GROUP, Kind
 from workflows.api.meta import find
-from workflows.reconcile.times import rfc3339, share
+from workflows.children.waking import Attempts
+from workflows.reconcile.observed import Seen
+from workflows.reconcile.times import parsed
 
 PENDING_EXTERNAL = "Waiting for OpenStack resource to be created externally"
 AMBIGUOUS = "found more than one matching OpenStack resource during import"
@@ -23,6 +25,9 @@ ASSIGNED_UNSEEN = "role assignment succeeded but could not be found in OpenStack
 INVALID_CONFIGURATION = "InvalidConfiguration"
 UNRECOVERABLE = "UnrecoverableError"
 
+USERS_LOGIN = "mint-cloud"
+"""The suffix of the Secret with a user's password login."""
+
 STALLED_AFTER = timedelta(minutes=2)
 REFUSAL_PATIENCE = timedelta(minutes=3)
 """How long Keystone may refuse a rotation before the order reports a failure. K-ORC retries most refusals forever."""
@@ -30,11 +35,9 @@ JUST = timedelta(seconds=10)
 """How long K-ORC's report that a resource exists counts as proof."""
 
 UNLATCHED_AT = "c5c3.io/korc-transport-unlatched-at"
-"""Annotation with the time of the last clearing of a transport latch, RFC 3339 in UTC."""
-UNLATCHES = "c5c3.io/korc-transport-unlatches"
-"""Annotation with the number of consecutive clearings."""
-UNLATCH_BACKOFF = timedelta(seconds=30)
-UNLATCH_LONGEST = timedelta(minutes=2)
+CLEARINGS = Attempts(UNLATCHED_AT, "c5c3.io/korc-transport-unlatches")
+"""The clearings of a transport latch."""
+_PAUSE_AFTER_REFUSAL = timedelta(minutes=2)
 
 
 class Probe(Enum):
@@ -98,6 +101,11 @@ def login_refused(child: Child) -> bool:
 
 
 _TOKEN_REQUEST = re.compile(r"\[POST \S+/auth/tokens\], but got 401\b")
+
+
+def has_users_login(child: Child) -> bool:
+    """True if K-ORC logs in with a user's password for this object, and not as the plane's admin."""
+    return str(child.spec["cloudCredentialsRef"]["secretName"]).endswith(USERS_LOGIN)
 
 
 def conflicts(child: Child) -> bool:
@@ -278,26 +286,12 @@ _TRANSIENT = (401, 408, 429)
 """A refused login or a busy server. The request itself was not evaluated."""
 
 
-def unlatch_due(child: Child, now: datetime) -> bool:
-    """Whether the pause since the last clearing is over. It doubles, and is spread per child by its uid."""
-    stamp = parse_time(child.metadata.annotations.get(UNLATCHED_AT, ""))
-    if stamp is None or stamp > now:
-        return True
-    pause = UNLATCH_BACKOFF * (1 + share(child.metadata.uid)) * (1 << min(_unlatches(child) - 1, 8))
-    return now - stamp > min(pause, UNLATCH_LONGEST)
-
-
-def unlatched(child: Child, now: datetime) -> dict[str, str]:
-    """The annotations of a child that is cleared now. The back-off resets after a period without errors."""
-    stamp = parse_time(child.metadata.annotations.get(UNLATCHED_AT, ""))
-    consecutive = stamp is not None and now - stamp < 3 * UNLATCH_LONGEST
-    count = _unlatches(child) + 1 if consecutive else 1
-    return {UNLATCHED_AT: rfc3339(now), UNLATCHES: str(count)}
-
-
-def _unlatches(child: Child) -> int:
-    count = child.metadata.annotations.get(UNLATCHES, "")
-    return max(int(count), 1) if re.fullmatch("[0-9]{1,6}", count) else 1
+def unlatch_due(child: Child, seen: Seen) -> bool:
+    """True if the pause since the last clearing is over."""
+    last = CLEARINGS.last(child, seen.now)
+    if last is not None and login_refused(child):
+        return seen.now - last > _PAUSE_AFTER_REFUSAL  # also on `resync`, because each attempt counts towards a lockout
+    return CLEARINGS.is_due(child, seen)
 
 
 def latched_since(child: Child) -> datetime | None:
@@ -317,9 +311,4 @@ def credential_expiry(credential: Child) -> datetime | None:
     return parse_time(str(credential.status.resource.get("expiresAt") or requested or ""))
 
 
-def parse_time(text: str) -> datetime | None:
-    try:
-        stamp = datetime.fromisoformat(text)
-    except ValueError:
-        return None
-    return stamp if stamp.tzinfo else None  # without a zone it is not RFC 3339
+parse_time = parsed

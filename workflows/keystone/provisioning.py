@@ -17,7 +17,7 @@ from dataclasses import replace
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_SERVICE, LEASE
 from workflows.children.state import ChildState, Phase, as_declared
-from workflows.keystone import adoption, korc, updates
+from workflows.keystone import adoption, korc, updates, waking
 from workflows.keystone.child import (
     awaits_deletion,
     detach_without_login,
@@ -133,10 +133,10 @@ def _outdated(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildSt
 
 def _stopped(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
     """K-ORC has stopped although another attempt can succeed."""
-    if stalled := overdue_refresh(child, seen.now):
+    if stalled := overdue_refresh(child, seen):
         return _once_safe_to_wake(probed, child, wanted, seen, stalled)
     if korc.transport_latched(child) or (probed.adopt and korc.conflicts(child) and not child.status.id):
-        clear = retry_latched(child, seen.now)
+        clear = retry_latched(child, seen)
         return _once_safe_to_wake(probed, child, wanted, seen, clear) if clear.do else clear
     if not child.status.id and korc.idle(child) and korc.terminal(child) is None:
         # The id was removed from the status, and an idle K-ORC would not search for it.
@@ -149,12 +149,15 @@ def _stopped(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildSta
 
 
 def _reported(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState:
-    """The state that K-ORC reports. The probe is no longer needed."""
+    """The state that K-ORC reports. The probe is needed only to wake a child on which K-ORC is failing."""
     name = wanted["spec"]["resource"].get("name")
     named = child.status.resource.get("name", name) == name
     there = korc.available(child) and named if probed.blind else korc.up_to_date(child)
     state = state_of(child, there=there and bool(child.status.id))
-    return updates.without_probe(probed, seen, state)
+    wake_up = waking.guarded_wake_up(child, seen)
+    if state.ready or not wake_up:
+        return updates.without_probe(probed, seen, state)
+    return _once_safe_to_wake(probed, child, wanted, seen, replace(state, do=wake_up))
 
 
 def _taken_over(probed: Probed, child: Child, seen: Seen) -> ChildState:
@@ -179,7 +182,7 @@ def _refused_name(probed: Probed, child: Child, seen: Seen) -> ChildState:
     if probed.adopt and child.status.id:
         message = f"{mention(probed.child)} is created again, to adopt {probed.wording.named}."
         return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, probed.child),), child=child)
-    return _unless_taken(probed, child, seen, retry_latched(child, seen.now))
+    return _unless_taken(probed, child, seen, retry_latched(child, seen))
 
 
 def _once_safe_to_wake(probed: Probed, child: Child, wanted: Body, seen: Seen, state: ChildState) -> ChildState:

@@ -10,7 +10,7 @@ without an id are detached.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
@@ -18,7 +18,7 @@ from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_GROUP, KORC_KE
 from workflows.api.meta import find
 from workflows.children.controller import Controller, Pending, Sweep
 from workflows.children.state import ChildState, Phase
-from workflows.keystone import adoption, answers, inherited_role, korc, revocation, shared_service
+from workflows.keystone import adoption, answers, inherited_role, korc, revocation, shared_service, waking
 from workflows.keystone.child import detach, detach_without_login, switch_login, unlatch
 from workflows.keystone.probing import Probed, Wording, check_name
 from workflows.reconcile.decision import Act, Write, patch, write
@@ -78,7 +78,6 @@ class _Korc(Controller):
             do += _with_working_login(child, sweep, sweep.plane)
         if adoption.is_kept(child) or sweep.plane is None:
             do += _without_restored_finalizers(child)
-        do += inherited_role.wake(child, sweep.seen.now)
         return tuple(do)
 
     def describe(self, child: Child) -> str:
@@ -94,6 +93,12 @@ class _Korc(Controller):
                 " resource is gone from Keystone"
             )
         return cause
+
+    def wake(self, child: Child, seen: Seen, *, removing: bool) -> tuple[Write, ...]:
+        return waking.plain_wake_up(child, seen, removing=removing)
+
+    def is_retried(self, child: Child, now: datetime) -> bool:
+        return waking.is_retried(child, now)
 
 
 class _KorcSecrets(Controller):

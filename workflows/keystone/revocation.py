@@ -52,7 +52,7 @@ from workflows.reconcile.observed import Body, Key, Seen, reference, reference_t
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.times import rfc3339
 
-LOGIN = "mint-cloud"
+LOGIN = korc.USERS_LOGIN
 """The Secret with the user's password login. Keystone lets only the user create the user's credentials."""
 RELEASE_REQUESTED = "c5c3.io/release-requested-at"
 
@@ -83,7 +83,7 @@ def decide_revocation(child: Child, proved: ChildState, marks: Marks, plane: Con
     probe = _recording_probe(child, marks, seen)
     id_ = probe["spec"]["import"]["id"]
     message = PROBED[child.kind][2]
-    if child.kind == KORC_APPLICATION_CREDENTIAL and id_ != _NO_ID and _has_users_login(child):
+    if child.kind == KORC_APPLICATION_CREDENTIAL and id_ != _NO_ID and korc.has_users_login(child):
         # A user may read only their own project, so that import is the proof.
         login = {**child.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
         state = decide_answer(importing(probe, login, {"id": id_}), message, marks, seen)
@@ -127,7 +127,7 @@ def _recording_probe(child: Child, marks: Marks, seen: Seen) -> dict[str, Any]:
 def login_to_delete(credential: Child, marks: Marks, plane: ControlPlane, seen: Seen) -> tuple[Write, ...]:
     """Gives a credential that is being deleted the login that can finish the deletion."""
     users_login = {"secretName": marks.prefix + LOGIN, "cloudName": plane.cloud_name}
-    if _has_users_login(credential):
+    if korc.has_users_login(credential):
         may_delete = bool(credential.status.id) or _RETURNED in credential.metadata.annotations
         refused = korc.is_reported(credential) and login_refused(credential)
         return switch_login(credential, users_login if may_delete and not refused else plane.managed_cred_ref)
@@ -142,13 +142,9 @@ def login_to_delete(credential: Child, marks: Marks, plane: ControlPlane, seen: 
 
 def admin_refused(child: Child) -> bool:
     """True if Keystone has refused the admin's deletion of this credential."""
-    if child.kind != KORC_APPLICATION_CREDENTIAL or _has_users_login(child):
+    if child.kind != KORC_APPLICATION_CREDENTIAL or korc.has_users_login(child):
         return False
     return korc.is_reported(child) and korc.http_status(korc.words(child)) == 403
-
-
-def _has_users_login(credential: Child) -> bool:
-    return str(credential.spec["cloudCredentialsRef"]["secretName"]).endswith(LOGIN)
 
 
 def probes_of(child: Child) -> set[str]:

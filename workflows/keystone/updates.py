@@ -27,7 +27,9 @@ def once_found_by_id(probed: Probed, child: Child, wanted: Body, seen: Seen, sta
         probed = replace(probed, probe=by_id)
     probe = probe_result(probed, child, seen)
     if isinstance(probe, ChildState):
-        return probe
+        # Before a wake-up, K-ORC's error on the child remains the cause to report.
+        only_wakes = any(each.act is Act.WAKE for each in state.do)
+        return replace(state, do=probe.do) if only_wakes and probe.phase is Phase.WAITING else probe
     if probe.status.id != child.status.id:
         return _until_stale(probed, probe, seen, _not_found(probed, child))
     return as_imported(probed, child, wanted, probe, seen, state)

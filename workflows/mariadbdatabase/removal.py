@@ -16,7 +16,7 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
 from workflows.api.meta import Model, find
 from workflows.api.orders.mariadbdatabase import RETAIN, MariaDBDatabaseSpec
-from workflows.children.controller import Controller
+from workflows.children.controller import Retrying
 from workflows.children.declared import Beside, Children
 from workflows.children.removal import Removing, decide_removal
 from workflows.delivery.removal import EXTERNAL_SECRETS
@@ -30,7 +30,7 @@ from workflows.reconcile.payloads import OrderSeen
 
 FETCHES = Children(EXTERNAL_SECRET, controller=EXTERNAL_SECRETS)
 GENERATORS = Children(VAULT_DYNAMIC_SECRET, controller=EXTERNAL_SECRETS)
-DATABASES = Children(DATABASE, Beside.KEYSTONE, controller=Controller("mariadb-operator"))
+DATABASES = Children(DATABASE, Beside.KEYSTONE, controller=Retrying("mariadb-operator"))
 CHILDREN = (FETCHES, GENERATORS, DATABASES, DELIVERED_SECRET)
 
 

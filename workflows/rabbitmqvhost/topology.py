@@ -14,7 +14,7 @@ from typing import Any
 from workflows.api.child import Child
 from workflows.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET, Kind
 from workflows.api.meta import find
-from workflows.children.controller import Controller
+from workflows.children.controller import Retrying
 from workflows.children.declared import Children
 from workflows.children.manifests import Manifests, generation
 from workflows.children.state import ChildState, Phase, decide_declared
@@ -24,7 +24,7 @@ from workflows.reconcile.observed import Body, Seen, mention, reference_to
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
 
-_OPERATOR = Controller("the topology operator", outlasts_plane=True)
+_OPERATOR = Retrying("the topology operator", outlasts_plane=True)
 VHOSTS = Children(BROKER_VHOST, controller=_OPERATOR, optional=True)
 USERS = Children(BROKER_USER, controller=_OPERATOR, optional=True)
 PERMISSIONS = Children(BROKER_PERMISSION, controller=_OPERATOR, optional=True)

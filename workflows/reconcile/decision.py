@@ -20,6 +20,7 @@ class Act(Enum):
     DELETE = "delete, unless the object has changed since it was read"
     CLAIM = "claim a name against other orders"
     UNLATCH = "patch the status so that the controller tries again, and then the metadata"
+    WAKE = "patch the annotations, which ends the pause of a controller that is failing"
     DETACH = "an exact patch after which the external resource outlives the child"
 
 

@@ -38,6 +38,9 @@ class Seen:
     stranded  the children whose controller can no longer reach their external resource
     uid       the order's uid
     ids       the external ids in the order's status, by the kind of their child
+
+    resync_at    when the step began, in whole seconds, if a person has requested the reconciliation
+    admin_since  since when the plane reports that Keystone accepts its admin
     """
 
     children: Mapping[Key, Child] = field(default_factory=dict)
@@ -47,6 +50,8 @@ class Seen:
     stranded: frozenset[Key] = frozenset()
     uid: str = ""
     ids: Mapping[Kind, str] = field(default_factory=dict)
+    resync_at: datetime | None = None
+    admin_since: datetime | None = None
     now: datetime
 
     def of(self, body: Body) -> Child | None:

@@ -5,6 +5,7 @@ wait begins faster, because some of its decisions depend on the time since its l
 
 Some checks need a whole reconciliation: the retry after an error, or a repeated write such as a new probe for a taken
 name. Their interval grows with the age of the problem, so that a forgotten order stays below 500 actions a day.
+It does not grow while the order wakes a failing controller (`workflows.children.waking`).
 """
 
 from __future__ import annotations

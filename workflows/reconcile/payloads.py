@@ -172,11 +172,13 @@ class RotationRequest(Model):
 class Remains(Model):
     """Describes an order's remaining children. The finalizer can be removed once both fields are empty.
 
-    held  verdicts that keep the deletion from starting
+    held     verdicts that keep the deletion from starting
+    retried  as in `Outcome`
     """
 
     left: tuple[str, ...] = ()
     held: tuple[Verdict, ...] = ()
+    retried: bool = False
 
 
 class Report(Model):

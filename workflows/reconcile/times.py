@@ -46,8 +46,9 @@ def rfc3339(moment: datetime) -> str:
 
 
 def parsed(text: str) -> datetime | None:
-    """The time in an annotation that `rfc3339` has written; None for any other text."""
+    """The time in RFC 3339; None for any other text."""
     try:
-        return datetime.strptime(text, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
+        time = datetime.fromisoformat(text)
     except ValueError:
         return None
+    return time if time.tzinfo else None

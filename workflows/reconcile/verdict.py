@@ -50,11 +50,13 @@ class Verdict(Model):
 class Outcome(Model):
     """The result of one or more steps.
 
-    fields  the status fields to set; all others keep their values
+    fields   the status fields to set; all others keep their values
+    retried  a child is failing, and the order has its controller try again about once a minute
     """
 
     verdicts: tuple[Verdict, ...]
     fields: dict[str, Any] = Field(default_factory=dict)
+    retried: bool = False
 
     @classmethod
     def merged(cls, outcomes: Iterable[Outcome]) -> Outcome:
@@ -63,6 +65,7 @@ class Outcome(Model):
         return cls(
             verdicts=tuple({verdict.type: verdict for each in every for verdict in each.verdicts}.values()),
             fields={name: value for each in every for name, value in each.fields.items()},
+            retried=any(each.retried for each in every),
         )
 
 

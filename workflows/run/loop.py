@@ -130,7 +130,7 @@ class Run:
         # Marked well before the limit: an earlier release cannot fail a run in the task in which it continues as new.
         if workflow.info().get_current_history_length() > CONVERGED_HISTORY // 2:
             self.patched(_KEEPS_STEPS)
-        self.result = replace(self.result, note="", left=(), due_at=None)
+        self.result = replace(self.result, note="", left=(), due_at=None, retried=False)
         return now
 
     async def _try_reconcile(self) -> float | None:
@@ -263,7 +263,7 @@ class Run:
         """
         deferred = any(verdict.trouble for verdict in outcome.verdicts) and self._defer_failure()
         due_at = min((verdict.until for verdict in outcome.verdicts if verdict.until), default=None)
-        self.result = replace(self.result, verdicts=outcome.verdicts, note=note, due_at=due_at)
+        self.result = replace(self.result, verdicts=outcome.verdicts, note=note, due_at=due_at, retried=outcome.retried)
         if deferred:
             return
         types = self.kind.condition_types_of(self.order.spec)

@@ -125,7 +125,8 @@ class Teardown(Run):
         return tuple(not_ready(each, DELETING, "The order is being deleted.") for each in types)
 
     async def _remove_and_release(self, examined: payloads.Admitted) -> None:
-        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=examined.plane)
+        resync = self.requests.is_manual
+        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=examined.plane, resync=resync)
         removal = await self._remove(inputs, f"remove the children of {self.ref.key}")
         for name in examined.names:
             if removal.held or removal.left:
@@ -136,7 +137,8 @@ class Teardown(Run):
             await self.report(Outcome(verdicts=removal.held))
         elif removal.left:
             self._waits_for(removal.left)
-            await self.report(Outcome(verdicts=()), note=f"Deletion waits for {'; '.join(removal.left)}")
+            outcome = Outcome(verdicts=(), retried=removal.retried)
+            await self.report(outcome, note=f"Deletion waits for {'; '.join(removal.left)}")
         else:
             await self.step(payloads.RELEASE, inputs, f"release {self.ref.key}")
             raise Finished

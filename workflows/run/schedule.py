@@ -25,10 +25,11 @@ from workflows.reconcile.verdict import FROZEN_SECONDS, UNREADY_REFRESH_SECONDS,
 class Result:
     """The result of a reconciliation.
 
-    note    a message for `Ready` about a pause, an error or a teardown
-    left    describes what a deletion waits for
-    due_at  the nearest date at which a verdict expires
-    gated   a gate has refused the order
+    note     a message for `Ready` about a pause, an error or a teardown
+    left     describes what a deletion waits for
+    due_at   the nearest date at which a verdict expires
+    gated    a gate has refused the order
+    retried  a child is failing, and the order has its controller try again about once a minute
     """
 
     tearing_down: bool = False
@@ -37,6 +38,7 @@ class Result:
     left: tuple[str, ...] = ()
     due_at: datetime | None = None
     gated: bool = False
+    retried: bool = False
 
     @property
     def ready(self) -> bool:
@@ -202,6 +204,8 @@ def _with_progress(result: Result, backoff: Backoff, now: datetime, woken: Woken
     frequent = bool(result.left) or any(interval < FROZEN_SECONDS for interval in intervals)
     if reasons != backoff.reasons or not frequent:
         return replace(backoff, reasons=reasons, stuck_since=None)
+    if result.retried:
+        return replace(backoff, stuck_since=None)  # rarer reconciliations would delay the end of an outage
     if woken is Woken.POLL:
         return replace(backoff, stuck_since=backoff.stuck_since or now)
     return backoff

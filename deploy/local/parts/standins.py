@@ -82,7 +82,6 @@ class Databases(StandIn):
     def settings(self, stack: Stack) -> dict[str, str]:
         """Where the database and the webhook are."""
         return {
-            "STANDIN_LONGEST_PAUSE": "30",  # by default the backoff grows to 1000 s, as in controller-runtime
             "STANDIN_MARIADB_PORT": str(stack.ports["mariadb"]),
             "STANDIN_WEBHOOK_PORT": str(stack.ports["standin-webhook"]),
             "STANDIN_WEBHOOK_CERTIFICATE": str(self._tls(stack).certificate),

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-import os
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -20,7 +19,7 @@ Object = dict[str, Any]
 Key = tuple[str, str]
 GONE = -1.0
 FIRST_PAUSE = 0.005
-LONGEST_PAUSE = float(os.environ.get("STANDIN_LONGEST_PAUSE", "1000"))
+LONGEST_PAUSE = 1000.0
 """First and longest backoff after failures, as in controller-runtime."""
 _log = logging.getLogger("standin")
 

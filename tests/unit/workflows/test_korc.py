@@ -22,8 +22,8 @@ from tests.support.things import (
     stopped,
 )
 from workflows.keystone.korc import (
+    CLEARINGS,
     UNLATCHED_AT,
-    UNLATCHES,
     Probe,
     classify,
     classify_wait,
@@ -33,10 +33,10 @@ from workflows.keystone.korc import (
     terminal,
     transport_latched,
     unlatch_due,
-    unlatched,
     up_to_date,
     words,
 )
+from workflows.reconcile.observed import Seen
 
 URL = "https://keystone.example.com/v3"
 STALE = 2  # objects are at generation 3
@@ -299,8 +299,8 @@ def test_a_latch_is_cleared_after_a_pause_of_its_own() -> None:
     assert 31 < pause < 59
     for age, due in ((0, False), (30.5, False), (pause - 0.1, False), (pause + 0.1, True), (3600, True)):
         stamp = NOW - timedelta(seconds=age)
-        assert unlatch_due(stamped(stamp.isoformat()), NOW) is due, age
-        assert unlatch_due(stamped(stamp.isoformat().replace("+00:00", "Z")), NOW) is due, age
+        assert unlatch_due(stamped(stamp.isoformat()), Seen(now=NOW)) is due, age
+        assert unlatch_due(stamped(stamp.isoformat().replace("+00:00", "Z")), Seen(now=NOW)) is due, age
 
 
 @pytest.mark.parametrize(
@@ -317,11 +317,11 @@ def test_a_latch_is_cleared_after_a_pause_of_its_own() -> None:
 )
 def test_a_stamp_that_cannot_be_counted_from_makes_it_due(text: str) -> None:
     """Absent, unparsable (RFC 3339 has a zone), or in the future."""
-    assert unlatch_due(stamped(text), NOW)
+    assert unlatch_due(stamped(text), Seen(now=NOW))
 
 
 def test_a_child_without_a_stamp_is_due() -> None:
-    assert unlatch_due(korc(*stopped()), NOW)
+    assert unlatch_due(korc(*stopped()), Seen(now=NOW))
 
 
 def test_the_pause_is_the_childs_own() -> None:
@@ -330,20 +330,18 @@ def test_the_pause_is_the_childs_own() -> None:
         for age, due in ((pause - 0.1, False), (pause + 0.1, True)):
             child = stamped((NOW - timedelta(seconds=age)).isoformat())
             child = child.model_copy(update={"metadata": child.metadata.model_copy(update={"uid": uid})})
-            assert unlatch_due(child, NOW) is due, (uid, age)
+            assert unlatch_due(child, Seen(now=NOW)) is due, (uid, age)
     assert len({round(offset_of(uid)) for uid in ("a", "b", "c")}) == 3
 
 
-def test_pauses_grow_while_clearings_follow_each_other_and_then_begin_anew() -> None:
-    first = 30 + offset_of("0c7f6f0e-5d0b-4a53-8bd8-1a0e1a1b2c3d")
-    for count, pause in (("1", first), ("2", 2 * first), ("3", 120), ("99", 120), ("many", first), ("-1", first)):
-        for age, due in ((pause - 0.1, False), (pause + 0.1, True)):
-            marks = {UNLATCHED_AT: (NOW - timedelta(seconds=age)).isoformat(), UNLATCHES: count}
-            assert unlatch_due(korc(*stopped(), annotations=marks), NOW) is due, (count, age)
-    for age, before, after in ((60, "2", "3"), (500, "2", "1"), (60, "many", "2")):
-        marks = {UNLATCHED_AT: (NOW - timedelta(seconds=age)).isoformat(), UNLATCHES: before}
-        assert unlatched(korc(annotations=marks), NOW)[UNLATCHES] == after
-    assert unlatched(korc(), NOW) == {UNLATCHED_AT: "2026-11-30T12:00:00Z", UNLATCHES: "1"}
+def test_clearings_are_counted_until_hours_pass_without_one() -> None:
+    for age, before, after in ((60, "2", "3"), (7300, "250", "251"), (4 * 3600, "2", "1"), (60, "many", "2")):
+        marks = {UNLATCHED_AT: (NOW - timedelta(seconds=age)).isoformat(), CLEARINGS.count_key: before}
+        assert CLEARINGS.with_another(korc(annotations=marks), NOW)[CLEARINGS.count_key] == after
+    assert CLEARINGS.with_another(korc(), NOW) == {
+        "c5c3.io/korc-transport-unlatched-at": "2026-11-30T12:00:00Z",
+        "c5c3.io/korc-transport-unlatches": "1",
+    }
 
 
 def test_when_it_was_latched() -> None:

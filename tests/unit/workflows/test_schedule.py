@@ -54,6 +54,12 @@ def test_two_steps_that_fail_in_one_reconciliation_count_once():
     assert Backoff().after_failure(NOW, counted=False).after_failure(NOW, counted=True).pause(NOW) == 10
 
 
+def test_polls_do_not_become_rarer_while_a_controller_is_woken():
+    _, backoff = next_wait(waiting(), Backoff(), NOW)
+    _, backoff = next_wait(waiting(), backoff, NOW, woken=Woken.POLL)
+    assert next_wait(waiting(retried=True), backoff, after(1300), woken=Woken.POLL)[0].every == 10
+
+
 def test_polls_without_progress_become_rarer_until_the_reason_changes():
     _, backoff = next_wait(waiting(), Backoff(), NOW)
     _, backoff = next_wait(waiting(), backoff, NOW, woken=Woken.POLL)

@@ -1,0 +1,45 @@
+"""Finds the children of a step that are due to be woken. `workflows.children.waking` explains the mechanism."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from workflows.children.declared import Children
+from workflows.reconcile.decision import Write
+from workflows.reconcile.observed import Seen
+from workflows.reconcile.ownership import Marks
+
+
+@dataclass
+class Retries:
+    """What the projections of one activity have found.
+
+    going_on  a child is failing, and the order has its controller try again about once a minute
+    due       a read-only check has left out a write for that
+    """
+
+    going_on: bool = False
+    due: bool = False
+
+
+class Waker:
+    """Applies each controller's policy to the order's own children. `removing` is True for a deleted order."""
+
+    def __init__(self, declared: Iterable[Children], marks: Marks, retries: Retries, *, removing: bool) -> None:
+        self._controllers = {children.resource: children.controller for children in declared}
+        self._marks = marks
+        self._removing = removing
+        self.retries = retries
+
+    def examine(self, seen: Seen) -> tuple[Write, ...]:
+        """Records whether a child is failing, and returns the wake-ups that are due."""
+        do: list[Write] = []
+        for child in seen.children.values():
+            controller = self._controllers.get(child.kind)
+            if controller is None or not self._marks.own(child.metadata):
+                continue
+            if controller.is_retried(child, seen.now):
+                self.retries.going_on = True
+            do += controller.wake(child, seen, removing=self._removing)
+        return tuple(do)

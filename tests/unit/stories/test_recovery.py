@@ -1,0 +1,165 @@
+"""Orders recover soon after an outage, although the fake K-ORC's pauses have grown to 1,000 seconds."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from tests.support.fakes.keystone import ADMIN_PASSWORD
+from tests.support.stories.entries import Entries, endpoints
+from tests.support.stories.known import in_memory
+from tests.support.stories.story import ready
+from tests.support.stories.tenants import reported, story_test
+from workflows.api.kinds import KORC_ENDPOINT, KORC_USER
+
+OUTAGES = ("refused connections", "a gateway's 503", "a gateway's 404", "a restart of K-ORC")
+
+
+def begin_outage(story, kind):
+    story.keystone.up = False
+    if "gateway" in kind:
+        story.keystone.gateway = int(kind[-3:])
+    if "restart" in kind:
+        story.korc.restart()
+
+
+async def outage_lasts(story):
+    """Ends just after K-ORC's attempt at 655 s. The next one follows as much later."""
+    await story.turns(4, 1)
+    await story.turns(7, 96)
+    await story.turns(2, 1)
+    await story.keystone_answers()
+
+
+async def two_minutes_pass(story):
+    await story.turns(2, 31)
+    await story.turns(14, 4)
+
+
+async def until_written(story, kind, text):
+    """Stops between the order's write of a managed child and K-ORC's turn."""
+    for _ in range(10):
+        await story.turns(1, 1)
+        children = (await story.admin.list(kind, story.plane))["items"]
+        if any(text in str(child["spec"].get("resource")) for child in children):
+            return
+    raise AssertionError(f"no {kind} has {text!r}")
+
+
+async def status(story, part):
+    return (await story.world.live(story.part("one", part)))["status"]
+
+
+@pytest.mark.parametrize("outage", OUTAGES)
+@story_test
+async def test_a_creation_and_a_rotation_recover(story, outage):
+    begin_outage(story, outage)
+    await story.order(story.part("two", "project"))
+    await story.grace_ends()
+    await story.both_are_rotated()
+    await outage_lasts(story)
+    await two_minutes_pass(story)
+    assert ready(await story.world.live(story.part("two", "project")))
+    assert (await status(story, "user"))["passwordGeneration"] == 2
+    assert (await status(story, "credential"))["credentialGeneration"] == 2
+    assert len(story.keystone.list("ApplicationCredential", {"userID": (await status(story, "user"))["userID"]})) == 1
+
+
+@pytest.mark.parametrize("outage", OUTAGES)
+@story_test
+async def test_a_deletion_recovers(story, outage):
+    begin_outage(story, outage)
+    await story.delete("one")
+    await outage_lasts(story)
+    await story.turns(2, 31)
+    await story.turns(40, 1)
+    await story.nothing_is_left()
+
+
+@story_test
+async def test_resync_ends_the_pause_at_once(story):
+    user = story.part("one", "user")
+    begin_outage(story, "refused connections")
+    await story.is_rotated("user")
+    await outage_lasts(story)
+    await story.turns(5, 1)
+    assert (await status(story, "user"))["passwordGeneration"] == 1
+
+    await story.world.reconcile(user, resync=True)
+    await story.turns(5, 1)
+    assert (await status(story, "user"))["passwordGeneration"] == 2
+
+
+@story_test
+async def test_a_poll_finds_the_wake_up_due_and_a_forgotten_order_is_slowed_down(story):
+    user = story.part("one", "user")
+
+    async def check():
+        inputs = await story.world.inputs(user)
+        result = await story.world.steps.check(inputs)
+        return result.outcome.retried, result.due
+
+    begin_outage(story, "refused connections")
+    await story.is_rotated("user")
+    await story.turns(3, 1)
+    assert await check() == (True, False)
+    await asyncio.sleep(60)
+    assert await check() == (True, True)
+    await asyncio.sleep(5 * 3600)
+    assert await check() == (False, True)
+
+
+@story_test
+async def test_a_refused_admin_is_tried_again_only_once_the_plane_has_logged_in(story):
+    project = story.part("two", "project")
+    story.keystone.lockout_after = 100
+    await story.admin_password_changes()
+    story.korc.restart()
+    await story.order(project)
+    await story.turns(5, 1)
+    await story.turns(1, 700)
+    await story.turns(1, 1)
+    attempts = story.keystone.wrong_passwords.total()
+    await story.turns(2, 100)
+    await story.world.reconcile(project, resync=True)
+    await story.turns(2, 1)
+    assert story.keystone.wrong_passwords.total() == attempts > 0
+
+    story.keystone.rows[story.keystone.id_of("User", "admin")].secret = ADMIN_PASSWORD["password"]
+    await story.world.credential(True)
+    await story.turns(4, 1)
+    assert ready(await story.world.live(project))
+
+
+@story_test
+async def test_a_wake_up_does_not_undo_a_change_by_the_administrator(story):
+    """The outage begins between the import and K-ORC's write, so K-ORC is failing on the User itself."""
+    user = story.part("one", "user")
+    await story.is_rotated("user")
+    await until_written(story, KORC_USER, "password-v2")
+    begin_outage(story, "a gateway's 503")
+    await outage_lasts(story)
+    assert "503" in (await reported(story, user))[1]
+
+    story.keystone.rows[(await status(story, "user"))["userID"]].fields["enabled"] = False
+    story.disabled.add((await status(story, "user"))["userID"])
+    await two_minutes_pass(story)
+    assert "is disabled in Keystone" in (await reported(story, user))[1]
+
+
+@pytest.mark.parametrize("disabled", [False, True])
+@in_memory(Entries)
+async def test_an_endpoint_is_woken_after_an_import(story, disabled):
+    await story.is_placed("one")
+    await story.turns(10, 1)
+    await story.edit(story.one, endpoints=endpoints("public", host="moved.example.org"))
+    await until_written(story, KORC_ENDPOINT, "moved.example.org")
+    begin_outage(story, "a gateway's 503")
+    await outage_lasts(story)
+    (endpoint,) = story.rows("Endpoint")
+    endpoint["enabled"] = not disabled
+    await two_minutes_pass(story)
+    (endpoint,) = story.rows("Endpoint")
+    assert (endpoint["url"], endpoint["enabled"]) == ("https://moved.example.org/public", not disabled)
+    assert ready(await story.find("one")) is not disabled

@@ -1,0 +1,86 @@
+"""Wakes a controller that keeps failing on a child.
+
+A controller doubles its pause after each failure: External Secrets up to seven minutes, the others up to 1,000 seconds.
+An outage would therefore be followed by a wait of the same length. Any change of the object ends the pause, so the
+order writes an annotation on the child about once a minute, and at once on `resync`. That only brings forward an
+attempt that the controller would make anyway. The policy of each controller names the children that must not be woken.
+
+Each wake-up costs a reconciliation. After about four hours the order counts as forgotten, and `pace` slows it down.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from workflows.api.child import Child
+from workflows.reconcile.decision import Act, Write, patch
+from workflows.reconcile.observed import Seen, reference_to
+from workflows.reconcile.times import parsed, rfc3339, share
+
+PAUSE = timedelta(seconds=30)
+"""The shortest pause. Each child adds up to as much again, so that the children of many orders are spread out."""
+
+_FORGOTTEN_AFTER = timedelta(hours=4)
+_FORGOTTEN_AFTER_ATTEMPTS = 250
+"""They take about as long. A controller's report does not show the problem's age if each attempt renews it."""
+_NEW_PROBLEM_AFTER = timedelta(hours=3)
+"""Longer than the longest interval between two reconciliations of a forgotten order."""
+
+
+@dataclass(frozen=True)
+class Attempts:
+    """The two annotations of a child that record the attempts which the order has caused.
+
+    time_key   the time of the last one, RFC 3339 in UTC
+    count_key  their number for the present problem
+    """
+
+    time_key: str
+    count_key: str
+
+    def last(self, child: Child, now: datetime) -> datetime | None:
+        """A time in the future comes from a wrong clock, and is ignored."""
+        time = parsed(child.metadata.annotations.get(self.time_key, ""))
+        return time if time is not None and time <= now else None
+
+    def is_due(self, child: Child, seen: Seen, failed_at: datetime | None = None) -> bool:
+        """True if the pause is over. `failed_at` is the time of an attempt that the controller has made by itself."""
+        last = self.last(child, seen.now)
+        if seen.resync_at is not None and (last is None or last < seen.resync_at):
+            return True
+        latest = max(filter(None, (last, failed_at)), default=None)
+        return latest is None or seen.now - latest > PAUSE * (1 + share(child.metadata.uid))
+
+    def with_another(self, child: Child, now: datetime) -> dict[str, str]:
+        """The annotations after one more attempt."""
+        return {self.time_key: rfc3339(now), self.count_key: str(self._count(child, now) + 1)}
+
+    def go_on(self, child: Child, now: datetime, failed_at: datetime | None) -> bool:
+        """True if the child is failing, and has not been for hours."""
+        if failed_at is None or now - failed_at > _FORGOTTEN_AFTER:
+            return False
+        return self._count(child, now) < _FORGOTTEN_AFTER_ATTEMPTS
+
+    def _count(self, child: Child, now: datetime) -> int:
+        last = self.last(child, now)
+        if last is None or now - last > _NEW_PROBLEM_AFTER:
+            return 0
+        count = child.metadata.annotations.get(self.count_key, "")
+        return int(count) if re.fullmatch("[0-9]{1,6}", count) else 1
+
+
+WAKE_UPS = Attempts("c5c3.io/woken-at", "c5c3.io/wake-ups")
+
+
+def wake(child: Child, now: datetime) -> Write:
+    annotations = WAKE_UPS.with_another(child, now)
+    return patch(reference_to(child), {"metadata": {"annotations": annotations}}, act=Act.WAKE)
+
+
+def wake_if_due(child: Child, seen: Seen, failed_at: datetime | None) -> tuple[Write, ...]:
+    """`failed_at` is None for a child on which its controller is not failing."""
+    if failed_at is None or not WAKE_UPS.is_due(child, seen, failed_at):
+        return ()
+    return (wake(child, seen.now),)
