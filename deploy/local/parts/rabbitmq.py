@@ -32,6 +32,16 @@ def folder(stack: Stack) -> Path:
     return stack.folder / "rabbitmq"
 
 
+def settings_file(stack: Stack) -> Path:
+    """Further lines of `rabbitmq.conf`, for the next start of the broker."""
+    return folder(stack) / "additional.conf"
+
+
+def trusted_file(stack: Stack) -> Path:
+    """The CAs that the topology operator trusts from its next start on. It reads none from a RabbitmqCluster."""
+    return folder(stack) / "trusted.crt"
+
+
 def admin_password(stack: Stack) -> str:
     file = folder(stack) / "password"
     if not file.exists():
@@ -151,9 +161,10 @@ class RabbitMQ(Part):
         if rabbitmq.installation(stack.home).scripts.is_relative_to(stack.home):
             # The default from RabbitMQ 4.3 on. Debian's version does not know the setting.
             settings["deprecated_features.permit.transient_nonexcl_queues"] = "false"
-        write_secret(
-            folder(stack) / "rabbitmq.conf", "".join(f"{key} = {value}\n" for key, value in settings.items()).encode()
-        )
+        text = "".join(f"{key} = {value}\n" for key, value in settings.items())
+        if settings_file(stack).exists():
+            text += settings_file(stack).read_text()
+        write_secret(folder(stack) / "rabbitmq.conf", text.encode())
         write_secret(folder(stack) / "enabled_plugins", b"[rabbitmq_management].\n")
 
     def process(self, stack: Stack) -> Process | None:
@@ -177,6 +188,10 @@ class TopologyOperator(Operator):
     async def configure(self, stack: Stack) -> None:
         await super().configure(stack)
         issue(pki.authority(stack, "management"), pki.folder(stack, "management"), "topology-webhook", LOCAL_NAMES)
+
+    def process(self, stack: Stack) -> Process:
+        plain = super().process(stack)
+        return Process(plain.argv, {**plain.env, "SSL_CERT_FILE": str(trusted_file(stack))})
 
     def flags(self, stack: Stack, address: str) -> tuple[str, ...]:
         port, certificates = stack.ports["topology-webhook"], pki.folder(stack, "management")
