@@ -3,6 +3,7 @@
 import activities.delivery.stores
 import activities.keystone.cutoffs
 import activities.keystone.removal
+import activities.keystone.resync
 import activities.kinds.controlplane
 import activities.kinds.credentialrotation
 import activities.kinds.keystoneapplicationcredential
@@ -29,6 +30,7 @@ FUNCTIONS = Functions(
     activities.delivery.stores,
     activities.keystone.removal,
     activities.keystone.cutoffs,
+    activities.keystone.resync,
     kinds.controlplane,
     kinds.keystoneproject,
     kinds.keystoneuser,

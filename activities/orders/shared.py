@@ -172,7 +172,8 @@ class Orders:
             result = await self._runner.check(inputs)
             if result.outcome.verdicts != wait.verdicts:
                 return True
-            return not order.paused and (result.due or _unreported(self._kinds[wait.ref.kind], order, result))
+            is_unreported = not wait.inspected and _unreported(self._kinds[wait.ref.kind], order, result)
+            return not order.paused and (result.due or is_unreported)
         except Exception as error:
             _log.info("read-only check failed, reconciling: %s", error, extra={"order": wait.ref.workflow_id})
             return True

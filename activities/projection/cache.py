@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 
 from activities.clients.kube.cluster import Object
@@ -13,10 +13,19 @@ from workflows.reconcile.observed import Key, Seen, child_of
 
 
 class Cache:
-    """`Seen` describes the sets. `changed` is set whenever an object is recorded or forgotten."""
+    """`Seen` describes the sets. `changed` is set whenever an object is recorded or forgotten.
+
+    admit  returns False for an object that is not to be recorded
+    """
 
     def __init__(
-        self, uid: str, ids: Mapping[Kind, str], *, resync: bool = False, admin_since: datetime | None = None
+        self,
+        uid: str,
+        ids: Mapping[Kind, str],
+        *,
+        resync: bool = False,
+        admin_since: datetime | None = None,
+        admit: Callable[[Child], bool] | None = None,
     ) -> None:
         self.children: dict[Key, Child] = {}
         self.claims: dict[str, str] = {}
@@ -29,6 +38,7 @@ class Cache:
         self._ids = ids
         self._resync_at = datetime.now(UTC).replace(microsecond=0) if resync else None
         self._admin_since = admin_since
+        self._admit = admit
 
     @property
     def seen(self) -> Seen:
@@ -57,8 +67,10 @@ class Cache:
         known = self.children.get(key)
         completes = known is not None and known.partial and not partial
         if meta.get("uid") not in self._deleted and (completes or self.is_newer(key, raw)):
-            self.children[key] = child_of(kind, raw, partial=partial)
-            self.changed.set()
+            child = child_of(kind, raw, partial=partial)
+            if self._admit is None or self._admit(child):
+                self.children[key] = child
+                self.changed.set()
 
     def record_absent(self, key: Key) -> None:
         self.absent.add(key)

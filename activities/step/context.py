@@ -17,6 +17,7 @@ from activities.projection.reader import Elsewhere, Reader
 from activities.projection.waking import Retries, Waker
 from activities.projection.writes import Fill
 from activities.step.options import Options
+from activities.step.screen import Screen
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
 from workflows.children.declared import Beside, Children
@@ -45,6 +46,7 @@ class StepContext:
     guard    None in a read-only check and for a paused order: the step then only reads
     earlier  in a read-only check, the objects that earlier steps have read
     retries  is filled by the step's projections
+    screen   None in a removal and in an inspection, which receive all children
     """
 
     kind: OrderKind
@@ -57,6 +59,7 @@ class StepContext:
     earlier: list[Seen] = field(default_factory=list)
     options: Options = field(default_factory=Options)
     retries: Retries = field(default_factory=Retries)
+    screen: Screen | None = None
 
     @classmethod
     def of(cls, ctx: StepContext) -> Self:
@@ -124,9 +127,12 @@ class StepContext:
         """Like `projection`, for a step that connects to the other clusters itself."""
         order, marks = self.inputs.order, self.marks
         optional = {children.resource for children in self.kind.children if children.optional}
-        admin_since = self.inputs.plane.admin_credential_ready_since if self.inputs.plane else None
         cache = Cache(
-            order.uid, self.kind.identity.ids(order.status), resync=self.inputs.resync, admin_since=admin_since
+            order.uid,
+            self.kind.identity.ids(order.status),
+            resync=self.inputs.resync,
+            admin_since=self.inputs.plane.admin_credential_ready_since if self.inputs.plane else None,
+            admit=self.screen.admit if self.screen else None,
         )
         reader = Reader(self.management, elsewhere, cache, marks.labels, {*optional, *may_lack})
         waker = Waker(self.kind.children, marks, self.retries, removing=order.deleted is not None)

@@ -19,10 +19,13 @@ from workflows.api.lockout import Lockout
 from workflows.children.controller import Controller
 from workflows.children.progress import Progress
 from workflows.children.removal import Removing
+from workflows.declaration.inspection import Inspector
 from workflows.declaration.steps import Cutoff, Rotation, Stage, Step
 from workflows.reconcile.decision import Decision
+from workflows.reconcile.question import Inspected, Inspecting
 
 StepFunction = Callable[[StepContext], Awaitable[Decision]]
+InspectorFunction = Callable[[StepContext, Inspecting], Awaitable[Inspected]]
 StageFunction = Callable[[StepContext], Awaitable[Removing]]
 RotationFunction = Callable[[StepContext, int], Awaitable[None]]
 """Requests the credential that follows this generation."""
@@ -30,12 +33,14 @@ CutoffFunction = Callable[[StepContext, Lockout], Awaitable[Progress]]
 ControllerFunction = Callable[[StepContext, Projection], Awaitable[None]]
 """Reads what a controller's policy needs for a removal, beyond the order's own children."""
 
-_Declaration = Step | Stage | Rotation | Cutoff | Controller
+_Declaration = Step | Inspector | Stage | Rotation | Cutoff | Controller
 _MARK = "_implements"
 
 
 @overload
 def implements(declaration: Step) -> Callable[[StepFunction], StepFunction]: ...
+@overload
+def implements(declaration: Inspector) -> Callable[[InspectorFunction], InspectorFunction]: ...
 @overload
 def implements(declaration: Stage) -> Callable[[StageFunction], StageFunction]: ...
 @overload
@@ -72,6 +77,8 @@ class Functions:
 
     @overload
     def __getitem__(self, declaration: Step) -> StepFunction: ...
+    @overload
+    def __getitem__(self, declaration: Inspector) -> InspectorFunction: ...
     @overload
     def __getitem__(self, declaration: Stage) -> StageFunction: ...
     @overload

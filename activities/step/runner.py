@@ -1,4 +1,4 @@
-"""Turns the declarations of a registry into activities: one for each step, removal and rotation.
+"""Turns the declarations of a registry into activities: one for each step, inspection, removal and rotation.
 
 An activity runs with a write guard. The read-only checks run the same code without one, and report whether it wants to
 write.
@@ -24,10 +24,13 @@ from activities.step.errors import at_boundary
 from activities.step.functions import Functions
 from activities.step.instrument import instrument
 from activities.step.options import Options
+from activities.step.screen import Screen
+from workflows.declaration.inspection import Inspector
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.declaration.sequence import run_steps
 from workflows.declaration.steps import Cutoff, Rotation, Stage, Step
 from workflows.reconcile.payloads import Remains, RotationRequest, StepInput
+from workflows.reconcile.question import Inspected, Inspecting
 from workflows.reconcile.verdict import Outcome
 
 
@@ -58,6 +61,8 @@ class StepRunner:
         self.activities: dict[str, Callable[..., Any]] = {}
         for kind in registry:
             self._define(kind)
+        for inspector in {kind.inspection.inspector for kind in registry if kind.inspection}:
+            self.activities[inspector.activity] = activity.defn(name=inspector.activity)(self._inspection(inspector))
 
     async def check(self, inputs: StepInput) -> CheckResult:
         """Checks an order without writing."""
@@ -65,9 +70,10 @@ class StepRunner:
 
         async def execute(step: Step, inputs: StepInput) -> Outcome:
             nonlocal due
-            decision = await self.functions[step](replace(ctx, inputs=inputs))
+            screen = Screen(ctx.kind.inspection, ctx.marks)
+            decision = await self.functions[step](replace(ctx, inputs=inputs, screen=screen))
             due = due or bool(decision.do)
-            return decision.outcome
+            return screen.outcome(decision)
 
         outcome = await run_steps(ctx.kind, inputs, execute)
         return CheckResult(_with_retries(outcome, ctx), due or ctx.retries.due)
@@ -101,10 +107,18 @@ class StepRunner:
         async def run(inputs: StepInput) -> Outcome:
             with at_boundary(), instrument(step.condition):
                 ctx = await self._writing(inputs)
-                decision = await self.functions[step](ctx)
-                return _with_retries(decision.outcome, ctx)
+                screen = Screen(ctx.kind.inspection, ctx.marks)
+                decision = await self.functions[step](replace(ctx, screen=screen))
+                return _with_retries(screen.outcome(decision), ctx)
 
         return run
+
+    def _inspection(self, inspector: Inspector) -> Callable[[Inspecting], Awaitable[Inspected]]:
+        async def inspect(request: Inspecting) -> Inspected:
+            with at_boundary():
+                return await self.functions[inspector](await self._writing(request.inputs), request)
+
+        return inspect
 
     def _removal(self) -> Callable[[StepInput], Awaitable[Remains]]:
         async def remove(inputs: StepInput) -> Remains:

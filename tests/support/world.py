@@ -52,6 +52,7 @@ from workflows.keystoneproject import reasons
 from workflows.reconcile import conditions
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import Admitted, Remains, Report, State, StepInput
+from workflows.reconcile.question import Inspecting, Question
 from workflows.reconcile.verdict import Outcome, Verdict
 from workflows.registry import REGISTRY, with_planes
 
@@ -122,6 +123,7 @@ class World:
         self.korc = FakeKorc(self.admin, self.plane_ns)
         self.keystone = self.korc.keystone
         self.verdicts: dict[OrderRef, tuple[Verdict, ...]] = {}
+        self.questions: dict[OrderRef, Question] = {}
         self.use(Runner(self.clusters))
 
     def use(self, steps: Runner) -> None:
@@ -334,10 +336,22 @@ class World:
         else:
             inputs = StepInput(ref=ref, order=admitted.order, plane=admitted.plane, resync=resync)
             outcome = admitted.found or await run_steps(kind, inputs, execute)
+            outcome = await self._inspected(inputs, outcome)
         self.verdicts[ref] = outcome.verdicts
         if report:
             await self.report(ref, admitted, outcome, admitted.order.paused)
         return admitted
+
+    async def _inspected(self, inputs: StepInput, outcome: Outcome) -> Outcome:
+        inspection = SERVED[inputs.ref.kind].inspection
+        question = self.questions.get(inputs.ref, Question())
+        question = question.model_copy(update={"wanted": question.wanted or inputs.resync})
+        if inspection is None or not question.needs_inspection(outcome):
+            return outcome
+        request = Inspecting(inputs=inputs.with_status(outcome.fields), verdicts=outcome.verdicts, question=question)
+        inspected = await retried(self.steps.activities[inspection.inspector.activity], request)
+        self.questions[inputs.ref] = inspected.question
+        return outcome.model_copy(update={"verdicts": inspected.verdicts})
 
     async def report(self, ref: OrderRef, seen: Admitted, outcome: Outcome, note: str = "") -> bool | None:
         """Writes the status as the workflow would. Returns None if it is unchanged."""

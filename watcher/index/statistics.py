@@ -16,7 +16,7 @@ from activities.clients.kube.cluster import Object
 from watcher import changes, metrics
 from workflows.declaration.kind import Registry
 from workflows.delivery import backup
-from workflows.keystone import consumers, korc, membership
+from workflows.keystone import consumers, findings, korc, membership
 from workflows.logins import delivery
 from workflows.reconcile import gates, payloads
 from workflows.reconcile.conditions import ALL_READY, NOT_ALL_READY, PAUSED
@@ -30,7 +30,7 @@ OTHER = "Other"
 
 def reasons_of(registry: Registry) -> frozenset[str]:
     """Every value of the metrics' label `reason`, except `OTHER`."""
-    modules = (gates, backup, consumers, delivery, membership, *(kind.reasons for kind in registry))
+    modules = (gates, backup, consumers, delivery, findings, membership, *(kind.reasons for kind in registry))
     declared = (
         value for each in modules for name, value in vars(each).items() if name.isupper() and isinstance(value, str)
     )

@@ -150,8 +150,8 @@ _COMMANDS = (
     ),
     _on_order(
         "resync",
-        "Reconcile an order now and show the result.",
-        TIMEOUT,
+        "Reconcile an order now, ask Keystone for changes by hand, and show the result.",
+        verbs.duration("--timeout", "2m", "How long to wait, such as 30s or 5m."),
         Option(["--no-wait"], is_flag=True, help="Do not wait for the result."),
     ),
     _on_order(

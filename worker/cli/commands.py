@@ -78,7 +78,7 @@ async def _explain(reach: Reach, *, ref: OrderRef, output: str) -> int:
 async def _resync(reach: Reach, *, ref: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
     found = await resync.resynced(reach, ref, None if no_wait else timeout)
     show.data(found, output) if output in show.DATA else resync.shown(show.console(), found)
-    return 0
+    return found.exit_code
 
 
 async def _rotate(reach: Reach, *, ref: OrderRef, timeout: float, now: bool, output: str) -> int:

@@ -21,6 +21,7 @@ from workflows.children.state import decide_declared
 from workflows.controlplane import logins, manifests, probe, reasons
 from workflows.controlplane.probing import PATIENCE, Probing, unanswered, working
 from workflows.keystone import korc
+from workflows.keystone.resync.probes import discard
 from workflows.logins.clouds import CACERT
 from workflows.reconcile.decision import Act, Decision, Write, write
 from workflows.reconcile.naming import keystone_name_key
@@ -75,7 +76,7 @@ def decide_cleanup(probing: Probing, seen: Seen) -> Removing:
     for secret in seen.of_kind(SECRET):
         meta = secret.metadata
         if meta.name.startswith(prefix) and meta.name not in in_use and children.marks.own(meta):
-            do += probe.remove(secret, seen)
+            do += discard(secret, seen)
     return Removing(do=do)
 
 

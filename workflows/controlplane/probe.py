@@ -20,8 +20,9 @@ from workflows.controlplane import logins, manifests, reasons
 from workflows.controlplane.manifests import LOGIN
 from workflows.controlplane.probing import PATIENCE, Probing, stands, unanswered, working
 from workflows.keystone import korc
-from workflows.reconcile.decision import Act, Decision, Write, patch, write
-from workflows.reconcile.observed import Body, Seen, mention, reference_to
+from workflows.keystone.resync.probes import discard
+from workflows.reconcile.decision import Act, Decision, Write, write
+from workflows.reconcile.observed import Body, Seen, mention
 from workflows.reconcile.verdict import WAIT_SECONDS, Verdict, not_ready
 
 _TYPE = reasons.ADMIN_CREDENTIAL_READY
@@ -86,18 +87,7 @@ def _end_of_patience(body: Body, seen: Seen) -> datetime:
 
 
 def remove_probes(children: Manifests, seen: Seen) -> tuple[Write, ...]:
-    return tuple(do for probe in _own_probes(children, seen) for do in remove(probe, seen))
-
-
-def remove(live: Child, seen: Seen) -> tuple[Write, ...]:
-    """Deletes a probe or its Secret. Neither stands for anything in Keystone, so a finalizer protects nothing."""
-    if not live.deleting:
-        return (write(Act.DELETE, reference_to(live)),)
-    # K-ORC logs in before it releases a probe, and never removes a finalizer that a restore has set.
-    is_stuck = korc.retries(live) or seen.now - (live.metadata.deletion_timestamp or seen.now) > korc.JUST
-    if is_stuck and live.metadata.finalizers:
-        return (patch(reference_to(live), {"metadata": {"finalizers": None}}),)
-    return ()
+    return tuple(do for probe in _own_probes(children, seen) for do in discard(probe, seen))
 
 
 def _own_probes(children: Manifests, seen: Seen) -> list[Child]:
@@ -112,7 +102,7 @@ def _without_secret(probing: Probing, seen: Seen) -> Decision | None:
     live = seen.of(body)
     if live is not None and (obstacle := foreign_or_deleting(live, children.marks)):
         # The probes go too, because K-ORC holds the Secret for them.
-        do = (*remove_probes(children, seen), *remove(live, seen)) if children.marks.own(live.metadata) else ()
+        do = (*remove_probes(children, seen), *discard(live, seen)) if children.marks.own(live.metadata) else ()
         return unanswered(probing, seen, obstacle.message, *do)
     if do := logins.outdated(children, (body,), probing.for_probe, seen):
         return unanswered(probing, seen, f"{mention(body)} is about to be written.", *do)
@@ -126,7 +116,7 @@ def _without_result(probing: Probing, body: Body, seen: Seen) -> Decision | None
     if probe is None:
         return unanswered(probing, seen, f"{mention(body)} is about to be made.", write(Act.CREATE, body))
     if obstacle := foreign_or_deleting(probe, children.marks):
-        do = remove(probe, seen) if children.marks.own(probe.metadata) else ()
+        do = discard(probe, seen) if children.marks.own(probe.metadata) else ()
         return unanswered(probing, seen, obstacle.message, *do)
     if probe.metadata.annotations.get(LOGIN) != probing.digest:
         return unanswered(probing, seen, "The login has changed.", *remove_probes(children, seen))

@@ -17,6 +17,7 @@ from workflows.api.meta import Model
 from workflows.api.requests import LiveCredential
 from workflows.children.controller import Keeps
 from workflows.children.declared import Beside, Children
+from workflows.declaration.inspection import Inspection
 from workflows.declaration.plane import PlaneUse
 from workflows.declaration.references import Reference, Spec
 from workflows.declaration.steps import ConditionType, Cutoff, Removal, Rotation, Step
@@ -64,6 +65,7 @@ class OrderKind:
     on_targets  orders may live on target clusters too
     selects     False for an object of the kind that another operator serves
     plane       None if its orders name no ControlPlane
+    inspection  None if a resync only runs the steps
     removal     None if a deletion leaves everything as it is. The orders then get no finalizer and no teardown
     rotation    None if the kind does not have the update `rotate`
     credential  the live credential, given spec and status. None if the kind has nothing to rotate
@@ -80,6 +82,7 @@ class OrderKind:
     steps: tuple[Step, ...]
     children: tuple[Children, ...] = ()
     identity: Identity = Identity()
+    inspection: Inspection | None = None
     removal: Removal | None
     rotation: Rotation | None = None
     credential: Callable[[Spec, Mapping[str, Any]], LiveCredential] | None = None

@@ -1,4 +1,4 @@
-"""The reasons of an order whose resource was changed by hand in Keystone."""
+"""The reasons with which an order reports Keystone's answer to a resync. `workflows.keystone.resync` asks for it."""
 
 from __future__ import annotations
 
@@ -10,6 +10,9 @@ DISABLED = "DisabledInKeystone"
 CHANGED = "ChangedInKeystone"
 REASONS = (MISSING, DISABLED, CHANGED)
 """The reasons of a condition that reports a finding, worst first."""
+
+UNCHECKED = "NotCheckedInKeystone"
+"""The reason of a True condition while the last resync is without an answer."""
 
 
 def is_reported(status: Mapping[str, Any]) -> bool:

@@ -10,6 +10,7 @@ from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.api.orders.keystoneuser import KeystoneUserStatus
 from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
+from workflows.keystone import findings
 from workflows.reconcile.observed import Body
 from workflows.reconcile.order import plane_of
 from workflows.reconcile.payloads import StepInput
@@ -73,8 +74,13 @@ def refusal(type_: str, inputs: StepInput, references: Mapping[str, Sequence[Bod
     return None
 
 
-def unusable(type_: str, inputs: StepInput, noun: str, name: str, orders: Sequence[Body]) -> Verdict | None:
-    """The same check for one reference. `noun` is `user` or `project`, and `orders` has the named order, if any."""
+def unusable(
+    type_: str, inputs: StepInput, noun: str, name: str, orders: Sequence[Body], *, by_name: bool = False
+) -> Verdict | None:
+    """The same check for one reference. `noun` is `user` or `project`, and `orders` has the named order, if any.
+
+    by_name  the order needs the resource's name in Keystone, and not only its id
+    """
     kind, condition, not_found, waiting = _REFERENCED[noun]
     named = f"{kind} {inputs.ref.namespace}/{name}"
     if not orders:
@@ -84,7 +90,7 @@ def unusable(type_: str, inputs: StepInput, noun: str, name: str, orders: Sequen
     if (plane := "/".join(plane_of(found))) != inputs.order.plane_key:
         message = f"{named} names ControlPlane {plane}, and this order {inputs.order.plane_key}; they must be equal."
         return not_ready(type_, PLANE_MISMATCH, message, REFRESH_SECONDS)
-    if cause := _unready(found, condition):
+    if cause := _unready(found, condition, by_name=by_name):
         return not_ready(type_, waiting, f"{named} is not ready: {cause}.", REFRESH_SECONDS)
     return None
 
@@ -92,6 +98,18 @@ def unusable(type_: str, inputs: StepInput, noun: str, name: str, orders: Sequen
 def bound(assignments: Sequence[Body]) -> list[Body]:
     """The assignments that have bound their role. The id counts, because a frozen order binds too."""
     return [each for each in assignments if (each.get("status") or {}).get("roleID")]
+
+
+def withdrawn(type_: str, assignments: Sequence[Body]) -> Verdict | None:
+    """The refusal if a resync has found each of the bound roles withdrawn in Keystone."""
+    orders = bound(assignments)
+    if not orders or any(condition_of(each, "AssignmentReady").get("reason") != findings.MISSING for each in orders):
+        return None
+    message = (
+        f"The user has no role on the project, because KeystoneRoleAssignment {orders[0]['metadata']['name']!r} reads"
+        f" {findings.MISSING}. The order goes on once that is undone."
+    )
+    return not_ready(type_, NO_ROLE, message, REFRESH_SECONDS)
 
 
 def is_last_role(name: str, assignments: Sequence[Body]) -> bool:
@@ -106,9 +124,10 @@ def condition_of(order: Body, type_: str) -> Body:
     return next((each for each in conditions if each.get("type") == type_), {})
 
 
-def _unready(order: Body, type_: str) -> str:
+def _unready(order: Body, type_: str, *, by_name: bool) -> str:
     found = condition_of(order, type_)
     password_works = found.get("reason") in _KEEPS_PASSWORD and order["status"].get("passwordGeneration")
-    if found.get("status") != "True" and not password_works:
+    id_works = found.get("reason") == findings.CHANGED and not by_name
+    if found.get("status") != "True" and not (password_works or id_works):
         return f"its {type_} reads {found.get('reason')}" if found else "not reconciled yet"
     return "it is being deleted" if order["metadata"].get("deletionTimestamp") else ""

@@ -51,6 +51,8 @@ def refusal(inputs: StepInput, references: Mapping[str, Sequence[Body]]) -> Verd
     """User, project and a bound role. The first credential also waits for the roles that are about to be bound."""
     if refused := membership.refusal(reasons.CREDENTIAL_READY, inputs, references):
         return refused
+    if refused := membership.withdrawn(reasons.CREDENTIAL_READY, references["role"]):
+        return refused
     if membership.bound(references["role"]):
         if inputs.order.status.get("credentialID") or not (name := _about_to_bind(references["role"])):
             return None

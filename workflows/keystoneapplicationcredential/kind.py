@@ -19,6 +19,7 @@ from workflows.keystone.consumers import AWAIT_CONSUMERS
 from workflows.keystone.declared import FOR_LOGINS, PROOFS
 from workflows.keystone.membership import REFERENCED_BY_CREDENTIALS as HOLD
 from workflows.keystone.membership import is_last_role
+from workflows.keystone.resync.declared import in_keystone
 from workflows.keystoneapplicationcredential import decide, reasons
 from workflows.logins import credentials
 
@@ -68,6 +69,7 @@ KIND = OrderKind(
     steps=(PROVISION, DELIVER),
     children=(*_BESIDE_THE_PLANE, DELIVERED_SECRET),
     identity=Identity(marks=decide.marks, keeps=decide.keeps, claim=own_claim),
+    inspection=in_keystone(_CREDENTIAL),
     removal=Removal(
         "remove_credential",
         (AWAIT_CONSUMERS, REVOKE, Delete(_BESIDE_THE_PLANE), Delete((DELIVERED_SECRET,)), RELEASE_CLAIMS),

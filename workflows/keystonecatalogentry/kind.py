@@ -9,6 +9,7 @@ from workflows.declaration.kind import Identity, OrderKind
 from workflows.declaration.plane import Awaited
 from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Step
 from workflows.keystone.declared import FOR_RESOURCES
+from workflows.keystone.resync.declared import in_keystone
 from workflows.keystonecatalogentry import decide, reasons
 
 _READY = ConditionType(reasons.CATALOG_READY, metric="KeystoneCatalogEntryProvision", error=reasons.ERROR)
@@ -27,6 +28,7 @@ KIND = OrderKind(
         ids=lambda status: {KORC_SERVICE: status.get("serviceID") or ""},
         claim=decide.reported_claim,
     ),
+    inspection=in_keystone(_READY),
     removal=Removal("remove_catalog_entry", (Delete(decide.CHILDREN), RELEASE_CLAIMS)),
     cutoffs=(DISABLE_ENDPOINTS,),
 )

@@ -8,6 +8,7 @@ from workflows.declaration.kind import Identity, OrderKind
 from workflows.declaration.plane import Awaited
 from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Step
 from workflows.keystone.declared import FOR_RESOURCES, PROJECTS, PROOFS
+from workflows.keystone.resync.declared import in_keystone
 from workflows.keystoneproject import manifests, reasons
 
 _READY = ConditionType(reasons.PROJECT_READY, metric="KeystoneProjectProvision", error=reasons.ERROR)
@@ -25,5 +26,6 @@ KIND = OrderKind(
         ids=lambda status: {KORC_PROJECT: status.get("projectID") or ""},
         claim=manifests.reported_claim,
     ),
+    inspection=in_keystone(_READY),
     removal=Removal("remove_project", (Delete((PROJECTS, *PROOFS)), RELEASE_CLAIMS)),
 )

@@ -10,6 +10,7 @@ from workflows.declaration.references import Reference
 from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Stage, Step
 from workflows.keystone.declared import FOR_RESOURCES
 from workflows.keystone.membership import REFERENCED_BY_ASSIGNMENTS as HOLD
+from workflows.keystone.resync.declared import in_keystone
 from workflows.keystoneroleassignment import decide, manifests, reasons
 
 _RESOURCE = kinds.KEYSTONE_ROLE_ASSIGNMENT
@@ -33,6 +34,7 @@ KIND = OrderKind(
     steps=(ASSIGN,),
     children=decide.CHILDREN,
     identity=Identity(marks=manifests.marks, claim=own_claim),
+    inspection=in_keystone(_READY),
     removal=Removal("remove_assignment", (SPARE_SHARED_ROLE, Delete(decide.CHILDREN), RELEASE_CLAIMS)),
     cutoffs=(WITHDRAW_ROLES,),
 )

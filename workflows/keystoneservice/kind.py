@@ -11,7 +11,8 @@ from workflows.declaration.plane import Awaited
 from workflows.declaration.steps import RELEASE_CLAIMS, ConditionType, Delete, Removal, Rotation, Step
 from workflows.keystone.consumers import AWAIT_CONSUMERS
 from workflows.keystone.declared import FOR_LOGINS
-from workflows.keystoneservice import gates, identity, manifests, reasons, rotation, sweep
+from workflows.keystone.resync.declared import in_keystone
+from workflows.keystoneservice import gates, identity, manifests, reasons, rotation, sweep, unserved
 
 _CATALOG = ConditionType(
     reasons.CATALOG_READY,
@@ -58,6 +59,7 @@ KIND = OrderKind(
         ids=identity.reported_ids,
         cites=identity.cited_ids,
     ),
+    inspection=in_keystone(_ACCOUNT, catalog=_CATALOG, serves=unserved.could_make),
     removal=Removal("remove_registration", (AWAIT_CONSUMERS, Delete(sweep.ALL), RELEASE_CLAIMS), when_frozen=True),
     rotation=ROTATION,
     credential=rotation.live_credential,

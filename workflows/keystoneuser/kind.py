@@ -13,6 +13,7 @@ from workflows.delivery.removal import BACKUPS
 from workflows.delivery.secret import DELIVERED_SECRET
 from workflows.keystone.consumers import AWAIT_CONSUMERS
 from workflows.keystone.declared import FOR_LOGINS, PROOFS, SECRETS, USERS
+from workflows.keystone.resync.declared import in_keystone
 from workflows.keystoneuser import manifests, reasons, schedule, scope
 
 _USER = ConditionType(reasons.USER_READY, metric="KeystoneUserProvision", error=reasons.ERROR)
@@ -37,6 +38,7 @@ KIND = OrderKind(
         ids=lambda status: {kinds.KORC_USER: status.get("userID") or ""},
         claim=manifests.reported_claim,
     ),
+    inspection=in_keystone(_USER),
     removal=Removal("remove_user", (AWAIT_CONSUMERS, Delete(_CHILDREN), RELEASE_CLAIMS)),
     rotation=ROTATION,
     credential=schedule.live_password,

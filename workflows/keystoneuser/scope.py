@@ -36,16 +36,15 @@ class Scope:
 
 def scope_of(inputs: StepInput, name: str, references: Mapping[str, Sequence[Body]]) -> Scope:
     """`name` is that of the KeystoneProject. `references` has it, and all role assignments on it."""
-    refused = membership.unusable(DELIVERY_READY, inputs, "project", name, references["project"])
+    refused = membership.unusable(DELIVERY_READY, inputs, "project", name, references["project"], by_name=True)
     if refused and refused.reason != membership.WAITING_FOR_PROJECT:
         return Scope(refused=refused)
     project = (references["project"][0].get("status") or {}).get("projectName")
-    specs = (each["spec"] for each in membership.bound(references["role"]))
-    users = {spec["userRef"]["name"] for spec in specs if "userRef" in spec}
-    if refused is None and inputs.ref.name not in users:
+    roles = [each for each in references["role"] if each["spec"].get("userRef", {}).get("name") == inputs.ref.name]
+    if refused is None and not membership.bound(roles):
         message = (
             f"No KeystoneRoleAssignment in namespace {inputs.ref.namespace} has bound a role of this user on"
             f" KeystoneProject {name!r}, which spec.secret.projectRef names. Order a role, or remove that field."
         )
         refused = not_ready(DELIVERY_READY, membership.NO_ROLE, message, REFRESH_SECONDS)
-    return Scope(project, refused)
+    return Scope(project, refused or membership.withdrawn(DELIVERY_READY, roles))

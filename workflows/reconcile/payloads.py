@@ -193,9 +193,10 @@ class Report(Model):
 class Wait(Model):
     """The input of the polling activity. Polling continues while the observed state equals this one.
 
-    every    seconds between polls
-    refresh  seconds until an unconditional reconciliation
-    blind    polling cannot detect progress, so a reconciliation follows after `every`
+    every      seconds between polls
+    refresh    seconds until an unconditional reconciliation
+    blind      polling cannot detect progress, so a reconciliation follows after `every`
+    inspected  the status has the verdicts of an inspection in place of these
     """
 
     ref: OrderRef
@@ -207,6 +208,7 @@ class Wait(Model):
     every: float
     refresh: float | None = None
     blind: bool = False
+    inspected: bool = False
     words: str = ""
 
 

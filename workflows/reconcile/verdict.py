@@ -50,13 +50,15 @@ class Verdict(Model):
 class Outcome(Model):
     """The result of one or more steps.
 
-    fields   the status fields to set; all others keep their values
-    retried  a child is failing, and the order has its controller try again about once a minute
+    fields            the status fields to set; all others keep their values
+    retried           a child is failing, and the order has its controller try again about once a minute
+    needs_inspection  a child has a finding or is a probe of the kind's inspection
     """
 
     verdicts: tuple[Verdict, ...]
     fields: dict[str, Any] = Field(default_factory=dict)
     retried: bool = False
+    needs_inspection: bool = False
 
     @classmethod
     def merged(cls, outcomes: Iterable[Outcome]) -> Outcome:
@@ -66,6 +68,7 @@ class Outcome(Model):
             verdicts=tuple({verdict.type: verdict for each in every for verdict in each.verdicts}.values()),
             fields={name: value for each in every for name, value in each.fields.items()},
             retried=any(each.retried for each in every),
+            needs_inspection=any(each.needs_inspection for each in every),
         )
 
 

@@ -57,6 +57,8 @@ def label(kind: OrderKind, activity: str, result: Result) -> str:
         return "check the Ready order" if result.ready else "read order and plane"
     if activity == payloads.RELEASE.name:
         return "remove the finalizer"
+    if kind.inspection and activity == kind.inspection.inspector.activity:
+        return "look for changes by hand"
     if kind.removal and activity == kind.removal.activity:
         return "delete the children"
     return next((f"for {step.condition.type}" for step in kind.steps if step.name == activity), "on request")

@@ -53,7 +53,8 @@ class Run:
         self.usable = False
         self.orphaned = before.orphaned
         self.result = Result(tearing_down=self.tearing_down, verdicts=before.verdicts)
-        self.requests = Requests(resynced=before.resynced)
+        self.requests = Requests(resynced=before.resynced, question=before.question)
+        self.requests.awaits = before.question.is_pending and not self.tearing_down
         self.late_writes = waiting.LateWrites(before.late_until, run_state is None or workflow.info().attempt > 1)
         self._backoff = Backoff(
             failures=before.troubles,
@@ -72,15 +73,17 @@ class Run:
     def changed(self) -> None:
         self.requests.add()
 
-    @workflow.signal(description="Reconcile now and reset the back-off. Sent by people; no payload.")
+    @workflow.signal(description="Reconcile now, reset the back-off, and ask Keystone. Sent by people; no payload.")
     def resync(self) -> None:
         self._backoff = self._backoff.reset()
-        self.requests.manual = self.requests.begun + 1
-        self.requests.add()
+        self.requests.resyncs = True
+        self.requests.add_manual()
 
     @workflow.update(description="Reconcile now and return the result.")
     async def resync_now(self) -> Described:
+        self.requests.resyncs = True
         await self.next_reconcile()
+        await self.requests.until_answered()
         return self.describe()
 
     @workflow.query(description="The result of the last reconciliation, and the current wait.")
@@ -93,11 +96,13 @@ class Run:
             note=self.result.note,
             left=self.result.left,
             next_look_seconds=self._wait.every,
+            pending=self.requests.awaits,
         )
 
     async def next_reconcile(self) -> None:
         """Requests a new reconciliation and waits until it, or the run, has ended."""
-        self.resync()
+        self._backoff = self._backoff.reset()
+        self.requests.add_manual()
         await self.requests.until_ended(self.requests.reserve_next())
 
     # -- the loop -----------------------------------------------------------------------------------------------
@@ -130,7 +135,7 @@ class Run:
         # Marked well before the limit: an earlier release cannot fail a run in the task in which it continues as new.
         if workflow.info().get_current_history_length() > CONVERGED_HISTORY // 2:
             self.patched(_KEEPS_STEPS)
-        self.result = replace(self.result, note="", left=(), due_at=None, retried=False)
+        self.result = replace(self.result, note="", left=(), due_at=None, retried=False, steps=())
         return now
 
     async def _try_reconcile(self) -> float | None:
@@ -197,7 +202,8 @@ class Run:
             tearing_down=self.tearing_down,
             generation=self.order.generation,
             paused=self.order.paused,
-            verdicts=self.result.verdicts,
+            verdicts=self.result.steps or self.result.verdicts,
+            inspected=bool(self.result.steps),
             left=self.result.left,
             every=self._wait.every,
             refresh=self._wait.refresh,
@@ -254,6 +260,10 @@ class Run:
             self._backoff = replace(self._backoff, stuck_since=None)
         if self.requests.take_annotation(self.order):
             self._backoff = self._backoff.reset()
+            self.on_annotation()
+
+    def on_annotation(self) -> None:
+        self.requests.want_answer()
 
     async def report(self, outcome: Outcome, note: str = "") -> None:
         """Writes the outcome to the order's status, unless the status is unchanged.
@@ -303,6 +313,7 @@ class Run:
         if workflow_type != workflow.info().workflow_type:
             self.result = replace(self.result, note=f"The order goes on as {workflow_type}.")
         await self.requests.close()
+        self.requests.take_resyncs()
         run_state = RunState(
             verdicts=self.result.verdicts,
             troubles=self._backoff.failures,
@@ -312,6 +323,7 @@ class Run:
             stuck_since=self._backoff.stuck_since,
             orphaned=self.orphaned,
             resynced=self.requests.resynced,
+            question=self.requests.question,
         )
         workflow.continue_as_new(args=[run_state], workflow=workflow_type)
 

@@ -16,6 +16,7 @@ with workflow.unsafe.imports_passed_through():
     from workflows.declaration.sequence import run_steps
     from workflows.declaration.steps import Step
     from workflows.reconcile import payloads
+    from workflows.reconcile.question import Inspected, Inspecting
     from workflows.reconcile.verdict import Outcome, Verdict, not_ready
     from workflows.run.display import DELETING
     from workflows.run.failures import Finished, StepFailed
@@ -31,7 +32,12 @@ class Serving(Run):
     _retry: RetryPolicy | None = None
 
     async def reconcile(self) -> None:
-        outcome = await self.outcome(await self._admit())
+        try:
+            admitted = await self._admit()
+            outcome = await self._inspected(admitted, await self.outcome(admitted))
+        except StepFailed:
+            self.requests.awaits = False  # the failure is the answer to a resync
+            raise
         await self.report(outcome, note=self.order.paused)
         self.usable = self.usable or self.result.ready
 
@@ -39,11 +45,41 @@ class Serving(Run):
         """A gate's refusal, the result of the read-only check of a Ready order, or the result of the steps."""
         if admitted.refused:
             return Outcome(verdicts=admitted.refused, fields=self.kind.undeclared(self.order.spec).fields)
-        if admitted.found is not None:
+        if admitted.found is not None and not self._hurries(admitted.found):
             return admitted.found
         resync = self.requests.is_manual
         inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admitted.plane, resync=resync)
         return await run_steps(self.kind, inputs, self.execute)
+
+    def _hurries(self, found: Outcome) -> bool:
+        """True if a person has asked for a Ready order that waits for something. Its steps may end that wait."""
+        waits = any(verdict.requeue_after for verdict in found.verdicts)
+        return waits and self.requests.is_manual and self.patched("resync-runs-the-steps")
+
+    async def _inspected(self, admitted: payloads.Admitted, outcome: Outcome) -> Outcome:
+        """The outcome after the kind's inspection, if that has work."""
+        inspection = self.kind.inspection
+        question = self.requests.question
+        if inspection is None or admitted.refused:
+            # The gate of a refused admin opens only for a login that works, so the next question may try it.
+            self.requests.keep(question.dropped().model_copy(update={"refused": False}))
+            return outcome
+        if self.usable and any(verdict.trouble for verdict in outcome.verdicts):
+            self.requests.awaits = False  # the question stays for the next attempt
+            return outcome
+        if not question.needs_inspection(outcome) or not self.patched("resync-inspects"):
+            self.requests.keep(question.dropped())
+            return outcome
+        inputs = payloads.StepInput(ref=self.ref, order=self.order, plane=admitted.plane).with_status(outcome.fields)
+        inspected = await self.step(
+            payloads.Activity(inspection.inspector.activity, Inspected),
+            Inspecting(inputs=inputs, verdicts=outcome.verdicts, question=question),
+            f"{inspection.inspector.summary} about {self.ref.key}",
+            self._retry,
+        )
+        self.requests.keep(inspected.question)
+        self.result = replace(self.result, steps=outcome.verdicts)
+        return outcome.model_copy(update={"verdicts": inspected.verdicts})
 
     async def execute(self, step: Step, inputs: payloads.StepInput) -> Outcome:
         """Runs one step as an activity. A failure becomes a verdict, so that the other steps continue."""

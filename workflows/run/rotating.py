@@ -30,6 +30,11 @@ class Rotating(Serving):
         """The refusal for an order without a credential."""
         return f"{self.ref.key} has no credential yet; see its {self.kind.condition_types[0]} condition"
 
+    def on_annotation(self) -> None:
+        """`rotate` writes the annotation of a resync too, and must not use up the question of that minute."""
+        if not self.order.replaces or self._recorded == (self.order.replaces, self.order.revokes):
+            super().on_annotation()
+
     async def outcome(self, admitted: payloads.Admitted) -> Outcome:
         self._plane = admitted.plane
         self._refused = next((f"{v.reason}: {v.message}" for v in admitted.refused if not v.status), "")

@@ -30,6 +30,7 @@ class Result:
     due_at   the nearest date at which a verdict expires
     gated    a gate has refused the order
     retried  a child is failing, and the order has its controller try again about once a minute
+    steps    the verdicts of the steps, if an inspection has replaced them. A poll compares these
     """
 
     tearing_down: bool = False
@@ -39,6 +40,7 @@ class Result:
     due_at: datetime | None = None
     gated: bool = False
     retried: bool = False
+    steps: tuple[Verdict, ...] = ()
 
     @property
     def ready(self) -> bool:

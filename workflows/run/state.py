@@ -8,6 +8,7 @@ from pydantic import Field
 
 from workflows.api.meta import Model
 from workflows.reconcile.payloads import StepInput
+from workflows.reconcile.question import Question
 from workflows.reconcile.verdict import Verdict
 
 
@@ -19,6 +20,7 @@ class RunState(Model):
     stuck_since     since when reconciliations have failed, or have been repeated without progress
     orphaned        the input for a teardown if the order vanishes; set from adding the finalizer until it is confirmed
     resynced        the last value of the annotation that has requested a reconciliation
+    question        the state of the kind's inspection
     """
 
     verdicts: tuple[Verdict, ...] = ()
@@ -29,12 +31,14 @@ class RunState(Model):
     stuck_since: datetime | None = Field(None, alias="collidedSince")
     orphaned: StepInput | None = Field(None, alias="bereft")
     resynced: str = ""
+    question: Question = Question()
 
 
 class Described(Model):
     """The result of `describe` and `resync_now`: the last verdicts and the current wait.
 
-    left  describes the obstacles to a deletion
+    left     describes the obstacles to a deletion
+    pending  Keystone's answer to a resync is still to come, so the verdicts are from before
     """
 
     order: str
@@ -44,6 +48,7 @@ class Described(Model):
     note: str = ""
     left: tuple[str, ...] = ()
     next_look_seconds: float | None = None
+    pending: bool = False
 
 
 class Rotated(Model):

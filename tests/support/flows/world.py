@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
+from datetime import timedelta
 from typing import Any, ClassVar, TypeVar, cast, get_type_hints
 
 from temporalio import activity
@@ -26,6 +27,7 @@ from workflows.keystoneproject.kind import KIND
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import Remains, StepInput
+from workflows.reconcile.question import Inspected, Inspecting
 from workflows.reconcile.verdict import Outcome, Verdict
 from workflows.registry import REGISTRY
 
@@ -118,6 +120,8 @@ class FakeWorld:
         self.provision: Callable[[StepInput], Awaitable[Outcome]] | None = None
         self.take_down: Callable[[StepInput], Awaitable[Remains]] | None = None
         """Replacements for the kind's two steps, which otherwise return `find` and `remove`."""
+        self.inspect: Callable[[Inspecting], Inspected] = unchanged
+        """The result of `ask_keystone`."""
         self.calls: list[str] = []
         self.running: set[str] = set()
         self.overlaps: list[tuple[str, ...]] = []
@@ -214,7 +218,11 @@ class FakeWorld:
     def activities(self) -> list[Callable[..., Any]]:
         kind = self.kind()
         orders = Orders(cast(Clusters, FakeClusters(self)), kind)
-        shared = (orders.admit, orders.examine, orders.report, orders.release, orders.poll)
+
+        async def ask_keystone(request: Inspecting) -> Inspected:
+            return self.inspect(request)
+
+        shared = (orders.admit, orders.examine, orders.report, orders.release, orders.poll, ask_keystone)
         return [self._watched(step) for step in (*shared, *(getattr(kind, name) for name in self.steps))]
 
     def _watched(self, step: Callable[..., Awaitable[Any]]) -> Callable[..., Any]:
@@ -309,6 +317,27 @@ def found(finding: Finding | Exception) -> Finding:
     """Like `raised`, for use inside a step."""
     with at_boundary():
         return raised(finding)
+
+
+def unchanged(request: Inspecting) -> Inspected:
+    """Keystone answers at once that nothing was changed."""
+    return Inspected(verdicts=request.verdicts, question=request.question.dropped())
+
+
+def slow_answer(reason: str) -> Callable[[Inspecting], Inspected]:
+    """Keystone answers in the reconciliation after the one that asks: with this finding, or with none."""
+
+    def inspect(request: Inspecting) -> Inspected:
+        question = request.question
+        if question.wanted:
+            soon = activity.info().started_time + timedelta(seconds=0.2)
+            verdicts = tuple(each.model_copy(update={"until": soon}) for each in request.verdicts)
+            return Inspected(verdicts=verdicts, question=question.model_copy(update={"wanted": False, "id": "open"}))
+        finding = {"status": False, "reason": reason} if reason else {}
+        verdicts = tuple(each.model_copy(update=finding) for each in request.verdicts)
+        return Inspected(verdicts=verdicts, question=question.dropped())
+
+    return inspect
 
 
 def provisioned(name: str) -> Decision:

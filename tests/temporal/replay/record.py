@@ -40,7 +40,7 @@ from tests.support.flows.tenants import (
     UserWorld,
     VhostWorld,
 )
-from tests.support.flows.world import FakeWorld, Stop, waiting
+from tests.support.flows.world import FakeWorld, Stop, slow_answer, waiting
 from tests.support.upgrades.releases import UnguardedTeardown
 from tests.support.waiting import until
 from workflows.api.controlplane import PAUSED
@@ -108,6 +108,20 @@ async def is_frozen_and_troubled(flow: Flow) -> None:
     await flow.send_signal()
     await until(lambda: world.condition("Ready")["status"] == "False")
     await flow.settled()
+
+
+async def asks_keystone(flow: Flow) -> None:
+    """Is resynced, waits for Keystone's answer, and reports a finding until the next answer."""
+    world = flow.world
+    world.at_rest = True
+    await flow.send_signal()
+    await flow.idle(1)
+    world.inspect = slow_answer("DisabledInKeystone")
+    await flow.resync_now()
+    world.inspect = slow_answer("")
+    world.touch(annotations={"c5c3.io/resync-requested-at": "1"})
+    await flow.send_signal()
+    await until(lambda: world.condition("Ready")["status"] == "True")
 
 
 async def is_rung_without_end(flow: Flow) -> None:
@@ -495,6 +509,7 @@ WAYS: tuple[Callable[[Flow], Awaitable[None]], ...] = (
     becomes_ready,
     is_frozen_and_troubled,
     stays_ready_and_is_paused,
+    asks_keystone,
     is_rung_without_end,
     keeps_its_steps,
     is_deleted,

@@ -19,7 +19,7 @@ from tests import ROOT
 from tests.support.pages import rows
 from worker.cli.explain.remedies import remedy
 from workflows.delivery import backup
-from workflows.keystone import korc, membership
+from workflows.keystone import findings, korc, membership
 from workflows.keystone.consumers import AWAIT_CONSUMERS, SECRET_IN_USE
 from workflows.logins.delivery import NOT_PUBLISHED
 from workflows.reconcile import conditions, gates, payloads
@@ -98,6 +98,9 @@ def _declared(name: str) -> Iterator[tuple[str, str]]:
         yield from product(kind.condition_types, _gates().get(gate.__name__, ()))
     holds = (each.hold for each in REGISTRY.references if each.target.kind == name and each.hold)
     yield from product(kind.condition_types[:1], holds)
+    if kind.inspection:
+        inspected = [each for each in kind.condition_types if each != backup.DELIVERY_READY]
+        yield from product(inspected, constants(findings).values())
     if AWAIT_CONSUMERS in kind.removal.stages:
         yield kind.condition_types[-1], SECRET_IN_USE
 

@@ -73,6 +73,7 @@ def test_every_function_implements_a_declaration_of_a_served_kind() -> None:
         stages = kind.removal.stages if kind.removal else ()
         declared |= {*kind.steps, *stages, kind.rotation, *kind.cutoffs}
         declared |= {each.controller for each in kind.children}
+        declared |= {kind.inspection.inspector} if kind.inspection else set()
     assert set(FUNCTIONS) <= declared
 
 

@@ -11,6 +11,7 @@ from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
 from worker import assembly
 from workflows.reconcile import payloads
+from workflows.reconcile.question import Inspected
 from workflows.reconcile.verdict import Outcome
 from workflows.registry import REGISTRY
 
@@ -24,6 +25,7 @@ def test_every_step_that_workflows_name_is_there_with_the_same_types() -> None:
         wanted |= {step.name: Outcome for step in kind.steps}
         wanted |= {kind.removal.activity: payloads.Remains} if kind.removal else {}
         wanted |= {kind.rotation.activity: type(None)} if kind.rotation else {}
+        wanted |= {kind.inspection.inspector.activity: Inspected} if kind.inspection else {}
     there = map(activity._Definition.must_from_callable, assembly.activities_over(_nowhere(), OpenBao(), REGISTRY))
     assert {str(each.name): each.ret_type for each in there} == wanted
 

@@ -1,8 +1,9 @@
-"""`c5c3-orders resync`: requests a reconciliation, and shows its result."""
+"""`c5c3-orders resync`: requests a reconciliation and a question to Keystone, and shows the result."""
 
 from __future__ import annotations
 
 import asyncio
+import time
 from contextlib import suppress
 
 from rich.console import Console
@@ -16,6 +17,7 @@ from worker.cli.errors import NotDone, complain
 from worker.cli.reach import Reach
 from workflows.api.meta import Model, find
 from workflows.api.requests import LAST_RESYNC
+from workflows.keystone import findings
 from workflows.reconcile.conditions import READY
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import Verdict
@@ -24,6 +26,8 @@ from workflows.run.schedule import Result
 from workflows.run.state import Described
 
 _DETAIL_SECONDS = 2.0
+_POLL_SECONDS = 1.0
+_ONCE_A_MINUTE = "An order asks Keystone at most once a minute"
 
 
 class Resynced(Model):
@@ -31,6 +35,12 @@ class Resynced(Model):
 
     order: str
     found: Described | None = None
+
+    @property
+    def exit_code(self) -> int:
+        """1 if Keystone differs from the order, or has not answered."""
+        reasons = {verdict.reason for verdict in self.found.verdicts} if self.found else set()
+        return 0 if reasons.isdisjoint({*findings.REASONS, findings.UNCHECKED}) else 1
 
 
 async def resynced(reach: Reach, ref: OrderRef, seconds: float | None) -> Resynced:
@@ -49,11 +59,13 @@ async def resynced(reach: Reach, ref: OrderRef, seconds: float | None) -> Resync
     if await subject.cannot_answer():
         complain(f"The result cannot be awaited, because the cluster's definition of {ref.kind} lacks {LAST_RESYNC}.")
         return Resynced(order=ref.workflow_id)
+    asks = subject.kind.inspection is not None
     try:
-        async with waiting("a worker's answer", seconds):
+        async with waiting(f"the answer. {_ONCE_A_MINUTE}" if asks else "a worker's answer", seconds):
             await _answer(subject)
     except TimeoutError:
-        raise NotDone(subject.unanswered(seconds)) from None
+        hint = f". {_ONCE_A_MINUTE}, so the answer can take a minute and a half" if asks else ""
+        raise NotDone(subject.unanswered(seconds) + hint) from None
     return Resynced(order=ref.workflow_id, found=await _with_detail(reach, _described(subject)))
 
 
@@ -85,7 +97,25 @@ async def _by_temporal(reach: Reach, ref: OrderRef, seconds: float | None) -> Re
     if seconds is None:
         await updates.signal_resync(reach, ref)
         return Resynced(order=ref.workflow_id)
-    return Resynced(order=ref.workflow_id, found=await updates.update(reach, ref, "resync_now", Described, seconds))
+    deadline = time.monotonic() + seconds
+    found = await updates.update(reach, ref, "resync_now", Described, seconds)
+    if found.pending:
+        found = await _once_answered(reach, ref, max(round(deadline - time.monotonic()), 0))
+    return Resynced(order=ref.workflow_id, found=found)
+
+
+async def _once_answered(reach: Reach, ref: OrderRef, seconds: float) -> Described:
+    """The update does not wait for a question that has yet to begin."""
+    handle = (await reach.temporal()).get_workflow_handle(ref.workflow_id)
+    try:
+        async with waiting(f"the answer. {_ONCE_A_MINUTE}", seconds):
+            while True:
+                await asyncio.sleep(_POLL_SECONDS)
+                found: Described = await handle.query("describe", result_type=Described)
+                if not found.pending:
+                    return found
+    except TimeoutError:
+        raise NotDone(f"{ref.workflow_id} has no answer yet. {_ONCE_A_MINUTE}, and the request stays") from None
 
 
 def _described(subject: Subject) -> Described:

@@ -29,10 +29,12 @@ from workflows.children.declared import Beside
 from workflows.declaration.kind import OrderKind
 from workflows.delivery.secret import delivered_name
 from workflows.keystone import korc
+from workflows.keystone.resync import record
 from workflows.reconcile.naming import LABEL_LIMIT
 from workflows.reconcile.observed import child_of
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
+from workflows.reconcile.times import rfc3339
 
 
 class ExplainedChild(Model):
@@ -139,6 +141,8 @@ def _state(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
     if kind.group == KORC_GROUP:
         if (stopped := korc.terminal(child)) is not None:
             return "failed", stopped
+        if (finding := record.finding_of(child)) is not None:
+            return "failed", f"{finding.reason} since {rfc3339(finding.since)}"
         return ("ready", "") if korc.up_to_date(child) else ("waiting", korc.words(child))
     ready = find(child.status.conditions, "Ready")
     if ready is None:

@@ -1,0 +1,33 @@
+"""Asks Keystone about an order's resources. `workflows.keystone.resync` makes the decisions."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from temporalio import activity
+
+from activities.step.context import StepContext
+from activities.step.functions import implements
+from workflows.keystone.answers import proof_kind
+from workflows.keystone.resync import decide
+from workflows.keystone.resync.declared import KEYSTONE
+from workflows.keystone.resync.probes import Reply
+from workflows.reconcile.question import Inspected, Inspecting
+
+
+@implements(KEYSTONE)
+async def ask_keystone(ctx: StepContext, request: Inspecting) -> Inspected:
+    """Begins or continues the question if one is due, records its answer, and reports the recorded findings."""
+    assert ctx.kind.inspection is not None, "only a kind that declares it is inspected"
+    inquiry = decide.Inquiry(request, ctx.kind.inspection, ctx.children)
+    kinds = {children.resource for children in ctx.kind.children}.intersection(decide.KINDS)
+    async with await ctx.projection() as projection:
+        await projection.list(ctx.plane.namespace, {*kinds, proof_kind(ctx.plane)})
+        # The id is the same in each attempt, so a repeated activity goes on with its probes.
+        question = inquiry.begun(activity.info().scheduled_time.isoformat(), projection.seen)
+        reply = await projection.drive(partial(inquiry.reply, question)) if question.id else Reply()
+        if not reply.stays:
+            await projection.drive(partial(inquiry.closing, reply))
+            if question.id:
+                question = decide.closed(question, reply, projection.seen.now)
+        return Inspected(verdicts=inquiry.verdicts(question, projection.seen), question=question)

@@ -1,0 +1,32 @@
+"""Stands between a step and the objects of its kind's inspection (`workflows.declaration.inspection`)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from workflows.api.child import Child
+from workflows.declaration.inspection import Inspection
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.ownership import Marks
+from workflows.reconcile.verdict import Outcome
+
+
+@dataclass
+class Screen:
+    """Hides the inspection's probes, and notes whether the step has read a probe or a finding."""
+
+    inspection: Inspection | None
+    marks: Marks
+    needs_inspection: bool = False
+
+    def admit(self, child: Child) -> bool:
+        """Notes the child, and returns False if the step is not to receive it."""
+        if self.inspection is None or not self.marks.own(child.metadata):
+            return True
+        inspector = self.inspection.inspector
+        if inspector.is_probe(child) or inspector.has_finding(child):
+            self.needs_inspection = True
+        return not inspector.is_probe(child)
+
+    def outcome(self, decision: Decision) -> Outcome:
+        return decision.outcome.model_copy(update={"needs_inspection": self.needs_inspection})

@@ -1,0 +1,265 @@
+"""A resync asks Keystone for changes by hand: the product's activities against the fakes."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from tests.support.stories.known import in_memory
+from tests.support.stories.story import ready
+from tests.support.stories.tenants import Tenants
+from tests.support.tenants import prefix
+from workflows.api.kinds import CONTROL_PLANE, KORC_USER
+from workflows.keystone.resync.record import FINDING
+from workflows.reconcile.order import OrderRef
+
+_URL = "https://dns.example"
+
+
+class Resynced(Tenants):
+    """A tenant, and a KeystoneService with an account and an endpoint. `probes` has the names of all that were seen."""
+
+    async def begins(self) -> None:
+        self.probes: set[tuple[str, str]] = set()
+        await super().begins()
+
+    def ref_of(self, part: str) -> OrderRef:
+        return self.service if part == "service" else self.part("one", part)
+
+    async def with_service(self) -> None:
+        catalog = {"serviceType": "dns", "endpoints": [{"interface": "public", "url": _URL}]}
+        account = {"project": {"name": "billing", "create": True}, "roles": ["reader"]}
+        await self.order(self.service, catalog=catalog, account=account)
+        await self.until(lambda: self.is_true(self.service), 30)
+
+    def is_true(self, ref: OrderRef) -> bool:
+        return all(verdict.status for verdict in self.world.verdicts.get(ref, ())) and ref in self.world.verdicts
+
+    async def until(self, is_done, turns: int = 12) -> None:
+        for _ in range(turns):
+            if is_done():
+                return
+            await self.turns(1, 1)
+        raise AssertionError(self.world.verdicts)
+
+    async def others_act(self) -> None:
+        self.probes |= self.live_probes()
+        await super().others_act()
+
+    def live_probes(self) -> set[tuple[str, str]]:
+        found = self.admin.objects.items()
+        return {(name, live["metadata"]["uid"]) for (_, _, name), live in found if name.endswith("-resync-probe")}
+
+    async def resync(self, part: str) -> tuple[str, ...]:
+        """Waits for the end of the question, unless it has yet to begin. Returns the reasons."""
+        ref = self.ref_of(part)
+        await self.world.reconcile(ref, resync=True)
+        await self.until(lambda: ref not in self.world.questions or not self.world.questions[ref].id, 40)
+        return self.reasons(part)
+
+    def reasons(self, part: str) -> tuple[str, ...]:
+        return tuple(verdict.reason for verdict in self.world.verdicts[self.ref_of(part)])
+
+    def message(self, part: str) -> str:
+        return " ".join(verdict.message for verdict in self.world.verdicts[self.ref_of(part)])
+
+    def only(self, kind: str, **fields: str) -> str:
+        """The id of the newest resource of that kind."""
+        return self.keystone.list(kind, fields)[-1]
+
+
+story_test = in_memory(Resynced)
+
+_DISABLE = {"enabled": False}
+_CHANGES = [
+    ("project", "Project", None, "MissingInKeystone", "Delete this order and create it again"),
+    ("project", "Project", {"name": "other"}, "ChangedInKeystone", "openstack project set --name=one-project"),
+    ("user", "User", {**_DISABLE, "name": "other"}, "DisabledInKeystone", "user set --enable --name=one-user"),
+    ("role", "RoleAssignment", None, "MissingInKeystone", "openstack role add --user"),
+    ("credential", "ApplicationCredential", None, "MissingInKeystone", "c5c3-orders rotate --now"),
+    ("service", "Project", _DISABLE, "DisabledInKeystone", "openstack project set --enable"),
+    ("service", "RoleAssignment", None, "MissingInKeystone", "Role 'reader' was withdrawn"),
+    ("service", "Service", {"type": "image"}, "ChangedInKeystone", "openstack service set --type=dns"),
+    ("service", "Endpoint", {"url": "https://other.example"}, "ChangedInKeystone", f"set --url={_URL}"),
+    ("service", "Endpoint", None, "MissingInKeystone", "delete endpoints.openstack.k-orc.cloud"),
+]
+
+
+@pytest.mark.parametrize(("part", "kind", "change", "reason", "remedy"), _CHANGES)
+@story_test
+async def test_a_change_by_hand_is_reported_and_left_alone_until_it_is_undone(
+    story, part, kind, change, reason, remedy
+):
+    if part == "service":
+        await story.with_service()
+    before = story.reasons(part)
+    id_ = story.only(kind)
+    row = story.keystone.rows[id_]
+    fields = dict(row.fields)
+    story.changed = True
+    if change is None:
+        del story.keystone.rows[id_]
+    else:
+        row.fields.update(change)
+    changed = repr(story.keystone.rows)
+
+    assert reason in await story.resync(part)
+    assert remedy in story.message(part)
+    await story.turns(2, 1)
+    assert reason in story.reasons(part)
+    assert not ready(await story.world.live(story.ref_of(part)))
+    assert (repr(story.keystone.rows), story.live_probes()) == (changed, set())
+
+    row.fields = fields
+    story.keystone.rows[id_] = row
+    await asyncio.sleep(60)
+    assert await story.resync(part) == before
+    assert FINDING not in repr(story.admin.objects)
+
+
+@story_test
+async def test_only_the_remedy_of_a_deleted_owner_is_named(story):
+    await story.with_service()
+    story.changed = True
+    story.keystone.remove(story.only("Service"))
+    story.keystone.remove(story.only("User"))
+    assert await story.resync("service") == ("MissingInKeystone", "MissingInKeystone")
+    assert "kubectl" not in story.message("service")
+    assert "role add" not in story.message("service")
+
+
+@story_test
+async def test_a_second_resync_within_a_minute_is_announced_and_then_answered(story):
+    user = story.keystone.rows[story.only("User")]
+    story.changed = True
+    user.fields["name"] = "other"
+    await story.resync("user")
+    asked = set(story.probes)
+    user.fields["name"] = "one-user"
+
+    assert "ChangedInKeystone" in await story.resync("user")
+    assert "A resync waits until" in story.message("user")
+    await story.turns(2, 20)
+    assert story.probes == asked
+    await asyncio.sleep(20)
+    await story.until(lambda: story.is_true(story.ref_of("user")))
+
+
+@story_test
+async def test_a_finding_outlasts_its_run_and_ends_without_a_resync(story):
+    ref = story.ref_of("project")
+    project = story.keystone.rows[story.only("Project")]
+    story.changed = True
+    project.fields["enabled"] = False
+    await story.resync("project")
+    story.world.questions.clear()
+    story.keystone.up = False
+    await story.turns(5, 1)
+    assert story.reasons("project") == ("DisabledInKeystone",)
+    assert story.reasons("role") == ("WaitingForProject",)
+
+    story.keystone.up = True
+    project.fields["enabled"] = True
+    await asyncio.sleep(120)
+    await story.until(lambda: story.is_true(ref))
+    await story.turns(2, 1)
+    asked = set(story.probes)
+    await story.turns(3, 3 * 3600)
+    await story.world.reconcile(ref)
+    assert story.probes | story.live_probes() == asked
+
+
+@story_test
+async def test_a_rename_does_not_stop_the_orders_that_go_by_id(story):
+    story.changed = True
+    story.keystone.rows[story.only("Project")].fields["name"] = "other"
+    await story.resync("project")
+    await story.turns(2, 1)
+    assert story.is_true(story.ref_of("role"))
+    assert story.is_true(story.ref_of("credential"))
+
+
+@story_test
+async def test_a_credential_waits_while_its_last_role_is_withdrawn(story):
+    story.changed = True
+    del story.keystone.rows[story.only("RoleAssignment")]
+    await story.resync("role")
+    await story.turns(1, 1)
+    assert "NoRoleOnProject" in story.reasons("credential")
+
+
+@pytest.mark.parametrize("gateway", [None, 404])
+@pytest.mark.parametrize("after_the_first_proof", [False, True])
+@story_test
+async def test_an_outage_is_no_finding_and_the_question_is_repeated(story, gateway, after_the_first_proof):
+    ref = story.ref_of("role")
+    await story.world.reconcile(ref, resync=True)
+    if after_the_first_proof:
+        await story.others_act()
+    story.keystone.up = False
+    story.keystone.gateway = gateway
+    await story.until(lambda: not story.world.questions[ref].id)
+    assert story.reasons("role") == ("NotCheckedInKeystone",)
+    assert ready(await story.world.live(ref))
+    assert story.live_probes() == set()
+
+    await story.keystone_answers()
+    await asyncio.sleep(60)
+    await story.until(lambda: story.reasons("role") == ("RoleAssigned",))
+
+
+@story_test
+async def test_a_refused_admin_is_not_tried_again_without_a_resync(story):
+    story.keystone.rows["admins"].secret = "another"
+    story.keystone.rows[story.keystone.id_of("User", "admin")].secret = "another"
+    assert await story.resync("project") == ("NotCheckedInKeystone",)
+    assert "refuses the plane's admin" in story.message("project")
+    asked = set(story.probes)
+    await asyncio.sleep(3 * 3600)
+    await story.world.reconcile(story.ref_of("project"))
+    assert (story.probes, story.live_probes()) == (asked, set())
+
+
+@story_test
+async def test_an_id_alone_ends_no_finding(story):
+    user = story.keystone.rows[story.only("User")]
+    story.changed = True
+    user.fields["enabled"] = False
+    await story.resync("user")
+    user.fields["description"] = "d" * 2000
+    await asyncio.sleep(60)
+    assert "DisabledInKeystone" in await story.resync("user")
+    assert "description that is too long" in story.message("user")
+
+
+@story_test
+async def test_a_paused_or_frozen_order_writes_no_probe(story):
+    await story.pause("one")
+    await story.resync("user")
+    await story.go_on("one")
+    entry = {"namespace": story.tenant, "allowedRoles": ["reader"]}
+    await story.admin.patch(CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [entry]}})
+    assert await story.resync("role") == ("RoleNotAllowed",)
+    assert story.probes | story.live_probes() == set()
+
+
+@story_test
+async def test_a_teardown_removes_the_probes_of_an_open_question(story):
+    for ref in story.refs("one"):
+        await story.world.reconcile(ref, resync=True)
+    await story.turns(1, 1)
+    assert len(story.live_probes()) > 4
+    await story.delete("one")
+    await story.rests()
+    await story.nothing_is_left()
+
+
+@story_test
+async def test_an_annotation_that_is_no_finding_is_ignored_and_replaced(story):
+    name = f"{prefix(story.ref_of('user'))}user"
+    await story.admin.patch(KORC_USER, story.plane, name, {"metadata": {"annotations": {FINDING: "[]"}}})
+    await story.turns(1, 1)
+    assert story.is_true(story.ref_of("user"))
+    await story.resync("user")
+    assert FINDING not in repr(story.admin.objects)

@@ -1,0 +1,35 @@
+"""The part of a kind's declaration by which its orders ask Keystone."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
+from workflows.declaration.inspection import Inspection, Inspector
+from workflows.declaration.steps import ConditionType
+from workflows.keystone.resync import probes, record
+
+KEYSTONE = Inspector("ask_keystone", "ask Keystone", is_probe=probes.is_probe, has_finding=record.exists)
+
+
+def in_keystone(
+    condition: ConditionType,
+    *,
+    catalog: ConditionType | None = None,
+    serves: Callable[[Child, str], bool] = lambda _child, _prefix: True,
+) -> Inspection:
+    """The findings are reported on `condition`.
+
+    catalog  the condition for services and endpoints, if it is another
+    serves   False for a child that the product could not have made, given the order's prefix
+    """
+
+    def condition_of(child: Child, prefix: str) -> str:
+        if not serves(child, prefix):
+            return ""
+        if catalog is not None and child.kind in (KORC_SERVICE, KORC_ENDPOINT):
+            return catalog.type
+        return condition.type
+
+    return Inspection(KEYSTONE, condition_of)

@@ -1,0 +1,103 @@
+"""Describes findings: what was changed by hand, and how to undo it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from shlex import quote
+
+from workflows.api import kinds
+from workflows.api.child import Child
+from workflows.keystone import adoption
+from workflows.keystone.resync import record
+from workflows.keystone.resync.record import Finding
+from workflows.reconcile.order import OrderRef
+
+_NOUNS = {kinds.KORC_APPLICATION_CREDENTIAL: "application credential"}
+_OPTIONS = {"serviceID": "service"}
+"""The options of `openstack … set` that are not named like their field."""
+
+_ORDER_AGAIN = "Delete this order and create it again, and likewise the orders that refer to it."
+_LOST_WITH = "Keystone also removes it with its user or project, which a resync of their orders shows."
+
+
+def describe(order: OrderRef, found: Sequence[tuple[Child, Finding]], subjects: Sequence[Child], region: str) -> str:
+    """The message for the findings of one condition. `subjects` are all children that were asked for."""
+    by_name = {child.metadata.name: child for child in subjects}
+    gone = {child.metadata.name for child, finding in found if finding.missing}
+    account_is_gone = any(by_name[name].kind in (kinds.KORC_USER, kinds.KORC_PROJECT) for name in gone)
+    sentences = []
+    for child, finding in found:
+        if not finding.missing:
+            sentences.append(_changed(child, finding, region))
+        elif not _went_with_another(child, gone, account_is_gone=account_is_gone):
+            sentences.append(_missing(order, child, by_name))
+    return " ".join(sentences)
+
+
+def _went_with_another(child: Child, gone: set[str], *, account_is_gone: bool) -> bool:
+    """Keystone removes endpoints, roles and credentials with their owner. Only the owner's remedy works then."""
+    if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
+        return account_is_gone
+    declared = child.spec.get("resource") or {}
+    return child.kind != kinds.KORC_USER and any(declared[name] in gone for name in declared if name.endswith("Ref"))
+
+
+def _missing(order: OrderRef, child: Child, by_name: Mapping[str, Child]) -> str:
+    if child.kind == kinds.KORC_ROLE_ASSIGNMENT:
+        return _withdrawn(child, by_name)
+    deleted = f"{_named(child)} was deleted in Keystone."
+    if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
+        return (
+            f"{deleted} Keystone also does that when one of its roles is deleted. Once the user can log in,"
+            f" replace the credential: `c5c3-orders rotate --now {order.workflow_id}`."
+        )
+    if child.kind == kinds.KORC_ENDPOINT:
+        return f"{deleted} The order makes it again after the platform team has run `{_deletion(child)}`."
+    if child.kind in (kinds.KORC_ROLE, kinds.KORC_KEYSTONE_GROUP):
+        return f"{deleted} Once one of that name exists again, the platform team runs `{_deletion(child)}`."
+    if "import" in child.spec:
+        return f"{deleted} Once one of that name exists again, delete this order and create it again."
+    return f"{deleted} {_ORDER_AGAIN}"
+
+
+def _withdrawn(child: Child, by_name: Mapping[str, Child]) -> str:
+    ids = child.status.resource
+    declared = child.spec["resource"]
+    role = by_name.get(declared["roleRef"])
+    actor = "group" if "groupRef" in declared else "user"
+    options = f"--{actor} {ids.get(f'{actor}ID')} --project {ids.get('projectID')}"
+    text = (
+        f"Role {_name(role) if role else ids.get('roleID')!r} was withdrawn from the {actor} in Keystone. To grant it"
+        f" again, an administrator runs `openstack role add {options} {ids.get('roleID')}`."
+    )
+    return text if declared.get("projectRef") in by_name else f"{text} {_LOST_WITH}"
+
+
+def _changed(child: Child, finding: Finding, region: str) -> str:
+    changes = ["was disabled"] if finding.disabled else []
+    options = ["--enable"] if finding.disabled else []
+    expected = record.expected(child, region)
+    for field, value in finding.changed.items():
+        option = _OPTIONS.get(field, field)
+        changes.append(f"was renamed to {value!r}" if field == "name" else f"was given the {option} {value!r}")
+        options.append(f"--{option}={quote(expected.get(field, ''))}")
+    command = f"openstack {_noun(child)} set {' '.join(options)} {child.status.id}"
+    return f"{_named(child)} {' and '.join(changes)} in Keystone. To undo that, an administrator runs `{command}`."
+
+
+def _deletion(child: Child) -> str:
+    return f"kubectl -n {child.metadata.namespace} delete {child.kind.plural}.{child.kind.group} {child.metadata.name}"
+
+
+def _named(child: Child) -> str:
+    return f"{_noun(child).capitalize()} {_name(child)!r} ({child.status.id})"
+
+
+def _noun(child: Child) -> str:
+    return _NOUNS.get(child.kind, child.kind.kind.lower())
+
+
+def _name(child: Child) -> str:
+    if "import" in child.spec:
+        return str(child.status.resource.get("name"))
+    return str(child.spec["resource"].get("interface") or adoption.name_of(child))

@@ -1,0 +1,202 @@
+"""One question to Keystone: an import for each of an order's resources, between two proofs (`answers`).
+
+The first proof keeps an outage from costing more than one import. The second is made only if an import has found
+nothing. A resource is missing only if both have resolved, because a gateway's 404 and a failed list read like a missing
+resource. An outage would have to begin and end between the two to be taken for a finding.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import timedelta
+from typing import Any
+
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMENT
+from workflows.children.manifests import Manifests
+from workflows.keystone import adoption, answers, korc
+from workflows.keystone.resync import record
+from workflows.keystone.resync.record import Finding
+from workflows.reconcile.decision import Act, Write, patch, write
+from workflows.reconcile.observed import Body, Seen, fingerprint, reference_to
+from workflows.reconcile.ownership import refusal
+
+_SUFFIX = f"-resync{answers.PROBE}"
+_QUESTION = "c5c3.io/question"
+"""Annotation of a probe: identifies its question, and the state of the children that the question is about."""
+
+_NO_ID = "0" * 32
+
+PATIENCE = timedelta(seconds=30)
+"""How long an import may be without a result."""
+_BETWEEN_PROOFS = timedelta(minutes=1)
+"""The longest time between the two proofs."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Reply:
+    """The state of a question.
+
+    stays     it is open, and `do` has its next writes
+    found     the finding, or None, of each child that Keystone has answered for, by the child's uid
+    failure   why the answer is missing or incomplete
+    refused   Keystone has refused the admin's login
+    """
+
+    do: tuple[Write, ...] = ()
+    stays: bool = False
+    found: Mapping[str, Finding | None] = field(default_factory=dict)
+    failure: str = ""
+    refused: bool = False
+
+
+def is_probe(child: Child) -> bool:
+    return child.metadata.name.endswith(_SUFFIX)
+
+
+def discard(live: Child, seen: Seen, *, failing: bool = False) -> tuple[Write, ...]:
+    """Deletes a probe or its Secret. Neither stands for anything in Keystone, so a finalizer protects nothing.
+
+    failing  Keystone does not answer
+    """
+    if not live.deleting:
+        return (write(Act.DELETE, reference_to(live)),)
+    # K-ORC logs in before it releases a probe, and never removes a finalizer that a restore has set.
+    is_stuck = korc.retries(live) or seen.now - (live.metadata.deletion_timestamp or seen.now) > korc.JUST
+    if (failing or is_stuck) and live.metadata.finalizers:
+        return (patch(reference_to(live), {"metadata": {"finalizers": None}}),)
+    return ()
+
+
+def own_probes(children: Manifests, seen: Seen) -> list[Child]:
+    return [child for child in seen.children.values() if is_probe(child) and children.marks.own(child.metadata)]
+
+
+def discard_all(probes: Sequence[Child], seen: Seen, *, failing: bool = False) -> tuple[Write, ...]:
+    return tuple(each for probe in probes for each in discard(probe, seen, failing=failing))
+
+
+def decide_reply(question_id: str, subjects: Sequence[Child], children: Manifests, seen: Seen) -> Reply:
+    """The next writes of the question about these children, or its answer."""
+    mark = fingerprint(" ".join([question_id, *map(record.version_of, subjects)]).encode())[:16]
+    former = [
+        probe
+        for probe in own_probes(children, seen)
+        if probe.deleting or probe.metadata.annotations.get(_QUESTION) != mark
+    ]
+    if former:
+        # K-ORC does not repeat an import that has resolved, so a question cannot use the probes of another.
+        return Reply(do=discard_all(former, seen), stays=True)
+    before = _proof("before", mark, children)
+    if unanswered := _until_proved(before, children, seen):
+        return unanswered
+    imports = [_import(child, mark, children) for child in subjects]
+    if unanswered := _until_reported(imports, children, seen):
+        return unanswered
+    probes = [live for body in imports if (live := seen.of(body))]
+    if any(korc.read_probe(probe) is korc.Probe.ABSENT for probe in probes):
+        after = _proof("after", mark, children)
+        if unanswered := _until_proved(after, children, seen) or _too_late(before, after, seen):
+            return unanswered
+    return _answer(subjects, probes, children.plane.region, seen)
+
+
+def _until_proved(proof: Body, children: Manifests, seen: Seen) -> Reply | None:
+    """None once the proof has resolved."""
+    if unanswered := _until_reported([proof], children, seen):
+        return unanswered
+    live = seen.of(proof)
+    if live is not None and live.status.id:
+        return None
+    if "filter" in proof["spec"]["import"]:
+        # K-ORC hides the error of a search, which may be a refused login. It reports that of an import by id.
+        meta = {**proof["metadata"], "name": children.name(f"cause{_SUFFIX}")}
+        cause = answers.importing({**proof, "metadata": meta}, children.plane.cred_ref, {"id": _NO_ID})
+        if failed := _until_reported([cause], children, seen):
+            return failed
+    return Reply(failure="K-ORC does not find a resource that always exists, as behind a gateway without a route.")
+
+
+def _too_late(before: Body, after: Body, seen: Seen) -> Reply | None:
+    times = [live.metadata.creation_timestamp for body in (before, after) if (live := seen.of(body))]
+    first, last = (each or seen.now for each in times)
+    if last - first > _BETWEEN_PROOFS:
+        return Reply(failure="The imports took too long to prove that a resource is missing.")
+    return None
+
+
+def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Seen) -> Reply | None:
+    """None once each import has found its resource, or has found nothing."""
+    if absent := [body for body in bodies if seen.of(body) is None]:
+        return Reply(do=tuple(write(Act.CREATE, body) for body in absent), stays=True)
+    probes = [live for body in bodies if (live := seen.of(body))]
+    for probe in probes:
+        meta = probe.metadata
+        if not children.marks.own(meta):
+            return Reply(failure=refusal(probe.kind, meta.namespace, meta.name))
+    pending = [probe for probe in probes if not _has_result(probe, seen)]
+    for probe in pending:
+        # K-ORC would try again by itself, but a late result may be from the other side of an outage.
+        if korc.retries(probe) or korc.terminal(probe) is not None or _age(probe, seen) > PATIENCE:
+            return Reply(failure=korc.quoted(probe), refused=korc.login_refused(probe))
+    return Reply(stays=True) if pending else None
+
+
+def _has_result(probe: Child, seen: Seen) -> bool:
+    """K-ORC reports the id first, and the resource in a second request, which may never succeed."""
+    if probe.status.id and not korc.up_to_date(probe):
+        return not probe.status.conditions and _age(probe, seen) > korc.JUST
+    return korc.read_probe(probe) is not korc.Probe.PENDING
+
+
+def _age(probe: Child, seen: Seen) -> timedelta:
+    return seen.now - (probe.metadata.creation_timestamp or seen.now)
+
+
+def _answer(subjects: Sequence[Child], probes: Sequence[Child], region: str, seen: Seen) -> Reply:
+    found: dict[str, Finding | None] = {}
+    failure = ""
+    for child, probe in zip(subjects, probes, strict=True):
+        if korc.read_probe(probe) is korc.Probe.ABSENT:
+            found[child.metadata.uid] = record.missing(child, seen.now)
+        elif korc.terminal(probe) is not None:
+            found[child.metadata.uid] = None  # several matches, as for a role that is also granted as inherited
+        elif korc.up_to_date(probe) or not record.is_compared(child):
+            found[child.metadata.uid] = record.compared(child, probe, region, seen.now)
+        else:
+            failure = (
+                f"The {child.kind.kind.lower()} {probe.status.id} exists, but K-ORC cannot report more of it. The usual"
+                " cause is a description that is too long for K-ORC; an administrator shortens it to 255 characters."
+            )
+    return Reply(found=found, failure=failure)
+
+
+def _proof(name: str, mark: str, children: Manifests) -> dict[str, Any]:
+    plane = children.plane
+    body = answers.proof(
+        children.name(name + _SUFFIX), answers.proof_kind(plane), children.marks, plane, plane.cred_ref
+    )
+    body["metadata"]["annotations"][_QUESTION] = mark
+    return body
+
+
+def _import(child: Child, mark: str, children: Manifests) -> dict[str, Any]:
+    body = answers.helper(child.kind, child.metadata.name + _SUFFIX, child.metadata.namespace, children.marks)
+    body["metadata"]["annotations"] = {_QUESTION: mark}
+    return answers.importing(body, children.plane.cred_ref, _identity(child))
+
+
+def _identity(child: Child) -> Body:
+    """The `import` that finds the child's resource."""
+    declared = child.spec.get("resource") or {}
+    if child.kind == KORC_ROLE_ASSIGNMENT:
+        return {"filter": {name: value for name, value in declared.items() if name.endswith("Ref")}}
+    if child.kind == KORC_APPLICATION_CREDENTIAL:
+        # K-ORC would search all users for an id.
+        return {"filter": {"userRef": declared["userRef"], "name": adoption.name_of(child)}}
+    if len(child.status.id) <= answers.LONGEST_ID:
+        return {"id": child.status.id}
+    if "import" in child.spec:
+        return dict(child.spec["import"])
+    return {"filter": {name: declared[name] for name in adoption.BY_NAME[child.kind] if name in declared}}

@@ -1,0 +1,123 @@
+"""A finding: how a child's resource in Keystone differs from the child. It is recorded in an annotation of the child.
+
+The annotation wakes nothing, because K-ORC skips a child whose status is complete at its current generation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any
+
+from pydantic import AwareDatetime, Field, ValidationError
+
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_ENDPOINT, KORC_PROJECT, KORC_SERVICE, KORC_USER
+from workflows.api.meta import Model
+from workflows.keystone import findings
+from workflows.reconcile.decision import Write, patch
+from workflows.reconcile.observed import reference_to
+
+FINDING = "c5c3.io/keystone-finding"
+"""Annotation of a child: its `Finding`, as JSON."""
+
+_COMPARED = {
+    KORC_PROJECT: ("name",),
+    KORC_USER: ("name",),
+    KORC_SERVICE: ("name", "type"),
+    KORC_ENDPOINT: ("interface", "url", "serviceID"),
+}
+"""The kinds that can be disabled or changed. Roles, groups, assignments and credentials only exist or do not."""
+
+
+class Finding(Model):
+    """The difference that an import has shown.
+
+    changed  the values in Keystone, by field
+    version  the `version_of` the child with which the import was compared
+    since    when the child's first finding was made
+    """
+
+    missing: bool = False
+    disabled: bool = False
+    changed: dict[str, str] = Field(default_factory=dict)
+    version: str
+    since: AwareDatetime
+
+    @property
+    def reason(self) -> str:
+        if self.missing:
+            return findings.MISSING
+        return findings.DISABLED if self.disabled else findings.CHANGED
+
+
+def exists(child: Child) -> bool:
+    return FINDING in child.metadata.annotations
+
+
+def finding_of(child: Child) -> Finding | None:
+    """None also if the annotation was edited into something else. The next answer replaces it."""
+    try:
+        return Finding.model_validate_json(child.metadata.annotations.get(FINDING, ""))
+    except ValidationError:
+        return None
+
+
+def recording(child: Child, finding: Finding | None) -> tuple[Write, ...]:
+    """Sets or removes the annotation, unless it is as wanted."""
+    value = finding.model_dump_json(exclude_defaults=True) if finding else None
+    if child.metadata.annotations.get(FINDING) == value:
+        return ()
+    log = f"found in Keystone: {finding.reason}" if finding else "the finding in Keystone is gone"
+    return (patch(reference_to(child), {"metadata": {"annotations": {FINDING: value}}}, log=log),)
+
+
+def version_of(child: Child) -> str:
+    """Changes whenever K-ORC may have written the resource, or has found another."""
+    return f"{child.metadata.uid}/{child.metadata.generation}/{child.status.id}"
+
+
+def missing(child: Child, now: datetime) -> Finding:
+    return Finding(missing=True, version=version_of(child), since=_since(child, now))
+
+
+def is_compared(child: Child) -> bool:
+    """True if an id alone is no whole answer about the child."""
+    return child.kind in _COMPARED
+
+
+def compared(child: Child, probe: Child, region: str, now: datetime) -> Finding | None:
+    """The finding of an import that has resolved. `region` is the plane's."""
+    if probe.status.id != child.status.id:
+        return missing(child, now)  # a search by name has found a successor
+    if not is_compared(child):
+        return None
+    actual = _with_region(probe.status.resource)
+    changed = {}
+    for field, value in expected(child, region).items():
+        found = str(actual.get(field) or "")
+        if field in actual and found.strip() != value.strip():
+            changed[field] = found
+    disabled = actual.get("enabled") is not True
+    if not changed and not disabled:
+        return None
+    return Finding(disabled=disabled, changed=changed, version=version_of(child), since=_since(child, now))
+
+
+def expected(child: Child, region: str) -> dict[str, str]:
+    """The values that the resource should have: as declared, or else as K-ORC has last read them."""
+    known = {**child.status.resource, **(child.spec.get("resource") or {})}
+    values = {field: str(known[field]) for field in _COMPARED.get(child.kind, ()) if field in known}
+    if "regionRef" in known:
+        values["region"] = region
+    return values
+
+
+def _with_region(resource: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Versions of K-ORC differ in the name of that field."""
+    return {"region": resource["regionID"], **resource} if "regionID" in resource else resource
+
+
+def _since(child: Child, now: datetime) -> datetime:
+    earlier = finding_of(child)
+    return earlier.since if earlier else now.replace(microsecond=0)
