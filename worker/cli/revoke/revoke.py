@@ -80,7 +80,7 @@ async def run(
     if output in show.DATA:
         show.data(result, output)
     else:
-        _show(result, lockouts, place(namespace, cluster))
+        _show(result, lockouts, place(namespace, cluster), plane)
     return 0 if result.complete else 1
 
 
@@ -173,7 +173,7 @@ def _outcome(lockout: Lockout) -> Outcome:
     return Outcome(plane_namespace=lockout.plane_namespace, answered=True, **reported)
 
 
-def _show(result: Revoked, lockouts: Sequence[Lockout], tenant: str) -> None:
+def _show(result: Revoked, lockouts: Sequence[Lockout], tenant: str, plane: str | None) -> None:
     if not lockouts:
         print(f"{tenant} is not revoked. If its Lease was deleted by hand, revoke it again and then undo that.")
         return
@@ -189,7 +189,7 @@ def _show(result: Revoked, lockouts: Sequence[Lockout], tenant: str) -> None:
     for outcome in result.lockouts:
         if problem := outcome.trouble if outcome.answered else _NO_WORKER:
             complain(f"error: {outcome.plane_namespace}: {problem}")
-    print(plain(_conclusion(result, lockouts, tenant)))
+    print(plain(_conclusion(result, lockouts, tenant, plane)))
 
 
 def _state(access: Access, *, undo: bool) -> str:
@@ -200,10 +200,10 @@ def _state(access: Access, *, undo: bool) -> str:
     return "ended" if access.done else "not ended"
 
 
-def _conclusion(result: Revoked, lockouts: Sequence[Lockout], tenant: str) -> str:
+def _conclusion(result: Revoked, lockouts: Sequence[Lockout], tenant: str, plane: str | None) -> str:
     if not all(each.settled for each in lockouts):
         return "Timed out. The request stays, and the worker goes on with it. Run the command again to wait for that."
     if result.undo:
         return f"{tenant} has its access back" + ("." if result.complete else ", except as listed above.")
     ended = f"The access of {tenant} has ended" + ("." if result.complete else ", except as listed above.")
-    return f"{ended} To give it back: {lockouts[0].undo_command}"
+    return f"{ended} To give it back: {lockouts[0].undo_command}" + (f" --plane {plane}" if plane else "")
