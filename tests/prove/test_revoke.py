@@ -1,10 +1,14 @@
-"""A lockout outlasts restarts and a lost cluster, and does not hold deletions."""
+"""A lockout outlasts restarts and outages, and does not hold deletions."""
 
 from __future__ import annotations
 
 import pytest
 
+from tests.e2e.tenants.test_restricted_admin import plane  # noqa: F401
 from tests.support.stack.lockouts import whole_tenant
+from tests.support.stack.shell import Shell
+from tests.support.stack.stage import unique
+from tests.support.stack.tenants import Tenant
 from tests.support.stack.vhosts import needs_broker
 
 pytestmark = [pytest.mark.timeout(1800), needs_broker]
@@ -43,3 +47,31 @@ async def test_the_access_ends_while_the_tenants_cluster_is_down(real_stack, tmp
         await tenant.identity.user.reads("UserReady", "AccessRevoked")
         await tenant.revoke("--undo")
         assert await tenant.accepted(await tenant.delivered()) == set(before)
+
+
+async def test_a_revoke_during_an_outage_of_keystone_ends_after_it(real_stack, tenants, tmp_path):
+    tenant, shell = tenants(), Shell(real_stack, tmp_path)
+    await tenant.ready()
+    async with real_stack.without("keystone"):
+        printed = await shell.run("! c5c3-orders revoke team-a --yes --timeout 40s")
+    print(printed)
+    assert "Timed out" in printed
+    assert "\nended" not in printed
+    await _ends_and_comes_back(tenant, shell)
+
+
+async def test_a_plane_with_a_restricted_admin_credential(real_stack, plane, tmp_path):  # noqa: F811
+    tenant = Tenant(real_stack, unique("tenant"), plane=plane)
+    await tenant.ready()
+    await _ends_and_comes_back(tenant, Shell(real_stack, tmp_path))
+    await tenant.remove()
+
+
+async def _ends_and_comes_back(tenant, shell):
+    before = {order.kind: await order.delivered() for order in (tenant.user, tenant.credential)}
+    print(await shell.run("time c5c3-orders revoke team-a --yes"))
+    assert not any([await tenant.user.logs_in(values) for values in before.values()])
+    print(await shell.run("time c5c3-orders revoke team-a --yes --undo"))
+    assert not any([await tenant.user.logs_in(values) for values in before.values()])
+    assert await tenant.user.logs_in()
+    assert await tenant.credential.logs_in()

@@ -31,7 +31,8 @@ KEPT_SECONDS = 60.0
 """How long the last report of an undo stays, for the command to read it."""
 FIRST_PAUSE = 0.5
 
-_LONGEST_PAUSE = 300.0
+_LONGEST_PAUSE = 60.0
+"""No event shows that OpenBao or a database is back."""
 _ALL_KINDS = "all kinds"
 _ORDER = "the order"
 _ORDERS = "the orders"

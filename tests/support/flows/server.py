@@ -26,10 +26,11 @@ from tests.support.temporal import NO_TASK_DELAY, temporal_program
 from worker import assembly
 from worker.runtime.telemetry.tracing import Tracing
 from worker.settings import WorkerSettings
+from workflows.lockout.workflow import LockoutRun
 from workflows.registry import with_planes
 from workflows.run.search import ALL
 
-WORKFLOWS = with_planes(()).workflows
+WORKFLOWS = (*with_planes(()).workflows, LockoutRun)
 _DYNAMIC = (
     "frontend.WorkflowTimeSkippingEnabled=true",
     'history.timerProcessorMaxTimeShift="10ms"',  # or every skip takes a second

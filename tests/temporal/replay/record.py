@@ -27,6 +27,7 @@ from tests.support.flows.databases import delivered as database_delivered
 from tests.support.flows.databases import there as database_there
 from tests.support.flows.databases import waits as database_waits
 from tests.support.flows.flow import Flow
+from tests.support.flows.lockouts import lockout_run
 from tests.support.flows.server import clock_server, serving
 from tests.support.flows.services import ServiceWorld, provisioned, waits
 from tests.support.flows.tenants import (
@@ -535,10 +536,14 @@ async def record(env: WorkflowEnvironment, way: Callable[[Flow], Awaitable[None]
             run_id = histories[0]["events"][0]["workflowExecutionStartedEventAttributes"].get("continuedExecutionRunId")
         followed = [each for each in histories if each["events"][-1]["eventType"] != _FAILED]
         for number, history in enumerate(followed, 1):
-            lines = (json.dumps(_bare(event), sort_keys=True, ensure_ascii=False) for event in history["events"])
-            (FOLDER / f"{name}-{number}.json").write_text('{"events": [\n' + ",\n".join(lines) + "\n]}\n")
+            _store(f"{name}-{number}", history)
         print(f"{name}: {len(histories)} run(s)")
         await flow.stop()
+
+
+def _store(name: str, history: dict[str, Any]) -> None:
+    lines = (json.dumps(_bare(event), sort_keys=True, ensure_ascii=False) for event in history["events"])
+    (FOLDER / f"{name}.json").write_text('{"events": [\n' + ",\n".join(lines) + "\n]}\n")
 
 
 def _bare(value: Any) -> Any:
@@ -553,6 +558,8 @@ async def main(names: list[str]) -> None:
         for way in WAYS:
             if not names or way.__name__.replace("_", "-") in names:
                 await record(env, way)
+        if not names or "lockout" in names:
+            _store("lockout-1", json.loads((await lockout_run(env.client)).to_json()))
 
 
 if __name__ == "__main__":

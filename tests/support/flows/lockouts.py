@@ -1,0 +1,43 @@
+"""A lockout's run, started as the watcher starts it, over a scripted activity."""
+
+from __future__ import annotations
+
+import asyncio
+from datetime import UTC, datetime
+
+from temporalio import activity
+from temporalio.client import Client, WorkflowHistory
+
+from tests.support.sandbox import sandbox
+from watcher.queue.signals import TemporalSignaller
+from worker import assembly
+from worker.settings import WorkerSettings
+from workflows.api.lockout import Lockout
+from workflows.lockout import contract
+from workflows.lockout.workflow import LockoutRun
+
+_QUEUE = "lockouts"
+
+
+async def lockout_run(client: Client) -> WorkflowHistory:
+    """The first pass asks for another. The second is done, but a signal arrives while it runs."""
+    since = datetime(2026, 1, 1, tzinfo=UTC)
+    lockout = Lockout(plane_namespace="openstack", namespace="team-a", since=since, requested=since)
+    signaller = TemporalSignaller(client, _QUEUE)
+    passes = 0
+
+    @activity.defn(name=contract.ACTIVITY)
+    async def enforce(lease: contract.LeaseRef) -> contract.Next:
+        nonlocal passes
+        assert lease.name == lockout.name
+        passes += 1
+        if passes == 2:
+            await signaller.signal_lockout(lockout)
+        return contract.Next(seconds=0.01 if passes == 1 else None)
+
+    worker = assembly.build(client, WorkerSettings(task_queue=_QUEUE), [LockoutRun], [enforce], sandbox())
+    async with worker, asyncio.timeout(60):
+        await signaller.signal_lockout(lockout)
+        handle = client.get_workflow_handle(f"Lockout:openstack/{lockout.name}")
+        await handle.result()
+        return await handle.fetch_history()
