@@ -3,10 +3,11 @@
 Its step is in `activities/kinds/credentialrotation.py`. It names no plane, and has neither children nor a finalizer.
 """
 
-from workflows.api.kinds import CREDENTIAL_ROTATION
+from workflows.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE
 from workflows.api.orders.credentialrotation import CredentialRotationSpec
 from workflows.credentialrotation import reasons
 from workflows.declaration.kind import OrderKind
+from workflows.declaration.references import Reference
 from workflows.declaration.steps import ConditionType, Step
 
 _READY = ConditionType(reasons.READY, metric="CredentialRotation", error=reasons.ERROR)
@@ -18,6 +19,8 @@ KIND = OrderKind(
     reasons=reasons,
     on_targets=False,
     plane=None,
+    # The service's status ends the wait. After an outage the next poll could be minutes away.
+    references=(Reference(CREDENTIAL_ROTATION, ("keystoneService",), KEYSTONE_SERVICE, hold="", noun="their service"),),
     steps=(ROTATE,),
     removal=None,
 )

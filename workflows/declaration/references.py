@@ -47,8 +47,10 @@ class Reference:
 
 
 def name_at(spec: Spec, path: str) -> str:
-    """The name in the reference at this dotted path, or empty."""
+    """The name at this dotted path, or in the reference there; or empty."""
     found: Any = spec
-    for field in (*path.split("."), "name"):
+    for field in path.split("."):
         found = found.get(field) if isinstance(found, Mapping) else None
+    if isinstance(found, Mapping):
+        found = found.get("name")
     return str(found or "")
