@@ -87,7 +87,7 @@ async def _rotate(reach: Reach, *, ref: OrderRef, timeout: float, now: bool, out
         raise NotDone(f"a {ref.kind} has no credential to rotate. These kinds have one: {others}", 2)
     found = await rotate.rotated(reach, ref, timeout, now=now)
     show.data(found, output) if output in show.DATA else rotate.shown(found)
-    return 0
+    return rotate.exit_code(found)
 
 
 async def _refresh(reach: Reach, *, ref: OrderRef, timeout: float, output: str) -> int:

@@ -55,6 +55,7 @@ class Order(Model):
     reasons: tuple[str, ...] = Field((), exclude=True)
     finalized: bool = Field(False, exclude=True)
     foreign: bool = Field(False, exclude=True)
+    annotations: dict[str, str] = Field(default_factory=dict, exclude=True)
     raw: dict[str, Any] = Field(default_factory=dict, exclude=True)
 
     @property
@@ -237,6 +238,7 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
         reasons=tuple(each.reason for each in conditions),
         finalized=finalizer(kind.kind) in meta.finalizers,
         foreign=is_plane and (ready is None or not is_servable(raw)),
+        annotations=meta.annotations,
         raw={part: raw.get(part) for part in ("spec", "status")},
     )
 

@@ -235,6 +235,14 @@ def classify(message: str) -> str | None:
 _URL = re.compile(r"https?://[^\s\"\]]*")
 
 
+def reports_outage(message: str) -> bool:
+    """True if the message quotes a request that got no response, or a server's error."""
+    status = http_status(message)
+    if status is None:
+        return classify(message) == "EndpointUnreachable"
+    return status >= 500
+
+
 def temporary(child: Child | None) -> bool:
     """True if the child can become Available without a change of the order."""
     return child is not None and (terminal(child) is None or transport_latched(child))

@@ -1,6 +1,7 @@
 """`c5c3-orders rotate` and `refresh`: request the next credential, and wait for its delivery.
 
-With `--now` the command succeeds only once the status confirms that the old credentials have ended.
+The command succeeds once the next credential is delivered. With `--now`, the status must also confirm that the old
+credentials have ended.
 """
 
 from __future__ import annotations
@@ -233,13 +234,18 @@ def _result(request: _Request) -> Rotation | Refreshed:
     return Rotation(order=ref.workflow_id, rotated=found, revoked=request.now, remark=remark)
 
 
+def exit_code(found: Rotation | Refreshed) -> int:
+    """1 while consumers still have the old credential. The result is printed all the same, because it has the cause."""
+    return 1 if isinstance(found, Rotation) and not found.rotated.delivered else 0
+
+
 def shown(found: Rotation | Refreshed) -> None:
     if isinstance(found, Refreshed):
         text = f"the credential of {found.credentials_refreshed_at} is delivered"
     elif found.rotated.delivered:
         text = f"credential generation {found.rotated.generation} is delivered"
     else:
-        text = f"the next credential is requested, and is not delivered yet. {found.rotated.waits_on}"
+        text = f"the next credential is not delivered yet, and the request stays. {found.rotated.waits_on}"
     print(plain(f"{found.order}: {text}"), flush=True)
     if found.revoked:
         print(f"{found.order}: all older credentials have ended", flush=True)

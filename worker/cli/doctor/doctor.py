@@ -25,6 +25,7 @@ from worker.cli.doctor import (
     targets,
     temporal,
     versions,
+    waits,
 )
 from worker.cli.doctor.check import ASK, Check, Diagnosis, State, asked, fail, ok, skip, warn
 from worker.cli.errors import plain
@@ -124,6 +125,7 @@ async def _clusters(
             checks.append(fail("orders", f"{each.what} could not be read: {each.error}"))
     if hidden := [each.what for each in found.unread if each.forbidden]:
         checks.append(warn("orders", f"you may not list {', '.join(hidden)}", ASK))
+    checks += waits.checks(found.orders, registry)
     return found, [*checks, *(leftovers.stuck(found.orders, stuck_after) if found.answered else ())]
 
 
