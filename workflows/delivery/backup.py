@@ -15,7 +15,7 @@ from workflows.api.meta import is_true
 from workflows.children.manifests import Manifests
 from workflows.children.state import ChildState, Phase, as_declared, decide_declared
 from workflows.delivery.external_secrets import push_spec, ready_detail, source_deleted
-from workflows.delivery.secret import applied_keys, delivered_secret
+from workflows.delivery.secret import applied_keys, delivered_secret, describe_foreign, describe_immutable
 from workflows.reconcile.decision import Act, Decision, Write, write
 from workflows.reconcile.inherited import outdated
 from workflows.reconcile.observed import Body, Seen, mention
@@ -126,10 +126,7 @@ def _secret(delivery: Delivery, seen: Seen) -> Decision | None:
     body, marks = delivery.delivered, delivery.children.marks
     live = seen.of(body)
     if live is not None and not marks.delivered(live.metadata):
-        message = (
-            f"{mention(body)} on {delivery.inputs.ref.location} exists and was not made by this order, so it is left"
-            " alone: delete it, or order under another name."
-        )
+        message = describe_foreign(delivery.inputs.ref, live.metadata)
         return Decision(verdict=not_ready(DELIVERY_READY, DELIVERY_REFUSED, message, REFRESH_SECONDS))
     # The reference operator spells its owner reference differently, which alone is no reason for a write.
     ownerless = {**body, "metadata": {**body["metadata"], "ownerReferences": ()}}
@@ -138,10 +135,7 @@ def _secret(delivery: Delivery, seen: Seen) -> Decision | None:
         if marks.controls(live.metadata) and as_declared(live, ownerless) and not outdated(live.metadata, body):
             return None
     elif live is not None and live.immutable:
-        message = (
-            f"{mention(body)} is immutable and cannot get the current credential. Delete it, and the order makes it"
-            " again."
-        )
+        message = describe_immutable(body)
         return Decision(verdict=not_ready(DELIVERY_READY, DELIVERY_REFUSED, message, REFRESH_SECONDS))
     verdict = not_ready(
         DELIVERY_READY, delivery.layout.waiting, f"{mention(body)} does not hold the current credential yet."

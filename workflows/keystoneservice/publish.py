@@ -13,6 +13,7 @@ from workflows.api.kinds import SECRET
 from workflows.api.meta import Model, find
 from workflows.children.state import Phase, as_declared, foreign_or_deleting
 from workflows.delivery.external_secrets import ready_detail, source_deleted
+from workflows.delivery.secret import describe_foreign, is_another_orders
 from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.reconcile.decision import Act, Decision, Write, annotate, write
@@ -88,6 +89,8 @@ def _foreign_secret(order: ServiceOrder, seen: Seen) -> Decision | None:
     if external is None and consumer is not None and not _fetched(consumer, order):
         # External Secrets would silently adopt the Secret, drop its keys, and delete it with the ExternalSecret.
         message = refusal(SECRET, order.ref.namespace, delivery.consumer_name(order.ref))
+        if is_another_orders(order.ref, consumer.metadata):
+            message = describe_foreign(order.ref, consumer.metadata)
         return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, message))
     return None
 

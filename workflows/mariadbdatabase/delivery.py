@@ -20,7 +20,7 @@ from workflows.api.requests import LiveCredential
 from workflows.api.secret import URL
 from workflows.children.state import as_declared
 from workflows.delivery.address import Address
-from workflows.delivery.secret import applied_keys
+from workflows.delivery.secret import applied_keys, describe_foreign, describe_immutable
 from workflows.mariadbdatabase import manifests, reasons
 from workflows.mariadbdatabase.manifests import DatabaseOrder
 from workflows.mariadbdatabase.schema import CHARACTER_SET
@@ -135,11 +135,9 @@ def decide_delivery(order: DatabaseOrder, to: Address, state: DeliveryState) -> 
         return _wait(reasons.WAITING_FOR_CREDENTIALS, message)
     live, owned = state.live, manifests.marks(order.ref, order.uid)
     if live is not None and not owned.delivered(live.metadata):
-        return _refuse(
-            reasons.REFUSED,
-            f"{mention(body)} exists and was not made by this order, so it is left alone: delete it, or order under"
-            " another name.",
-        )
+        return _refuse(reasons.REFUSED, describe_foreign(order.ref, live.metadata))
+    if live is not None and live.immutable and not _has_content(live, state):
+        return _refuse(reasons.REFUSED, describe_immutable(body))
     if live is None or not _as_wanted(live, state, body):
         decision = _wait(reasons.WAITING_FOR_CREDENTIALS, f"{mention(body)} does not hold the current credential yet.")
         return replace(decision, do=(write(Act.APPLY, body),))
@@ -183,10 +181,13 @@ def _complete(credential: Child | None) -> bool:
     return credential is not None and all(credential.data.get(key) for key in ("username", "password"))
 
 
-def _as_wanted(live: Child, state: DeliveryState, body: Body) -> bool:
+def _has_content(live: Child, state: DeliveryState) -> bool:
     """True if the Secret has all wanted content and no stale key of ours, such as an unused CA certificate."""
-    stale = applied_keys(live.metadata) - state.wanted.keys() or outdated(live.metadata, body)
-    return includes(live.data, state.wanted) and not stale and as_declared(live, body)
+    return includes(live.data, state.wanted) and applied_keys(live.metadata) <= state.wanted.keys()
+
+
+def _as_wanted(live: Child, state: DeliveryState, body: Body) -> bool:
+    return _has_content(live, state) and not outdated(live.metadata, body) and as_declared(live, body)
 
 
 def _refuse(reason: str, message: str) -> Decision:

@@ -11,6 +11,10 @@ from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.mariadb import Schema
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.databases import SCHEMA, Databases
+from tests.support.stories.known import in_memory
+from tests.support.stories.story import ready
+from workflows.api.kinds import SECRET
+from workflows.api.orders.mariadbdatabase import REFRESH
 
 KNOWN: dict[str, Sequence[str]] = {
     "a schema that was made while mariadb-operator held the Database": (
@@ -149,3 +153,19 @@ def test_a_deletion_names_the_session_that_holds_the_schema_and_ends_after_it() 
         await story.nothing_is_left()
 
     clock.run(play())
+
+
+@in_memory(Databases)
+async def test_an_immutable_secret_has_a_remedy_that_works(story):
+    where = (SECRET, story.tenant, "one-credentials")
+    await story.is_placed("one")
+    await story.turns(6)
+    frozen = await story.admin.patch(*where, {"immutable": True})
+    await story.world.annotate(story.ref("one"), REFRESH, "now")
+    await story.turns(3)
+    delivery = (await story.world.conditions(story.ref("one")))["DeliveryReady"]
+    assert (delivery["reason"], "is immutable" in delivery["message"]) == ("DeliveryRefused", True)
+
+    await story.admin.delete(*where, frozen["metadata"]["uid"])
+    await story.turns(1)
+    assert ready(await story.find("one"))
