@@ -6,16 +6,17 @@ from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from types import MappingProxyType
 
-from activities.clients.errors import ClusterError, NotServed
+from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
-from activities.delivery import passwords
+from activities.delivery import passwords, stores
 from activities.step.context import StepContext
-from workflows.api.kinds import SECRET, SECRET_STORE, STORE_KINDS
-from workflows.api.meta import Meta, find, is_true
+from workflows.api.kinds import SECRET
+from workflows.api.meta import Meta
 from workflows.children.manifests import Manifests
-from workflows.delivery import backup
+from workflows.delivery import backup, store
 from workflows.reconcile.decision import Decision
-from workflows.reconcile.observed import Seen, child_of, fingerprint, mention
+from workflows.reconcile.observed import Seen, fingerprint, mention
+from workflows.reconcile.verdict import not_ready
 
 Values = Mapping[str, str]
 _NONE: Values = MappingProxyType({})
@@ -46,29 +47,6 @@ async def read_value(ctx: StepContext, children: Manifests, suffix: str, key: st
     """A value of a child Secret; empty if that is missing or foreign."""
     raw = await ctx.management.get(SECRET, children.plane.namespace, children.name(suffix))
     return text_of(raw, key) if raw and children.marks.own(Meta.model_validate(raw["metadata"])) else ""
-
-
-async def store_fault(ctx: StepContext, namespace: str) -> str:
-    """Why the plane's store cannot be used in this namespace; empty if it is ready."""
-    ref = ctx.plane.store_ref
-    kind = STORE_KINDS.get(ref["kind"])
-    if kind is None:
-        return f"ControlPlane {ctx.plane.key} names a store of kind {ref['kind']!r}, which does not exist."
-    named = f"{kind.kind} {namespace}/{ref['name']}" if kind is SECRET_STORE else f"{kind.kind} {ref['name']}"
-    try:
-        raw = await ctx.management.reads.since_scheduled(kind, namespace if kind is SECRET_STORE else None, ref["name"])
-    except NotServed:
-        return f"{named} does not exist, because External Secrets is not installed."
-    if raw is None:
-        return f"{named} does not exist."
-    store = child_of(kind, raw)
-    if store.deleting:  # External Secrets silently skips a terminating store and leaves its status unchanged
-        return f"{named} is being deleted; orders that push through it hold it."
-    ready = find(store.status.conditions, "Ready")
-    words = (
-        f"External Secrets: {ready.reason}: {ready.message}" if ready else "External Secrets has not reported on it yet"
-    )
-    return "" if is_true(store.status.conditions, "Ready") else f"{named} is not ready ({words})."
 
 
 async def unwritable(ctx: StepContext, delivery: backup.Delivery, seen: Seen) -> str:
@@ -108,4 +86,8 @@ async def deliver(ctx: StepContext, layout: backup.Layout, values: Values, addit
 
     async with await ctx.projection(fill=fill) as projection:
         await projection.get(*delivery.objects)
+        is_released = store.is_released(projection.seen.of(delivery.push()))
+        if is_released and await stores.is_being_deleted(ctx, ctx.plane.namespace):
+            fault = await stores.store_fault(ctx, ctx.plane.namespace)
+            return Decision(verdict=not_ready(backup.DELIVERY_READY, backup.BACKUP_NOT_SYNCED, fault))
         return await projection.drive(lambda seen: backup.decide_delivery(delivery, seen))

@@ -1,22 +1,121 @@
-"""Determines whether External Secrets can still delete the data that it has pushed.
+"""Reads the plane's secret store, keeps it usable, and determines whether pushed data can still be deleted.
 
-The store is read from the API server, because External Secrets' message is unreliable. It also ends in "not found" if
-the store only lacks its client certificate, and it remains after a store is restored.
+The store is read from the API server, because a PushSecret's message is unreliable. It also ends in "not found" if the
+store only lacks its client certificate, and it remains after a store is restored.
 """
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import timedelta
 
+from activities.clients.errors import Conflict, NotServed
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster
 from activities.projection.projection import Projection
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.child import Child
-from workflows.api.kinds import SECRET_STORE, STORE_KINDS
-from workflows.api.meta import find
-from workflows.delivery.removal import PUSHES, STORE_GRACE, overdue_pushes
+from workflows.api.kinds import PUSH_SECRET, SECRET_STORE, STORE_KINDS
+from workflows.api.meta import find, is_true
+from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE
+from workflows.children.removal import Removing
+from workflows.delivery.removal import EXTERNAL_SECRETS, PUSHES, STORE_GRACE, overdue_pushes
+from workflows.delivery.store import describe_deleted, describe_pause, release
+from workflows.reconcile.observed import Seen, child_of, reference
+
+
+async def store_fault(ctx: StepContext, namespace: str) -> str:
+    """Why the plane's store cannot be used in this namespace; empty if it is ready."""
+    ref = ctx.plane.store_ref
+    kind = STORE_KINDS.get(ref["kind"])
+    if kind is None:
+        return f"ControlPlane {ctx.plane.key} names a store of kind {ref['kind']!r}, which does not exist."
+    named = f"{kind.kind} {namespace}/{ref['name']}" if kind is SECRET_STORE else f"{kind.kind} {ref['name']}"
+    try:
+        store = await _read(ctx, namespace)
+    except NotServed:
+        return f"{named} does not exist, because External Secrets is not installed."
+    if store is None:
+        return f"{named} does not exist."
+    if store.deleting:  # External Secrets silently skips a terminating store and leaves its status unchanged
+        return f"{named} {describe_deleted(store)}"
+    if is_true(store.status.conditions, "Ready"):
+        return ""
+    ready = find(store.status.conditions, "Ready")
+    if ready is None:
+        return f"{named} is not ready (External Secrets has not reported on it yet)."
+    fault = f"{named} is not ready (External Secrets: {ready.reason}: {ready.message})."
+    return fault if _is_served(ctx, store) else f"{fault} {describe_pause(store)}"
+
+
+async def is_being_deleted(ctx: StepContext, namespace: str) -> bool:
+    store = await _read(ctx, namespace)
+    return store is not None and store.deleting
+
+
+async def attend(ctx: StepContext, namespace: str) -> None:
+    """Releases a deleted store, or wakes External Secrets on a failing one.
+
+    A kind's first step calls this, because its delivery is skipped while another condition is False.
+    """
+    try:
+        store = await _read(ctx, namespace)
+    except NotServed:
+        return
+    if store is None:
+        return
+    if store.deleting:
+        await _release(ctx, namespace)
+    elif _is_served(ctx, store):
+        await _wake(ctx, store)
+
+
+async def _read(ctx: StepContext, namespace: str) -> Child | None:
+    """The calls of one step share a request."""
+    ref = ctx.plane.store_ref
+    kind = STORE_KINDS.get(ref["kind"])
+    if kind is None:
+        return None
+    raw = await ctx.management.reads.since_scheduled(kind, namespace if kind is SECRET_STORE else None, ref["name"])
+    return child_of(kind, raw) if raw else None
+
+
+def _is_served(ctx: StepContext, store: Child) -> bool:
+    """True if the product has made the store for this plane. It writes no other."""
+    plane = ctx.plane.metadata
+    labels = {PLANE_NAME: plane.name, PLANE_NAMESPACE: plane.namespace}
+    return bool(ctx.options.openbao_url) and labels.items() <= store.metadata.labels.items()
+
+
+async def _release(ctx: StepContext, namespace: str) -> None:
+    if ctx.plane.metadata.deletion_timestamp or await _terminating(ctx.management, namespace):
+        return  # the store would not come back, and the removal of the orders needs it to delete their backups
+    body = reference(PUSH_SECRET, namespace, f"{ctx.marks.prefix}backup")
+
+    def decide(seen: Seen) -> Removing:
+        push = seen.of(body)
+        return Removing(do=release(push) if push and ctx.marks.own(push.metadata) else ())
+
+    async with await ctx.projection() as projection:
+        await projection.get(body)
+        if (await projection.drive(decide)).do:
+            ctx.retries.due = True
+
+
+async def _wake(ctx: StepContext, store: Child) -> None:
+    """All orders that wait for the store share its annotations, so one of them writes."""
+    seen = (await ctx.projection()).seen
+    if EXTERNAL_SECRETS.is_retried(store, seen.now):
+        ctx.retries.going_on = True
+    for due in EXTERNAL_SECRETS.wake(store, seen, removing=False):
+        if ctx.guard is None:
+            ctx.retries.due = True
+            continue
+        await ctx.guard.check()
+        meta = {**due.body["metadata"], "resourceVersion": store.metadata.resource_version}
+        with suppress(Conflict):
+            await ctx.management.patch(*due.key, {"metadata": meta})
 
 
 @implements(PUSHES)

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
+from activities.delivery import stores
 from activities.delivery.backup import deliver, read_value
 from activities.keystone import credentials, membership
 from activities.keystone.logins import consumer_of
@@ -36,6 +37,8 @@ _log = logging.getLogger(__name__)
 @implements(kind.PROVISION)
 async def provision_credential(ctx: StepContext) -> Decision:
     """Checks the references, then makes, switches and removes generations."""
+    if ctx.options.backup and ctx.inputs.order.status.get("credentialGeneration"):
+        await stores.attend(ctx, ctx.plane.namespace)
     found = await references.targets(ctx)
     if refused := decide.refusal(ctx.inputs, found):
         return await credentials.suspend(ctx, refused)

@@ -6,12 +6,12 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
+from activities.delivery import stores
 from activities.delivery.backup import (
     Values,
     deliver,
     delivery_of,
     read_value,
-    store_fault,
     unwritable,
     with_password,
 )
@@ -48,7 +48,8 @@ async def provision_user(ctx: StepContext) -> Decision:
     order = UserOrder(ctx.inputs)
     if refused := reserved(order):
         return Decision(verdict=refused)
-    if ctx.options.backup and (fault := await store_fault(ctx, ctx.plane.namespace)):
+    if ctx.options.backup and (fault := await stores.store_fault(ctx, ctx.plane.namespace)):
+        await stores.attend(ctx, ctx.plane.namespace)
         return Decision(verdict=not_ready(reasons.USER_READY, reasons.STORE_NOT_READY, fault))
     async with await ctx.projection(fill=with_password) as projection:
         await side_by_side(

@@ -121,6 +121,7 @@ class EventHandler:
         if type_ == "DELETED":
             # The last event of a forced deletion lacks the timestamp.
             terminating = {**found, "metadata": {**found["metadata"], "deletionTimestamp": True}}
+            event = self._parsed(terminating) or event
             self._enqueue(self._gone(event), irrelevant_when_ready=self._source.irrelevant_when_ready(terminating))
             return
         before = self._known.get(event.key)

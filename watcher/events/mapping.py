@@ -11,12 +11,14 @@ from watcher.index.orders import Dependency, Index, Place
 from workflows.api.controlplane import ControlPlane, without_consents
 from workflows.api.kinds import (
     CONTROL_PLANE,
+    KEYSTONE_SERVICE,
     SECRET,
     SECRET_STORE,
     STORE_KINDS,
     Kind,
 )
 from workflows.api.openbao import CLIENT
+from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE
 from workflows.children.controller import Keeps
 from workflows.declaration.kind import Registry
 from workflows.declaration.plane import Awaited
@@ -206,6 +208,29 @@ def by_reference(kind: Kind) -> Lookup:
         return index.built_from((kind, cluster, _namespace(found), found["metadata"]["name"]))
 
     return orders
+
+
+def by_store(kind: Kind) -> Lookup:
+    """Like `by_reference`. A deleted store in another namespace concerns the services there, and its served plane."""
+    named = by_reference(kind)
+
+    def orders(cluster: str, found: Object, index: Index) -> Iterable[OrderRef]:
+        yield from named(cluster, found, index)
+        if kind != SECRET_STORE or changes.not_deleted(found):
+            return
+        store = {"kind": kind.kind, "name": found["metadata"]["name"]}
+        for plane, views in index.planes.items():
+            if views.plane.store_ref == store:
+                yield from (ref for ref in index.of_plane(plane) if _uses_store_in(ref, found))
+
+    return orders
+
+
+def _uses_store_in(ref: OrderRef, store: Object) -> bool:
+    if ref.kind == CONTROL_PLANE.kind:
+        labels = store["metadata"].get("labels") or {}
+        return (labels.get(PLANE_NAMESPACE), labels.get(PLANE_NAME)) == (ref.namespace, ref.name)
+    return ref.kind == KEYSTONE_SERVICE.kind and ref.namespace == _namespace(store)
 
 
 def of_kinds(names: Collection[str], lookup: Lookup) -> Lookup:

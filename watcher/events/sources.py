@@ -37,7 +37,7 @@ def sources_of(registry: Registry) -> tuple[Source, ...]:
             Source(
                 store,
                 changes.declared,
-                looked_up=mapping.by_reference(store),
+                looked_up=mapping.by_store(store),
                 awaited_by=mapping.awaiting_store,
                 kept=lambda _: True,
             )

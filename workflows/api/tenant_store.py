@@ -9,6 +9,9 @@ from workflows.api.openbao import Bao
 TENANT = "eso-tenant"
 """The role and policy of the namespaces' secret stores, which other operators use too."""
 TENANT_STORE = "openbao-tenant-store"
+PLANE_NAME = "c5c3.io/controlplane-name"
+PLANE_NAMESPACE = "c5c3.io/controlplane-namespace"
+"""The labels of the objects that a served plane has made, among them its stores."""
 MISSING_STORES = "Secret stores are missing:"
 """Begins the last part of a served plane's condition. That part concerns no order, so its change signals none."""
 

@@ -16,15 +16,15 @@ from workflows.api.kinds import (
     SERVICE_ACCOUNT,
 )
 from workflows.api.meta import Meta
-from workflows.api.tenant_store import tenant_store
+from workflows.api.tenant_store import PLANE_NAME, PLANE_NAMESPACE, tenant_store
 from workflows.children.manifests import Manifests
 from workflows.keystone import answers
 from workflows.keystone.manifests import imported
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
 
-NAME_LABEL = "c5c3.io/controlplane-name"
-NAMESPACE_LABEL = "c5c3.io/controlplane-namespace"
+NAME_LABEL = PLANE_NAME
+NAMESPACE_LABEL = PLANE_NAMESPACE
 
 LOGIN = "c5c3.io/admin-login"
 """Annotation of the probes and of the record of a refusal: a digest of the login."""

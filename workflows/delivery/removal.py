@@ -6,12 +6,14 @@ PushSecret is detached. `activities.delivery.stores` reads the store, because Ex
 
 from __future__ import annotations
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from workflows.api.child import Child
 from workflows.api.kinds import PUSH_SECRET
 from workflows.children.controller import Retrying, Sweep
 from workflows.children.declared import Children
+from workflows.children.state import ChildState, Phase
+from workflows.delivery import store
 from workflows.reconcile.decision import Act, Write, patch
 from workflows.reconcile.observed import Key, Seen, reference_to
 from workflows.reconcile.ownership import Marks
@@ -21,9 +23,20 @@ STORE_GRACE = timedelta(seconds=30)
 
 
 class _Pushes(Retrying):
+    def may_delete(self, child: Child, sweep: Sweep) -> ChildState:
+        if sweep.plane is None:
+            return ChildState(phase=Phase.READY)  # no later reconciliation would delete the PushSecret
+        return store.decide_restored(child)
+
+    def failed_at(self, child: Child) -> datetime | None:
+        if child.metadata.finalizers and not child.status.conditions and not child.deleting:
+            # External Secrets has begun, and has stopped without a report, as it does on a store that is being deleted.
+            return child.metadata.creation_timestamp
+        return super().failed_at(child)
+
     def while_deleting(self, child: Child, sweep: Sweep) -> tuple[Write, ...]:
         body = reference_to(child)
-        if not (_deletes_copy(child) and Key.of(body) in sweep.seen.stranded):
+        if not (store.deletes_copy(child) and Key.of(body) in sweep.seen.stranded):
             return ()
         log = "detached a PushSecret whose store is gone: its data stays in OpenBao"
         return (patch(body, {"spec": {"deletionPolicy": "None"}}, act=Act.DETACH, log=log),)
@@ -41,10 +54,6 @@ def overdue_pushes(marks: Marks, seen: Seen, grace: timedelta = STORE_GRACE) -> 
     for child in seen.of_kind(PUSH_SECRET):
         deleted = child.metadata.deletion_timestamp
         waits = deleted is not None and seen.now - deleted >= grace
-        if waits and _deletes_copy(child) and marks.sweeps(PUSH_SECRET, child.metadata):
+        if waits and store.deletes_copy(child) and marks.sweeps(PUSH_SECRET, child.metadata):
             overdue.append(child)
     return overdue
-
-
-def _deletes_copy(push: Child) -> bool:
-    return push.spec.get("deletionPolicy") == "Delete"

@@ -13,7 +13,7 @@ from temporalio.exceptions import ApplicationError
 
 from activities.clients.errors import ClusterError
 from activities.delivery import stores
-from activities.delivery.backup import store_fault, with_password
+from activities.delivery.backup import with_password
 from activities.keystone import credentials
 from activities.keystone.removal import read_shared_user
 from activities.kinds.keystoneservice.context import ACCOUNT, Found, ServiceContext
@@ -83,8 +83,9 @@ async def _admin_refusal(ctx: ServiceContext, account: Account) -> Decision | No
 
 async def _store_refusal(ctx: ServiceContext) -> Decision | None:
     """Requires a ready store in the order's namespace, so that an outage shows at once and not an hour later."""
-    if not (fault := await store_fault(ctx, ctx.inputs.ref.namespace)):
+    if not (fault := await stores.store_fault(ctx, ctx.inputs.ref.namespace)):
         return None
+    await stores.attend(ctx, ctx.inputs.ref.namespace)
     if ctx.plane.store_ref["kind"] not in STORE_KINDS:
         return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, fault))
     status = ctx.status.model_copy(update={"secret_name": delivery.consumer_name(ctx.inputs.ref)})

@@ -14,7 +14,7 @@ from functools import cached_property
 from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import Object
 from activities.clients.openbao.stores import OtherProvider, bao_of, stored_bao
-from activities.delivery.backup import store_fault
+from activities.delivery.stores import store_fault
 from activities.projection.guard import WriteGuard
 from activities.step.context import StepContext
 from workflows.api.child import Child

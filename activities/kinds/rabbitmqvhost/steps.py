@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from activities.delivery.backup import deliver, read_value, store_fault
+from activities.delivery import stores
+from activities.delivery.backup import deliver, read_value
 from activities.delivery.rotation import request_generation
 from activities.kinds.rabbitmqvhost import broker, children
 from activities.kinds.rabbitmqvhost.broker import Broker, Missing
@@ -28,6 +29,8 @@ from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 @implements(kind.PROVISION)
 async def provision_vhost(ctx: StepContext) -> Decision:
     """Makes the vhost, and makes, switches and removes generations of its user."""
+    if ctx.options.backup:
+        await stores.attend(ctx, ctx.plane.namespace)
     async with await children.projection_of(ctx) as projection:
         made = await children.read(ctx, projection)
         found = await broker.find(ctx.management, ctx.plane.namespace, made.cluster)
@@ -39,7 +42,7 @@ async def provision_vhost(ctx: StepContext) -> Decision:
         # An order that has users goes on, because the older ones still have to end.
         if is_new and (cause := found.unsupported(tls=delivery.has_tls(ctx.inputs.ref, ctx.plane, found.bus))):
             return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.NOT_SUPPORTED, cause))
-        if is_new and ctx.options.backup and (fault := await store_fault(ctx, ctx.plane.namespace)):
+        if is_new and ctx.options.backup and (fault := await stores.store_fault(ctx, ctx.plane.namespace)):
             return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.STORE_NOT_READY, fault))
         await ctx.record_cluster()
         await projection.get_missing(made.vhost(), delivered_reference(ctx.inputs.ref))

@@ -92,7 +92,7 @@ async def test_a_store_that_is_being_deleted_is_not_ready_whatever_it_says(regis
     await registered.admin.delete(SECRET_STORE, ref.namespace, "openbao-tenant-store", meta["metadata"]["uid"])
     found = await registered.account(ref)
     assert found.reason == "SecretStoreNotReady"
-    assert "being deleted; orders that push through it hold it" in found.message
+    assert "is being deleted. External Secrets holds it" in found.message
     assert await registered.names("User", "Project", "Secret", "Role") == []
     let_go: Object = {"metadata": {"finalizers": []}}
     await registered.admin.patch(SECRET_STORE, ref.namespace, "openbao-tenant-store", let_go)

@@ -2,6 +2,7 @@
 
 Like the real controller, it acts on a PushSecret when its generation, labels or annotations change, but not when the
 source changes. `Ready` stays True while a push is due. A Secret gets the labels of its ExternalSecret.
+With `paced` it follows version 2.9: a store is held for its PushSecrets, and a failed push is followed by a pause.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
+import time
 from base64 import b64decode, b64encode
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
@@ -18,9 +20,11 @@ from typing import Any
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from tests.support.fakes.conditions import condition, now
-from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET, VAULT_DYNAMIC_SECRET, Kind
+from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET, SECRET_STORE, VAULT_DYNAMIC_SECRET, Kind
 
 FINALIZER = "pushsecret.externalsecrets.io/finalizer"
+STORE_FINALIZER = "secretstore.externalsecrets.io/finalizer"
+_LONGEST_PAUSE = 420.0
 
 
 def version(live: Object) -> str:
@@ -35,6 +39,7 @@ class FakeExternalSecrets:
 
     bao    OpenBao's stored secrets by path
     issue  returns a new credential for a generator's path, or None if OpenBao refuses
+    paced  PushSecrets need their SecretStore, and pause after a failure. It suits tests on the virtual clock
     """
 
     cluster: Cluster
@@ -43,6 +48,9 @@ class FakeExternalSecrets:
     sealed: str = ""
     """If set, every push fails with this message."""
     issue: Callable[[str], dict[str, str] | None] = lambda _path: None
+    paced: bool = False
+    _attempts: dict[str, tuple[str, float, float]] = field(default_factory=dict)
+    """By uid: the version of the last attempt that did not succeed, the time of the next, and that of the first."""
 
     # -- single actions ------------------------------------------------------------------------------------------
 
@@ -51,7 +59,7 @@ class FakeExternalSecrets:
         return await self._push(await self._there(PUSH_SECRET, name))
 
     async def _push(self, live: Object) -> Object:
-        if FINALIZER not in (live["metadata"].get("finalizers") or []):
+        if _deletes(live) and FINALIZER not in (live["metadata"].get("finalizers") or []):
             meta = {**live["metadata"], "finalizers": [*(live["metadata"].get("finalizers") or []), FINALIZER]}
             live = await self.cluster.update(PUSH_SECRET, {**live, "metadata": meta})
         source = await self.cluster.get(SECRET, self.namespace, live["spec"]["selector"]["secret"]["name"])
@@ -154,19 +162,60 @@ class FakeExternalSecrets:
     async def turn(self) -> None:
         """Reconciles every object in the namespace once."""
         for live in (await self.cluster.list(PUSH_SECRET, self.namespace))["items"]:
-            await self._answer_push(live)
+            await (self._paced_push(live) if self.paced else self._answer_push(live))
+        if self.paced:
+            await self._guard_stores()
         for live in (await self.cluster.list(EXTERNAL_SECRET, self.namespace))["items"]:
             await self._answer_fetch(live)
 
     async def _answer_push(self, live: Object) -> None:
         meta = live["metadata"]
         if meta.get("deletionTimestamp"):
-            self.bao.pop(_key(live), None)
+            if _deletes(live) and FINALIZER in (meta.get("finalizers") or []):
+                self.bao.pop(_key(live), None)
             kept = [each for each in meta.get("finalizers") or [] if each != FINALIZER]
             if kept != (meta.get("finalizers") or []):
                 await self.cluster.update(PUSH_SECRET, {**live, "metadata": {**meta, "finalizers": kept}})
         elif (live.get("status") or {}).get("syncedResourceVersion") != version(live):
             await self._push(live)
+
+    async def _guard_stores(self) -> None:
+        pushes = (await self.cluster.list(PUSH_SECRET, self.namespace))["items"]
+        for store in (await self.cluster.list(SECRET_STORE, self.namespace))["items"]:
+            is_used = any(_deletes(push) and _store(push) == store["metadata"]["name"] for push in pushes)
+            if not (is_used and "deletionTimestamp" in store["metadata"]):
+                await self._hold(SECRET_STORE, store, STORE_FINALIZER, held=is_used)
+
+    async def _hold(self, kind: Kind, live: Object, finalizer: str, *, held: bool) -> Object:
+        meta = live["metadata"]
+        finalizers = meta.get("finalizers") or []
+        if held == (finalizer in finalizers):
+            return live
+        changed = [*finalizers, finalizer] if held else [each for each in finalizers if each != finalizer]
+        return await self.cluster.update(kind, {**live, "metadata": {**meta, "finalizers": changed}})
+
+    async def _paced_push(self, live: Object) -> None:
+        """A pause that doubles from a second is about as long as the failure is old. A change of the object ends it."""
+        uid, clock = live["metadata"]["uid"], time.monotonic()
+        is_deleted = "deletionTimestamp" in live["metadata"]
+        if not (is_deleted and _deletes(live)):
+            live = await self._hold(PUSH_SECRET, live, FINALIZER, held=_deletes(live))
+            if is_deleted or (live.get("status") or {}).get("syncedResourceVersion") == version(live):
+                return
+        tried, due, first = self._attempts.get(uid, ("", clock, clock))
+        if tried == version(live) and clock < due:
+            return
+        store = await self.cluster.get(SECRET_STORE, self.namespace, _store(live))
+        if store is not None and "deletionTimestamp" in store["metadata"] and not is_deleted:
+            self._attempts[uid] = (version(live), float("inf"), first)  # no report, and no further attempt
+        elif store is None or self.sealed:
+            self._attempts[uid] = (version(live), clock + min(clock - first + 1, _LONGEST_PAUSE), first)
+            await self._say(
+                PUSH_SECRET, live, "False", "Errored", self.sealed or "could not get SecretStore: not found"
+            )
+        else:
+            self._attempts.pop(uid, None)
+            await self._answer_push(live)
 
     async def _answer_fetch(self, live: Object) -> None:
         if live["metadata"].get("deletionTimestamp") or live["spec"].keys().isdisjoint(("data", "dataFrom")):
@@ -179,3 +228,11 @@ class FakeExternalSecrets:
 
 def _key(live: Object) -> str:
     return str(live["spec"]["data"][0]["match"]["remoteRef"]["remoteKey"])
+
+
+def _deletes(push: Object) -> bool:
+    return bool(push["spec"].get("deletionPolicy") == "Delete")
+
+
+def _store(push: Object) -> str:
+    return str(push["spec"]["secretStoreRefs"][0]["name"])

@@ -95,6 +95,14 @@ RULES = {
     "External Secrets pkg/controllers/externalsecret/externalsecret_controller.go": (
         "a change of an ExternalSecret fetches anew, a change of its source does not",
     ),
+    "External Secrets 2.9 pkg/controllers/secretstore/common.go": (
+        "a store has a finalizer while a PushSecret with the policy Delete names it",
+    ),
+    "External Secrets 2.9 pkg/controllers/pushsecret/pushsecret_controller.go": (
+        "a store that is being deleted is skipped, without a report and without another attempt",
+        "the policy None removes the PushSecret's finalizer, and leaves its copy",
+    ),
+    "External Secrets pkg/controllers/common/common.go": ("the pause after a failure doubles up to seven minutes",),
     "Kubernetes pkg/controller/garbagecollector/garbagecollector.go": (
         "what has lost all of its owners goes",
         "in a foreground deletion what blocks its owner goes before it",

@@ -1,0 +1,66 @@
+"""Lets a deleted secret store go, so that it can be created again.
+
+Newer versions of External Secrets hold a store by a finalizer while a PushSecret with the policy `Delete` uses it, and
+push nothing through it meanwhile. So each order gives its PushSecret the policy `None`, which leaves the backup alone.
+The delivery restores `Delete` once the store is gone, and a removal does so before it deletes the PushSecret.
+"""
+
+from __future__ import annotations
+
+from workflows.api.child import Child
+from workflows.children.state import ChildState, Phase
+from workflows.reconcile.decision import Write, patch
+from workflows.reconcile.observed import reference_to
+
+RELEASED = "c5c3.io/released-store"
+"""Annotation of a PushSecret whose policy the order has changed to `None` at some time."""
+
+_FINALIZER = "pushsecret.externalsecrets.io/finalizer"
+
+
+def deletes_copy(push: Child) -> bool:
+    return push.spec.get("deletionPolicy") == "Delete"
+
+
+def is_released(push: Child | None) -> bool:
+    return push is not None and RELEASED in push.metadata.annotations and not deletes_copy(push)
+
+
+def release(push: Child | None) -> tuple[Write, ...]:
+    """The write after which the PushSecret no longer holds its store."""
+    if push is None or push.deleting or not deletes_copy(push):
+        return ()
+    change = {"metadata": {"annotations": {RELEASED: "true"}}, "spec": {"deletionPolicy": "None"}}
+    return (patch(reference_to(push), change, log="released a secret store that is being deleted"),)
+
+
+def decide_restored(push: Child) -> ChildState:
+    """READY once the deletion of the PushSecret deletes its backup again."""
+    message = "it has released a deleted store, and External Secrets has yet to take charge of its backup again"
+    if is_released(push):
+        do = (patch(reference_to(push), {"spec": {"deletionPolicy": "Delete"}}),)
+        return ChildState(phase=Phase.WAITING, message=message, do=do)
+    if RELEASED in push.metadata.annotations and _FINALIZER not in push.metadata.finalizers:
+        return ChildState(phase=Phase.WAITING, message=message)
+    return ChildState(phase=Phase.READY)
+
+
+def describe_deleted(store: Child) -> str:
+    """What holds a deleted store, and the remedy. It follows the store's name in a message."""
+    patching = """--type merge -p '{"metadata":{"finalizers":null}}'"""
+    return (
+        "is being deleted. External Secrets holds it for its PushSecrets, which the orders release by themselves. If a"
+        f" paused order or another PushSecret still holds it, run `{_kubectl('patch', store)} {patching}`. A served"
+        " plane then creates it again."
+    )
+
+
+def describe_pause(store: Child) -> str:
+    """The remedy for External Secrets' pause on a store that the product may not write."""
+    command = f"{_kubectl('annotate', store)} --overwrite force-sync=$(date +%s)"
+    return f"External Secrets checks it again within seven minutes, or at once after `{command}`."
+
+
+def _kubectl(verb: str, store: Child) -> str:
+    namespace = f" -n {store.metadata.namespace}" if store.metadata.namespace else ""
+    return f"kubectl{namespace} {verb} {store.kind.kind.lower()} {store.metadata.name}"
