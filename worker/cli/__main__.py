@@ -195,11 +195,12 @@ _COMMANDS = (
     ),
     Verb(
         "audit",
-        "Compare Keystone and OpenBao with the orders. Read-only.\n\nOpenBao is reached as `bao` reaches it, by"
-        " BAO_ADDR and BAO_TOKEN. The exit code is 1 after a finding or an error.",
+        "Compare Keystone and OpenBao with the orders. Neither is changed.\n\nOpenBao is reached as `bao` reaches it,"
+        " by BAO_ADDR and BAO_TOKEN. The exit code is 1 after a finding or an error.",
         [
             Option(["--plane"], metavar="[NAMESPACE/]NAME", help="Only this ControlPlane."),
             Option(["--os-cloud"], metavar="NAME", help="An admin's cloud in clouds.yaml. Default: the plane's login."),
+            Option(["--resync", "with_resync"], is_flag=True, help="Have the orders report their findings."),
             output(),
         ],
     ),

@@ -113,10 +113,10 @@ async def _doctor(reach: Reach, *, service_account: str, stuck_after: float, out
     return 0 if found.healthy else 1
 
 
-async def _audit(reach: Reach, *, plane: str | None, os_cloud: str | None, output: str) -> int:
+async def _audit(reach: Reach, *, plane: str | None, os_cloud: str | None, with_resync: bool, output: str) -> int:
     from worker.cli.audit import audit
 
-    found = await audit.audited(reach, plane, os_cloud)
+    found = await audit.audited(reach, plane, os_cloud, with_resync=with_resync)
     show.data(found, output) if output in show.DATA else audit.shown(show.console(), found)
     return 0 if found.clean else 1
 

@@ -9,6 +9,7 @@ import re
 import pytest
 
 from deploy.local.parts import openbao
+from deploy.local.parts.keystone import REGION, auth_url
 from tests.support.stack.services import whole
 from tests.support.stack.shell import Shell, for_openbao
 from tests.support.stack.stage import unique, until
@@ -21,9 +22,9 @@ def shell(real_stack, tmp_path):
     return Shell(real_stack, tmp_path, **for_openbao(real_stack))
 
 
-async def findings(shell, *about, options="--plane openstack/cp"):
+async def findings(shell, *about):
     """The findings that name one of these words. Other tests may have left resources on purpose."""
-    said = await shell.run(f"c5c3-orders audit {options} -o json && echo 0 || echo $?")
+    said = await shell.run("c5c3-orders audit --plane openstack/cp --os-cloud admin -o json && echo 0 || echo $?")
     document, _, code = said.rstrip().rpartition("\n")
     found = json.loads(document)
     assert (found["errors"], int(code)) == ([], 0 if found["clean"] else 1)
@@ -41,16 +42,23 @@ async def test_each_change_by_hand_is_named_and_its_remedy_works(real_stack, ten
     urls = {each["interface"]: each["id"] for each in await keystone.endpoints(row["id"])}
     group = await keystone.create("groups", name=unique("theirs"), domain_id="default")
     foreign = await keystone.create("projects", name=unique("audited-foreign"), domain_id="default", enabled=False)
+    for endpoint in urls.values():  # K-ORC 2.6 cannot set it
+        await keystone.request("PATCH", f"/endpoints/{endpoint}", {"endpoint": {"region_id": REGION}})
     assert await findings(shell, "audited") == []
 
+    trust = {"trustor_user_id": user["id"], "trustee_user_id": account["id"], "impersonation": True}
+    login = {"id": user["id"], "password": (await tenant.user.delivered())["password"]}
+    token, _ = await keystone._authenticate(login, {"id": project["id"]}, auth_url(real_stack.stack))
+    await keystone._send("POST", auth_url(real_stack.stack), "/OS-TRUST/trusts", {"trust": trust}, None, token)
+    ec2 = json.dumps({"access": unique("access"), "secret": "unused"})
+    await keystone.create("credentials", type="ec2", user_id=user["id"], project_id=project["id"], blob=ec2)
     for path, body in (
         (f"/users/{account['id']}", {"user": {"enabled": False}}),
         (f"/projects/{project['id']}", {"project": {"name": unique("it's $(renamed)")}}),
         (f"/services/{row['id']}", {"service": {"type": "other"}}),
-        (f"/endpoints/{urls['public']}", {"endpoint": {"url": "https://elsewhere.example.org"}}),
+        (f"/endpoints/{urls['public']}", {"endpoint": {"url": "https://elsewhere.example.org", "region_id": None}}),
     ):
         await keystone.request("PATCH", path, body)
-    await keystone.delete("endpoints", urls["internal"])
     await keystone.create("endpoints", service_id=row["id"], interface="admin", url="https://added.example.org")
     await keystone.request("DELETE", f"/projects/{project['id']}/users/{user['id']}/roles/{role['member']}")
     await keystone.delete(f"users/{user['id']}/application_credentials", (await tenant.credentials())[0]["id"])
@@ -71,11 +79,12 @@ async def test_each_change_by_hand_is_named_and_its_remedy_works(real_stack, ten
         ("disabled", "KeystoneService"),
         ("granted without an order", "KeystoneProject"),
         ("granted without an order", "KeystoneService"),
-        *[("granted without an order", "KeystoneUser")] * 3,
+        *[("granted without an order", "KeystoneUser")] * 5,
         *[("left over", "")] * 3,
         ("missing", "KeystoneApplicationCredential"),
         ("missing", "KeystoneRoleAssignment"),
-        *[("missing", "KeystoneService")] * 2,
+        ("missing", "KeystoneService"),
+        ("not in the region", "KeystoneService"),
         ("renamed", "KeystoneProject"),
     ]
     for each in reversed(found):
@@ -88,13 +97,5 @@ async def test_each_change_by_hand_is_named_and_its_remedy_works(real_stack, ten
     await keystone.delete("groups", group["id"])
     await keystone.delete("projects", foreign["id"])
 
-
-async def test_a_deleted_user_is_one_finding_also_with_an_admins_own_login(real_stack, tenants, shell):
-    tenant = tenants("audited")
-    await tenant.ready(tenant.user, tenant.project, tenant.role)
-    (user,) = await real_stack.keystone.users(name=tenant.name)
-    await real_stack.keystone.delete("users", user["id"])
-    (found,) = await findings(shell, tenant.name, options="--plane openstack/cp --os-cloud admin")
-    assert (found["problem"], found["order"]) == ("missing", tenant.user.workflow_id)
     said = await shell.run("c5c3-orders audit --os-cloud admin || echo $?; c5c3-orders audit --plane none || echo $?")
     assert re.search(r"add --plane with one of .*\n2\n.*there is no ControlPlane none.*\n1\n", said, re.DOTALL)

@@ -1,83 +1,265 @@
-"""The audit's comparison, between the children of Ready orders and the rows of the fake Keystone."""
+"""`c5c3-orders audit` on Ready orders in memory. Each test changes several things, because its story takes a while."""
 
 from __future__ import annotations
 
-import pytest
+from datetime import UTC, datetime
 
+from activities.clients.errors import ClusterError
+from activities.clients.kube.clusters import REGISTRATION_LABEL, Unregistered
+from tests.support.fakes.keystone import DOMAIN
+from tests.support.stories.audited import AuditedTenant
 from tests.support.stories.known import in_memory
-from tests.support.stories.story import ready
-from tests.support.stories.tenants import Tenants
-from worker.cli.audit import compare, inventory
+from tests.support.world import REGISTRATIONS
 from worker.cli.audit.finding import Problem
-from worker.cli.audit.keystone import NOUNS, Held
-from workflows.registry import REGISTRY
+from workflows.api import kinds
+from workflows.api.lockout import Lockout
+from workflows.keystone import findings
+from workflows.reconcile.naming import ownership_labels
+from workflows.reconcile.order import OrderRef
+
+story_test = in_memory(AuditedTenant)
 
 
-class Audited(Tenants):
-    """A tenant, and a KeystoneService of the type `volumev3`."""
-
-    async def begins(self) -> None:
-        await super().begins()
-        await self.order(self.service, catalog={"serviceType": "volumev3"})
-        await self.turns(10, 1)
-        assert ready(await self.world.live(self.service))
-
-    def held(self) -> Held:
-        """Keystone's rows in the form of its API."""
-        rows = {noun: {} for noun in NOUNS}
-        grants = []
-        for id_, row in self.keystone.rows.items():
-            fields = row.fields
-            if row.kind.lower() in rows:
-                rows[row.kind.lower()][id_] = {**fields, "id": id_}
-            elif row.kind == "RoleAssignment":
-                scope = {"project": {"id": fields["projectID"]}}
-                grants.append({"role": {"id": fields["roleID"]}, "user": {"id": fields["userID"]}, "scope": scope})
-        return Held(rows=rows, grants=grants, groups={}, credentials={})
-
-    async def findings(self):
-        found = await inventory.read(self.world.clusters, REGISTRY)
-        return list(compare.findings(found.planes[0], found, self.held()))
+def ids(story, *parts):
+    return [story.part("one", part).workflow_id for part in parts]
 
 
-story_test = in_memory(Audited)
+def user_of(story):
+    return story.keystone.id_of("User", "one-user")
+
+
+def grant_of(story):
+    (id_,) = story.keystone.list("RoleAssignment", {"userID": user_of(story)})
+    return id_
 
 
 @story_test
-async def test_the_resources_of_ready_orders_cause_no_finding(story):
-    assert await story.findings() == []
+async def test_resync_is_requested_for_exactly_the_confirmable_findings(story):
+    assert (await story.audit(resync=True)).clean
+    assert story.annotated() == set()
 
-
-@story_test
-async def test_only_a_tagged_project_without_a_child_is_left_over(story):
+    story.keystone.rows[story.keystone.id_of("Project", "one-project")].fields["name"] = "other"
+    (credential,) = story.keystone.list("ApplicationCredential", {"userID": user_of(story)})
+    story.keystone.remove(credential)
+    story.keystone.remove(grant_of(story))
+    story.keystone.add("Service", "theirs", type="block-storage")
+    story.keystone.add("Service", "disabled", type="volumev3", enabled=False)
     story.keystone.add("Project", "foreign")
-    lost = story.keystone.add("Project", "lost", tags=["c5c3-order-0b1c"])
-    (finding,) = await story.findings()
-    assert (finding.problem, lost in finding.remedy) == (Problem.LEFT_OVER, True)
+    story.keystone.add("Project", "lost", tags=["c5c3-order-0b1c"])
+    credential, project, role = ids(story, "credential", "project", "role")
+    assert await story.problems() == [
+        (Problem.MISSING, credential),
+        (Problem.RENAMED, project),
+        (Problem.MISSING, role),
+        (Problem.SAME_TYPE, story.service.workflow_id),
+        (Problem.LEFT_OVER, ""),
+    ]
+    assert story.annotated() == set()
+
+    story.api.failing = {"/trusts": 500}
+    found = await story.audit(resync=True)
+    assert (len(found.findings), found.complete, story.annotated()) == (5, False, set())
+
+    story.api.failing = {}
+    found = await story.audit(resync=True)
+    assert set(found.resynced) == story.annotated() == {credential, project, role}
 
 
-@pytest.mark.parametrize(
-    ("change", "problem"), [({"enabled": False}, Problem.DISABLED), ({"name": "other"}, Problem.RENAMED)]
-)
 @story_test
-async def test_a_changed_user_is_reported_for_its_order(story, change, problem):
-    story.keystone.rows[story.keystone.id_of("User", "one-user")].fields.update(change)
-    (finding,) = await story.findings()
-    assert (finding.problem, finding.order) == (problem, story.part("one", "user").workflow_id)
+async def test_resync_is_requested_for_a_reported_finding_that_is_gone(story):
+    ref = story.part("one", "user")
+    status = {"conditions": [{"type": "UserReady", "status": "False", "reason": findings.DISABLED}]}
+    await story.admin.patch(kinds.KEYSTONE_USER, ref.namespace, ref.name, {"status": status}, sub="status")
+    story.api.failing = {"/users": 404}
+    assert (await story.audit(resync=True)).resynced == ()
+    story.api.failing = {}
+    found = await story.audit(resync=True)
+    assert (found.clean, story.annotated()) == (True, {ref.workflow_id})
 
 
-@pytest.mark.parametrize(
-    ("fields", "reported"),
-    [
-        ({"type": "volumev3"}, True),
-        ({"type": "block-storage"}, True),
-        ({"type": "volumev3", "enabled": False}, False),
-        ({"type": "dns"}, False),
-    ],
-    ids=str,
-)
 @story_test
-async def test_an_enabled_service_of_an_ordered_type_or_an_alias_is_reported(story, fields, reported):
-    other = story.keystone.add("Service", "theirs", **fields)
-    found = [(each.problem, each.order, other in each.text) for each in await story.findings()]
-    assert found == [(Problem.SAME_TYPE, story.service.workflow_id, True)] * reported
+async def test_a_cut_or_failed_list_is_read_whole_or_reported(story):
+    for number in range(7):
+        story.keystone.add("Service", f"other-{number}", type=f"type-{number}")
+        story.keystone.add("Project", f"other-{number}")
+    story.keystone.add("Project", "lost", tags=["c5c3-order-0b1c"])
+    for list_limit, max_db_limit in ((None, 2), (2, 1000)):
+        story.api.list_limit, story.api.max_db_limit = list_limit, max_db_limit
+        assert await story.problems() == [(Problem.LEFT_OVER, "")]
+
+    story.api.list_limit, story.api.max_db_limit = 4, 4
+    (error,) = (await story.audit()).errors
+    assert "the list /services is cut after 4 rows" in error
+    story.api.pages = False
+    found = await story.audit()
+    assert (found.findings, found.complete, found.clean, len(found.errors)) == ((), False, False, 2)
+
+    story.api.list_limit = None
+    for path in ("/role_assignments", "/endpoints", "/groups", "/application_credentials", "/credentials"):
+        story.api.failing = {path: 404}
+        found = await story.audit()
+        assert [path in error for error in found.errors] == [True]
+        assert Problem.MISSING not in {each.problem for each in found.findings}
+
+
+@story_test
+async def test_children_that_cannot_be_listed_make_the_audit_incomplete(story):
+    request = story.admin._request
+    for refused in (kinds.KORC_USER, kinds.KORC_DOMAIN):
+
+        async def refusing(method, kind, *more, refused=refused, **options):
+            if kind == refused:
+                raise ClusterError(f"listing {kind.plural}", 403, "Forbidden", "no right")
+            return await request(method, kind, *more, **options)
+
+        story.admin._request = refusing
+        found = await story.audit()
+        assert (found.findings, [refused.plural in error for error in found.errors]) == ((), [True])
+
+
+@story_test
+async def test_groups_trusts_and_ec2_credentials_of_ordered_users_are_reported(story):
+    user = user_of(story)
+    foreign = story.keystone.add("User", "foreign")
+    story.api.members = {story.keystone.add("Group", "operators"): [user, foreign]}
+    trust = {"trustor_user_id": user, "trustee_user_id": foreign}
+    story.api.trusts = [
+        {**trust, "id": "live"},
+        {**trust, "id": "expired", "expires_at": "2020-01-01T00:00:00.000000Z"},
+        {"id": "theirs", "trustor_user_id": foreign, "trustee_user_id": user},
+    ]
+    story.api.ec2 = [{"id": "key", "user_id": user}, {"id": "theirs", "user_id": foreign}]
+    reader = story.keystone.id_of("Role", "reader")
+    story.keystone.create("RoleAssignment", {"userID": user, "projectID": "deleted", "roleID": reader}, "somebody")
+
+    remedies = sorted(each.remedy for each in (await story.audit()).findings)
+    (group,) = story.api.members
+    assert remedies == [
+        "openstack credential delete key",
+        f"openstack group remove user {group} {user}",
+        "openstack trust delete live",
+    ]
+    # One request for each ordered user. The second pass asks only for the user with the findings.
+    assert sum(path.endswith("/application_credentials") for path in story.api.requested) == 2 + 1
+    assert story.api.requested.count(f"/groups/{group}/users") == 1
+
+    story.api.delegated = True
+    found = await story.audit()
+    assert (len(found.findings), found.complete) == (1, True)
+    assert ["trusts" in found.skipped[0], "EC2" in found.skipped[1]] == [True, True]
+
+
+@story_test
+async def test_a_catalog_entry_is_reported_without_its_region_or_beside_a_later_service(story):
+    entry = {"namespace": story.tenant, "allowedRoles": ["member"], "allowCatalogEntries": True}
+    await story.admin.patch(kinds.CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [entry]}})
+    ref = OrderRef(kind=kinds.KEYSTONE_CATALOG_ENTRY.kind, cluster="", namespace=story.tenant, name="zones")
+    await story.order(ref, serviceType="dns", endpoints=[{"interface": "public", "url": "https://dns.example.org"}])
+    story.admin.lacks = {kinds.KORC_REGION}
+    await story.serve(ref)
+    story.keystone.add("Service", "theirs", type="dns")
+    found = await story.audit(resync=True)
+    assert [each.problem for each in found.findings] == [Problem.SAME_TYPE, Problem.OUTSIDE_REGION]
+    assert found.resynced == ()
+
+    (endpoint,) = story.keystone.list("Endpoint", {})
+    story.keystone.rows[endpoint].fields["regionID"] = "RegionOne"
+    story.shared_types = "dns"
+    assert await story.problems() == []
+
+
+@story_test
+async def test_ownership_follows_the_steps_and_the_mount_follows_the_store(story):
+    (place,) = (each for each in story.admin.objects if each[:2] == ("pushsecrets", story.tenant))
+    await story.admin.patch(kinds.PUSH_SECRET, *place[1:], {"metadata": {"labels": None}})
+    ghost = OrderRef(kind=kinds.KEYSTONE_USER.kind, cluster="", namespace=story.tenant, name="ghost")
+    labelled = {"name": "any", "labels": ownership_labels(ghost)}
+    await story.admin.create(kinds.SECRET, {"metadata": {**labelled, "namespace": story.tenant}})
+    story.mount = "secrets"
+    await story.stores_name("secrets")
+    assert await story.problems() == []
+
+    await story.admin.create(kinds.SECRET, {"metadata": {**labelled, "namespace": story.plane}})
+    lost = f"openstack/keystone/{story.tenant}/lost/service-accounts/credentials"
+    story.backups.bao[lost] = {}
+    story.registered.eso.bao.clear()
+    missing, backup, secret = (await story.audit()).findings
+    assert (missing.problem, missing.order) == (Problem.MISSING, story.service.workflow_id)
+    assert backup.remedy == f"bao kv metadata delete -mount=secrets {lost}"
+    assert f"Secret {story.plane}/any" in secret.text
+
+
+@story_test
+async def test_an_order_keeps_its_children_when_its_cluster_is_renamed(story):
+    """The order is moved to a target cluster by hand, and its child and claim get the cluster's former name."""
+    here = story.part("one", "project")
+    former = here.model_copy(update={"cluster": "former"})
+    await story.world.target.create(kinds.KEYSTONE_PROJECT, await story.world.live(here))
+    live = story.admin.objects.pop(("keystoneprojects", here.namespace, here.name))
+    await story.world.target.patch(
+        kinds.KEYSTONE_PROJECT, *here.key.split("/"), {"status": live["status"]}, sub="status"
+    )
+    for (plural, namespace, name), live in list(story.admin.objects.items()):
+        if (
+            plural in ("projects", "leases")
+            and live["metadata"].get("labels", {}).items() >= ownership_labels(here).items()
+        ):
+            spec = {"holderIdentity": former.workflow_id} if plural == "leases" else {}
+            kind = kinds.LEASE if plural == "leases" else kinds.KORC_PROJECT
+            await story.admin.patch(
+                kind, namespace, name, {"metadata": {"labels": ownership_labels(former)}, "spec": spec}
+            )
+    registration = {"namespace": REGISTRATIONS, "name": "edge-1", "labels": REGISTRATION_LABEL}
+    await story.admin.create(kinds.SECRET, {"metadata": registration})
+
+    async def get(name):
+        if name == "former":
+            raise Unregistered(name)
+        return story.world.home(name)
+
+    story.world.clusters.get = get
+    before = story.admin.version
+    assert await story.problems() == []
+    assert story.admin.version == before
+
+    story.keystone.rows[story.keystone.id_of("Project", "one-project")].fields["enabled"] = False
+    await story.audit(resync=True)
+    assert story.annotated() == {f"{here.workflow_id}@edge-1"}
+
+
+@story_test
+async def test_in_a_revoked_namespace_only_live_access_is_reported(story):
+    now = datetime.now(UTC)
+    lockout = Lockout(plane_namespace=story.plane, namespace=story.tenant, since=now, requested=now)
+    await story.admin.create(kinds.LEASE, lockout.lease())
+    service = story.service.workflow_id
+    live = [*ids(story, "credential", "role"), service, service, *ids(story, "user")]
+    assert await story.problems() == [(Problem.NOT_REVOKED, order) for order in live]
+
+    for name in story.keystone.names("User"):
+        user = story.keystone.id_of("User", name)
+        story.keystone.rows[user].fields["enabled"] = False
+        for kind in ("ApplicationCredential", "RoleAssignment"):
+            for id_ in story.keystone.list(kind, {"userID": user}):
+                story.keystone.remove(id_)
+    found = await story.audit(resync=True)
+    assert (found.clean, found.resynced) == (True, ())
+
+
+@story_test
+async def test_an_ordered_role_of_a_group_is_reported_only_once_it_is_withdrawn(story):
+    group = story.keystone.add("Group", "developers", domainID=DOMAIN)
+    entry = {"namespace": story.tenant, "allowedRoles": ["member"], "allowedGroups": [{"name": "developers"}]}
+    await story.admin.patch(kinds.CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [entry]}})
+    ref = story.part("group", "role")
+    await story.order(ref, group={"name": "developers"}, projectRef={"name": "one-project"}, role="member")
+    await story.serve(ref)
+    (grant,) = story.keystone.list("RoleAssignment", {"groupID": group})
+    assert await story.problems() == []
+
+    story.keystone.remove(grant)
+    found = await story.audit(resync=True)
+    (finding,) = found.findings
+    assert finding.text == "group 'developers' lacks the role 'member' on project 'one-project'"
+    assert f"role add --group {group} " in finding.remedy
+    assert found.resynced == (ref.workflow_id,)

@@ -1,1 +1,1 @@
-"""`c5c3-orders audit`: compares Keystone and OpenBao with the orders. It only reads."""
+"""`c5c3-orders audit`: compares Keystone and OpenBao with the orders. It writes to neither."""

@@ -1,19 +1,21 @@
 """Runs the comparisons, and prints the report.
 
-Orders change during an audit. So everything is read again after a finding, and only what both passes find counts.
+Orders change during an audit. So a comparison with a finding is repeated, and only what both passes find counts.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterator
+from dataclasses import dataclass
+from functools import partial
 
 from rich.console import Console
 
-from activities.clients.kube.cluster import Cluster
+from activities.clients.kube.clusters import Clusters
 from worker.cli import show
-from worker.cli.audit import compare, inventory, keystone, openbao
-from worker.cli.audit.finding import Audited, Finding, Problem
+from worker.cli.audit import compare, inventory, keystone, openbao, resync
+from worker.cli.audit.finding import Audited, Compared, Finding, Problem
 from worker.cli.audit.inventory import Inventory
 from worker.cli.doctor import leftovers
 from worker.cli.doctor.check import State
@@ -23,54 +25,152 @@ from worker.cli.plane.config import AdminCloud
 from worker.cli.reach import Reach, cause
 from workflows.api import probed
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_GROUP, KORC_ROLE
+from workflows.api.kinds import KORC_GROUP, KORC_KEYSTONE_GROUP, KORC_ROLE
 from workflows.declaration.kind import Registry
 from workflows.reconcile import gates
 
 CONFIRM_SECONDS = 5.0
 """The pause between the two passes."""
+_CHILDREN = "children"
+_OPENBAO = "OpenBao"
+
+Results = dict[str, Compared]
+"""By comparison: `_CHILDREN`, `_OPENBAO`, or a plane's key for its Keystone."""
 
 
-async def audited(reach: Reach, plane: str | None, os_cloud: str | None) -> Audited:
+async def audited(reach: Reach, plane: str | None, os_cloud: str | None, *, with_resync: bool = False) -> Audited:
     """`plane` is NAME or NAMESPACE/NAME, and None for all. Without `os_cloud`, each plane's own login is used."""
     cloud = config.load(os_cloud) if os_cloud else None
-    first = await _pass(reach, plane, cloud)
-    if not first.findings or first.errors:  # a refused login must not be repeated
-        return first
-    await asyncio.sleep(CONFIRM_SECONDS)
-    second, earlier = await _pass(reach, plane, cloud), set(first.findings)
-    findings = tuple(each for each in second.findings if each in earlier)
-    return second.model_copy(update={"findings": findings, "clean": not (findings or second.errors)})
-
-
-async def _pass(reach: Reach, wanted: str | None, cloud: AdminCloud | None) -> Audited:
     clusters = await reach.clusters()
     registry = Registry(*(each for each in reach.registry.workflows if each.kind.removal))
-    found = await inventory.read(clusters, registry)
-    planes = _selected(found.planes, wanted, one=cloud is not None)
-    findings, errors = list(_childless(found, planes, registry)), [each.sentence for each in found.unread]
-    for check in await leftovers.children(clusters, registry):
-        if check.state is State.FAIL:
-            findings.append(Finding(problem=Problem.LEFT_OVER, text=check.text, remedy=check.remedy))
-    for plane in planes:
-        try:
-            findings += await _in_keystone(clusters.management, plane, found, cloud)
-        except Exception as error:
-            errors.append(f"ControlPlane {plane.key}: {cause(error)}")
-    # An order that could not be listed would make its role and its backup look left over.
-    if (bao := openbao.client()) is not None and not found.unread:
-        try:
-            findings += await asyncio.to_thread(openbao.findings, bao, planes, found, registry)
-        except NotDone as error:
-            errors.append(str(error))
-    keys = {plane.key for plane in planes}
+    shared_types = reach.settings.shared_service_types.replace(",", " ").split()
+    audit = _Audit(clusters, registry, plane, cloud, shared_types)
+    try:
+        found, results = await audit.run()
+    except NotDone:
+        raise
+    except Exception as error:
+        return Audited(clean=False, complete=False, orders=0, errors=(f"nothing was compared: {cause(error)}",))
+
+    findings = {finding for result in results.values() for finding in result.findings}
+    errors = [each.sentence for each in found.unread]
+    errors += [error for result in results.values() for error in result.errors]
+    resynced: list[str] = []
+    if with_resync:
+        read_whole = {key for key, result in results.items() if not result.errors}
+        resynced, failures = await resync.request(reach, resync.due(found, findings, read_whole))
+        errors += failures
     return Audited(
         clean=not (findings or errors),
-        orders=sum(order.control_plane in keys for order in found.orders),
-        findings=tuple(sorted(set(findings), key=lambda each: (not each.order, each.order, each.text))),
+        complete=not errors,
+        orders=sum(order.control_plane in results for order in found.orders),
+        findings=tuple(sorted(findings, key=lambda each: (not each.order, each.order, each.text))),
         errors=tuple(errors),
-        skipped=() if bao else ("OpenBao was not compared: set BAO_ADDR and BAO_TOKEN",),
+        skipped=tuple(line for result in results.values() for line in result.skipped),
+        resynced=tuple(resynced),
     )
+
+
+@dataclass(frozen=True)
+class _Audit:
+    """The comparisons. `plane` and `cloud` are the user's choice."""
+
+    clusters: Clusters
+    registry: Registry
+    plane: str | None
+    cloud: AdminCloud | None
+    shared_types: Collection[str]
+
+    async def run(self) -> tuple[Inventory, Results]:
+        """The confirmed results, and the inventory that was read last."""
+        found = await inventory.read(self.clusters, self.registry)
+        first = await _run_all(self._comparisons(found, None))
+        # A refused login has no finding, so it is never repeated.
+        doubtful = {name: set(result.findings) for name, result in first.items() if result.findings}
+        if not doubtful:
+            return found, first
+
+        del found  # two inventories would double the memory
+        await asyncio.sleep(CONFIRM_SECONDS)
+        found = await inventory.read(self.clusters, self.registry)
+        suspects = {finding.order for findings in doubtful.values() for finding in findings}
+        comparisons = self._comparisons(found, suspects)
+        second = await _run_all({name: each for name, each in comparisons.items() if name in doubtful})
+        for name, earlier in doubtful.items():
+            again = second.get(name, Compared())  # a plane may have been deleted
+            first[name].findings = [finding for finding in again.findings if finding in earlier]
+            first[name].errors += [error for error in again.errors if error not in first[name].errors]
+        return found, first
+
+    def _comparisons(
+        self, found: Inventory, suspects: Collection[str] | None
+    ) -> dict[str, Callable[[], Awaitable[Compared]]]:
+        planes = _selected(found.planes, self.plane, one=self.cloud is not None)
+        in_turn = asyncio.Lock()  # planes may share a Keystone
+
+        async def in_keystone(plane: ControlPlane) -> Compared:
+            async with in_turn:
+                try:
+                    result = await self._in_keystone(plane, found, suspects)
+                except Exception as error:
+                    result = Compared(errors=[cause(error)])
+            result.errors = [f"ControlPlane {plane.key}: {line}" for line in result.errors]
+            result.skipped = [f"ControlPlane {plane.key}: {line}" for line in result.skipped]
+            return result
+
+        return {
+            **{plane.key: partial(in_keystone, plane) for plane in planes},
+            _CHILDREN: partial(self._children, planes, found),
+            _OPENBAO: partial(self._in_openbao, planes, found),
+        }
+
+    async def _children(self, planes: list[ControlPlane], found: Inventory) -> Compared:
+        existing = {inventory.labelled_as(ref) for ref in found.refs.values()} | {order.ref for order in found.orders}
+        searched = await leftovers.search(self.clusters, self.registry, existing)
+        findings = list(_childless(found, planes, self.registry))
+        for check in searched.left:
+            if check.state is State.FAIL:
+                findings.append(Finding(problem=Problem.LEFT_OVER, text=check.text, remedy=check.remedy))
+        return Compared(findings=findings, errors=[*searched.forbidden, *searched.failed])
+
+    async def _in_openbao(self, planes: list[ControlPlane], found: Inventory) -> Compared:
+        bao = openbao.client()
+        if bao is None:
+            return Compared(skipped=["OpenBao was not compared: set BAO_ADDR and BAO_TOKEN"])
+        if found.unread:
+            # The role and the backup of an order that was not listed would look left over.
+            return Compared(errors=["OpenBao was not compared, because some orders could not be read"])
+        return await openbao.compared(bao, self.clusters.management, planes, found, self.registry)
+
+    async def _in_keystone(self, plane: ControlPlane, found: Inventory, suspects: Collection[str] | None) -> Compared:
+        wanted = compare.wanted(plane, found, suspects)
+        if self.cloud is None and gates.admin_credential(plane):
+            if any(wanted.ids.values()):
+                raise NotDone("Keystone was not read, because the plane's login does not work: log in with --os-cloud")
+            return Compared()  # a plane that is not ready and has no resources may have no Keystone at all
+        management = self.clusters.management
+        record = await stored.record_of(management, plane)
+        if record is not None:
+            plane = probed.as_probed(plane, record)
+
+        if self.cloud is not None:
+            held = await asyncio.to_thread(keystone.read, self.cloud, wanted, plane.keystone_id)
+        else:
+            async with stored.korcs_cloud(management, plane) as korcs:
+                held = await asyncio.to_thread(keystone.read, korcs, wanted, plane.keystone_id)
+        return Compared(list(compare.findings(plane, found, held, self.shared_types)), held.errors, held.skipped)
+
+
+async def _run_all(comparisons: dict[str, Callable[[], Awaitable[Compared]]]) -> Results:
+    """Side by side, because each reads another system. One that fails does not stop the others."""
+
+    async def run(comparison: Callable[[], Awaitable[Compared]]) -> Compared:
+        try:
+            return await comparison()
+        except Exception as error:
+            return Compared(errors=[cause(error)])
+
+    return dict(zip(comparisons, await asyncio.gather(*map(run, comparisons.values())), strict=True))
 
 
 def _selected(planes: list[ControlPlane], wanted: str | None, *, one: bool) -> list[ControlPlane]:
@@ -86,11 +186,18 @@ def _selected(planes: list[ControlPlane], wanted: str | None, *, one: bool) -> l
 def _childless(found: Inventory, planes: list[ControlPlane], registry: Registry) -> Iterator[Finding]:
     """Ready orders without any of their K-ORC children, which the watcher should have repaired."""
     keys = {plane.key for plane in planes}
-    beyond_roles = (each for each in found.children if each.child.kind != KORC_ROLE)  # a role's import grants nothing
-    served = {each.ref for each in beyond_roles if each.child.kind.group == KORC_GROUP}
+    with_children = {
+        each.order.uid
+        for each in found.children
+        # The import of a role or a group grants nothing.
+        if each.order
+        and each.child.kind.group == KORC_GROUP
+        and each.child.kind not in (KORC_ROLE, KORC_KEYSTONE_GROUP)
+    }
     for order in found.orders:
-        in_keystone = any(each.resource.group == KORC_GROUP for each in registry[order.kind].children)
-        if in_keystone and order.ready and order.control_plane in keys and order.ref not in served:
+        if order.uid in with_children or order.control_plane not in keys or not found.is_serving(order):
+            continue
+        if any(each.resource.group == KORC_GROUP for each in registry[order.kind].children):
             yield Finding(
                 problem=Problem.MISSING,
                 order=order.ref.workflow_id,
@@ -99,35 +206,19 @@ def _childless(found: Inventory, planes: list[ControlPlane], registry: Registry)
             )
 
 
-async def _in_keystone(
-    management: Cluster, plane: ControlPlane, found: Inventory, cloud: AdminCloud | None
-) -> list[Finding]:
-    """A plane that is not ready and has no resources may have no Keystone at all."""
-    expected = compare.resources(found.of_plane(plane))
-    if cloud is None and gates.admin_credential(plane):
-        if any(expected.values()):
-            raise NotDone("Keystone was not read, because the plane's login does not work: log in with --os-cloud")
-        return []
-    record = await stored.record_of(management, plane)
-    if record is not None:
-        plane = probed.as_probed(plane, record)
-
-    if cloud is not None:
-        held = await asyncio.to_thread(keystone.read, cloud, expected, plane.keystone_id)
-    else:
-        async with stored.korcs_cloud(management, plane) as korcs:
-            held = await asyncio.to_thread(keystone.read, korcs, expected, plane.keystone_id)
-    return list(compare.findings(plane, found, held))
-
-
 def shown(out: Console, found: Audited) -> None:
     """Commands are not wrapped, so that they can be copied."""
     for each in found.findings:
         title = show.said(f"{each.problem.value}:", "bold").append(" ")
         out.print(title + show.said(f"{each.order}: {each.text}" if each.order else each.text), soft_wrap=True)
         out.print(show.said(f"  -> {each.remedy}"), soft_wrap=True)
+    for order in found.resynced:
+        out.print(show.said(f"{order}: resync requested"), soft_wrap=True)
     for line in (*found.errors, *found.skipped):
         complain(line)
     count = len(found.findings)
-    result = f"{count or 'no'} finding{'s' * (count != 1)} for {found.orders} order{'s' * (found.orders != 1)}"
-    out.print(f"incomplete: {result}" if found.errors else result)
+    orders = f"{found.orders} order{'s' * (found.orders != 1)}"
+    if found.complete:
+        out.print(f"{count or 'no'} finding{'s' * (count != 1)} for {orders}")
+    else:
+        out.print(f"incomplete: {count} finding{'s' * (count != 1)} so far for {orders}")

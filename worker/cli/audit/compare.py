@@ -1,23 +1,25 @@
-"""Compares one plane's children with what its Keystone holds.
+"""Compares one plane's children with what its Keystone holds. `access` compares roles and credentials.
 
-Only the orders' own resources count, with projects that have our tag and resources with an interim name, and services
-of a KeystoneService's type. Everything else in a shared Keystone is foreign.
+Only the orders' own resources count, with projects that have our tag, resources with an interim name, and services of
+an ordered type. Everything else in a shared Keystone is foreign.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from shlex import quote
 
 from os_service_types import ServiceTypes
 
-from worker.cli.audit import inherited
+from worker.cli.audit import access
 from worker.cli.audit.finding import Finding, Problem
 from worker.cli.audit.inventory import Inventory, Owned
-from worker.cli.audit.keystone import NOUNS, Held, Row
+from worker.cli.audit.keystone import NOUNS, Held, Wanted
+from worker.cli.audit.lists import Row
 from workflows.api import kinds
 from workflows.api.controlplane import ControlPlane
 from workflows.keystone import adoption, korc
+from workflows.registry import REGISTRY
 
 _NOUN_OF = {
     kinds.KORC_PROJECT: "project",
@@ -25,6 +27,7 @@ _NOUN_OF = {
     kinds.KORC_SERVICE: "service",
     kinds.KORC_ENDPOINT: "endpoint",
 }
+_DISABLED_BY_LOCKOUT = ("user", "endpoint")
 
 _ORDER_AGAIN = "Delete the order and create it again, and likewise the orders that refer to it."
 _ELSEWHERE = (
@@ -40,27 +43,55 @@ Resources = dict[str, dict[str, Owned]]
 def resources(children: Sequence[Owned]) -> Resources:
     found: Resources = {noun: {} for noun in NOUNS}
     for each in children:
-        if each.child.kind in _NOUN_OF and each.child.status.id and _is_managed(each):
+        if each.child.kind in _NOUN_OF and each.child.status.id and not each.child.spec.get("import"):
             found[_NOUN_OF[each.child.kind]][each.child.status.id] = each
     return found
 
 
-def findings(plane: ControlPlane, inventory: Inventory, held: Held) -> Iterator[Finding]:
+def wanted(plane: ControlPlane, inventory: Inventory, suspects: Collection[str] | None = None) -> Wanted:
+    """What to read. With `suspects`, which are workflow ids, only their users' groups and credentials are read."""
     children = inventory.of_plane(plane)
-    own, everybodys = resources(children), resources(inventory.children)
+    own = resources(children)
+    users = set(own["user"])
+    if suspects is not None:
+        users &= access.users_of([each for each in children if each.ref.workflow_id in suspects], children)
+    ids = {noun: set(by_id) for noun, by_id in own.items()}
+    ids["project"] |= {each.child.status.id for each in _imported_projects(children)}
+    return Wanted(ids=ids, grants=access.ordered_grants(inventory.children), users=users)
+
+
+def findings(
+    plane: ControlPlane, inventory: Inventory, held: Held, shared_types: Collection[str] = ()
+) -> Iterator[Finding]:
+    """`shared_types` are the service types that a catalog entry may share with others."""
+    children = inventory.of_plane(plane)
+    own = resources(children)
+    everybodys = resources(inventory.children)
     if_missing = _ELSEWHERE if _lacks_everything(own, held) else _ORDER_AGAIN
-    for noun, by_id in own.items():
-        for id_, owned in by_id.items():
-            yield from _resource(noun, owned, held.rows[noun].get(id_), held, if_missing)
-    yield from _missing_grants(children, held)
-    yield from _missing_credentials(children, held)
-    mistaken = list(inherited.mistaken_grants(plane, inventory, held.grants))
-    yield from (inherited.finding(owned, grant) for owned, grant in mistaken)
-    yield from _unordered_grants(own, inventory.children, held, reported=[grant for _, grant in mistaken])
-    yield from _unordered_access(own, inventory.children, held)
-    yield from _unordered_endpoints(plane, own, everybodys, held)
-    yield from _services_of_the_same_type(own, everybodys, held)
+    needed = [(noun, owned) for noun, by_id in own.items() for owned in by_id.values()]
+    needed += [("project", owned) for owned in _imported_projects(children)]
+    for noun, owned in needed:
+        row = held.rows[noun].get(owned.child.status.id)
+        if row is None:
+            yield from _missing(noun, owned, held, if_missing)
+            continue
+        yield from _enabled_or_not(noun, owned, row, inventory)
+        yield from _changed(noun, owned, row)
+    yield from access.findings(plane, inventory, own, held)
+    yield from _endpoints(plane, own, everybodys, held)
+    yield from _services_of_the_same_type(own, everybodys, held, shared_types)
     yield from _leftovers(everybodys, held)
+
+
+def _imported_projects(children: Sequence[Owned]) -> Iterator[Owned]:
+    """The existing projects that KeystoneServices log in to. Their other roles are no concern of the order."""
+    for each in children:
+        child = each.child
+        if child.kind != kinds.KORC_PROJECT or not child.spec.get("import") or not child.status.id:
+            continue
+        prefix = REGISTRY[each.ref.kind].marks(each.ref, "").prefix
+        if each.ref.kind == kinds.KEYSTONE_SERVICE.kind and child.metadata.name == f"{prefix}project":  # not a probe
+            yield each
 
 
 def _lacks_everything(own: Resources, held: Held) -> bool:
@@ -68,140 +99,99 @@ def _lacks_everything(own: Resources, held: Held) -> bool:
     return not any(id_ in held.rows[noun] for noun, by_id in own.items() for id_ in by_id)
 
 
-def _is_managed(owned: Owned) -> bool:
-    return not owned.child.spec.get("import")
+def _named(noun: str, owned: Owned) -> str:
+    declared = _declared(owned)
+    name = declared.get("interface") or declared.get("name") or adoption.name_of(owned.child)
+    return f"{noun} {name!r} ({owned.child.status.id})"
 
 
-def _finding(problem: Problem, owned: Owned, text: str, remedy: str) -> Finding:
-    return Finding(problem=problem, order=owned.ref.workflow_id, text=text, remedy=remedy)
+def _declared(owned: Owned) -> Row:
+    """Of an import, only the name that it has found."""
+    if owned.child.spec.get("import"):
+        return {field: value for field, value in owned.child.status.resource.items() if field == "name"}
+    return owned.child.spec.get("resource") or {}
 
 
-def _delete_child(owned: Owned) -> str:
-    """A remedy for the children that an order makes again."""
-    kind, meta = owned.child.kind, owned.child.metadata
-    return f"kubectl -n {meta.namespace} delete {kind.plural}.{kind.group} {meta.name}"
+def _on_child(verb: str, owned: Owned) -> str:
+    kind = owned.child.kind
+    meta = owned.child.metadata
+    return f"kubectl -n {meta.namespace} {verb} {kind.plural}.{kind.group} {meta.name}"
 
 
-def _enable_child(owned: Owned) -> str:
-    kind, meta = owned.child.kind, owned.child.metadata
-    change = quote('{"spec":{"resource":{"enabled":true}}}')
-    return f"kubectl -n {meta.namespace} patch {kind.plural}.{kind.group} {meta.name} --type=merge -p {change}"
+def _missing(noun: str, owned: Owned, held: Held, if_missing: str) -> Iterator[Finding]:
+    text = f"{_named(noun, owned)} is not in Keystone"
+    if noun != "endpoint":
+        yield owned.finding(Problem.MISSING, text, if_missing, confirmable=True)
+    elif owned.child.status.resource.get("serviceID") in held.rows["service"]:  # a missing service is one finding
+        # The order makes the child again.
+        yield owned.finding(Problem.MISSING, text, _on_child("delete", owned), confirmable=True)
 
 
-def _resource(noun: str, owned: Owned, row: Row | None, held: Held, if_missing: str) -> Iterator[Finding]:
-    child, id_ = owned.child, owned.child.status.id
-    declared = child.spec.get("resource") or {}
-    named = f"{noun} {declared.get('interface') or adoption.name_of(child)!r} ({id_})"
-    if row is None:
-        if noun != "endpoint":
-            yield _finding(Problem.MISSING, owned, f"{named} is not in Keystone", if_missing)
-        elif child.status.resource.get("serviceID") in held.rows["service"]:
-            yield _finding(Problem.MISSING, owned, f"{named} is not in Keystone", _delete_child(owned))
+def _enabled_or_not(noun: str, owned: Owned, row: Row, inventory: Inventory) -> Iterator[Finding]:
+    enabled = row.get("enabled", True)
+    lockout = inventory.lockout_of(owned.order)
+    if lockout is not None and noun in _DISABLED_BY_LOCKOUT:
+        if enabled and not lockout.undo:
+            yield access.not_revoked(owned, f"{_named(noun, owned)} is enabled")
         return
-    if not row.get("enabled", True):
-        text, command = f"{named} is disabled", f"openstack {noun} set --enable {id_}"
-        if adoption.declares_disabled(child):
-            text, command = f"{text}, also in its K-ORC object", _enable_child(owned)
-        yield _finding(Problem.DISABLED, owned, text, f"If that is not intended: {command}")
-    if not korc.up_to_date(child):
+    if enabled:
+        return
+    text = f"{_named(noun, owned)} is disabled"
+    command = f"openstack {noun} set --enable {owned.child.status.id}"
+    if adoption.declares_disabled(owned.child):
+        change = quote('{"spec":{"resource":{"enabled":true}}}')
+        text += ", also in its K-ORC object"
+        command = f"{_on_child('patch', owned)} --type=merge -p {change}"
+    yield owned.finding(Problem.DISABLED, text, f"If that is not intended: {command}", confirmable=True)
+
+
+def _changed(noun: str, owned: Owned, row: Row) -> Iterator[Finding]:
+    if not korc.up_to_date(owned.child):
         return  # the order reports that K-ORC has yet to apply a change
+    declared = _declared(owned)
     for field in ("name", "type", "interface", "url"):
         if field in declared and str(row.get(field, "")).strip() != declared[field].strip():
+            text = f"{_named(noun, owned)} has the {field} {row.get(field)!r}"
+            remedy = f"openstack {noun} set --{field} {quote(declared[field])} {owned.child.status.id}"
             problem = Problem.RENAMED if field == "name" else Problem.CHANGED
-            remedy = f"openstack {noun} set --{field} {quote(declared[field])} {id_}"
-            yield _finding(problem, owned, f"{named} has the {field} {row.get(field)!r}", remedy)
+            yield owned.finding(problem, text, remedy, confirmable=True)
 
 
-def _ordered_grant(owned: Owned) -> tuple[str, ...]:
-    """Role, user and project of a RoleAssignment."""
-    return tuple(owned.child.status.resource.get(field, "") for field in ("roleID", "userID", "projectID"))
-
-
-def _held_grant(grant: Row) -> tuple[str, ...]:
-    """The same of an assignment in Keystone. An inherited one applies to other projects."""
-    scope = {} if "OS-INHERIT:inherited_to" in grant["scope"] else grant["scope"]
-    return grant["role"]["id"], grant.get("user", {}).get("id", ""), scope.get("project", {}).get("id", "")
-
-
-def _missing_grants(children: Sequence[Owned], held: Held) -> Iterator[Finding]:
-    """The roles of a missing user or project are not listed again."""
-    granted, users, projects = set(map(_held_grant, held.grants)), held.rows["user"], held.rows["project"]
-    for owned in children:
-        if owned.child.kind != kinds.KORC_ROLE_ASSIGNMENT or not (_is_managed(owned) and korc.up_to_date(owned.child)):
-            continue
-        role, user, project = grant = _ordered_grant(owned)
-        if grant not in granted and user in users and project in projects:
-            text = f"user {users[user]['name']!r} lacks the role {role} on project {projects[project]['name']!r}"
-            yield _finding(Problem.MISSING, owned, text, f"openstack role add --user {user} --project {project} {role}")
-
-
-def _missing_credentials(children: Sequence[Owned], held: Held) -> Iterator[Finding]:
-    """Only the live credential counts, and not one of a missing user."""
-    existing = {row["id"] for rows in held.credentials.values() for row in rows}
-    users = {each.child.metadata.name: each.child.status.id for each in children if each.child.kind == kinds.KORC_USER}
-    for owned in children:
-        child = owned.child
-        status = owned.order.status if owned.order else {}
-        live = ((status.get("account") or {}).get("applicationCredential") or status).get("credentialID")
-        if child.kind != kinds.KORC_APPLICATION_CREDENTIAL or child.status.id != live:
-            continue
-        if child.status.id not in existing and users.get(child.spec["resource"]["userRef"]) in held.credentials:
-            text = f"application credential {child.metadata.name!r} ({child.status.id}) is not in Keystone"
-            remedy = f"c5c3-orders rotate {owned.ref.workflow_id}"
-            yield _finding(Problem.MISSING, owned, text, remedy)
-
-
-def _unordered_grants(
-    own: Resources, children: Sequence[Owned], held: Held, reported: Sequence[Row]
-) -> Iterator[Finding]:
-    """Roles of an ordered user, and roles on an ordered project, unless another finding has `reported` them."""
-    ordered = {_ordered_grant(each) for each in children if each.child.kind == kinds.KORC_ROLE_ASSIGNMENT}
-    for grant in held.grants:
-        scope, actor = grant["scope"], "user" if "user" in grant else "group"
-        owned = own["user"].get(grant[actor]["id"]) or own["project"].get(scope.get("project", {}).get("id", ""))
-        if owned is None or _held_grant(grant) in ordered or grant in reported:
-            continue
-        target = next(noun for noun in ("project", "domain", "system") if noun in scope)
-        place = "the system" if target == "system" else f"{target} {scope[target].get('name')!r}"
-        text = f"{actor} {grant[actor].get('name')!r} has the role {grant['role'].get('name')!r} on {place}"
-        options = f"--{actor} {grant[actor]['id']} --{target} {scope[target].get('id', 'all')}"
-        options += " --inherited" if "OS-INHERIT:inherited_to" in scope else ""
-        yield _finding(Problem.UNORDERED, owned, text, f"openstack role remove {options} {grant['role']['id']}")
-
-
-def _unordered_access(own: Resources, children: Sequence[Owned], held: Held) -> Iterator[Finding]:
-    """The groups and application credentials of ordered users."""
-    ordered = {each.child.status.id for each in children if each.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
-    for id_, owned in own["user"].items():
-        named = f"user {adoption.name_of(owned.child)!r}"
-        for group in held.groups.get(id_, ()):
-            text = f"{named} is a member of group {group['name']!r}"
-            yield _finding(Problem.UNORDERED, owned, text, f"openstack group remove user {group['id']} {id_}")
-        for row in held.credentials.get(id_, ()):
-            if row["id"] not in ordered:
-                text = f"{named} has the application credential {row['name']!r}"
-                remedy = f"With that user's login: openstack application credential delete {row['id']}"
-                yield _finding(Problem.UNORDERED, owned, text, remedy)
-
-
-def _unordered_endpoints(plane: ControlPlane, own: Resources, everybodys: Resources, held: Held) -> Iterator[Finding]:
-    """One service with endpoints for other regions is a usual layout, so those do not count."""
+def _endpoints(plane: ControlPlane, own: Resources, everybodys: Resources, held: Held) -> Iterator[Finding]:
+    """The endpoints of ordered services. Others' endpoints for other regions are a usual layout, and do not count."""
+    in_region = {
+        (row["service_id"], row["interface"])
+        for row in held.rows["endpoint"].values()
+        if row.get("region_id") == plane.region
+    }
     for id_, row in held.rows["endpoint"].items():
-        owned = own["service"].get(row["service_id"])
-        if owned and id_ not in everybodys["endpoint"] and row.get("region_id") in (None, plane.region):
-            text = f"service {adoption.name_of(owned.child)!r} has the {row['interface']} endpoint {row['url']!r}"
-            yield _finding(Problem.UNORDERED, owned, text, f"openstack endpoint delete {id_}")
+        region = row.get("region_id")
+        endpoint = own["endpoint"].get(id_)
+        service = own["service"].get(row["service_id"])
+        if endpoint and row.get("enabled", True) and (row["service_id"], row["interface"]) not in in_region:
+            place = f"is in the region {region!r}" if region else "has no region"
+            text = f"{_named('endpoint', endpoint)} {place}, so clients that name {plane.region!r} do not find it"
+            remedy = f"openstack endpoint set --region {quote(plane.region)} {id_}"
+            declares_region = "regionRef" in _declared(endpoint)  # K-ORC 2.6 cannot set one
+            yield endpoint.finding(Problem.OUTSIDE_REGION, text, remedy, confirmable=declares_region)
+        if service and id_ not in everybodys["endpoint"] and region in (None, plane.region):
+            text = f"service {adoption.name_of(service.child)!r} has the {row['interface']} endpoint {row['url']!r}"
+            yield service.finding(Problem.UNORDERED, text, f"openstack endpoint delete {id_}")
 
 
-def _services_of_the_same_type(own: Resources, everybodys: Resources, held: Held) -> Iterator[Finding]:
-    """Only for KeystoneServices. A catalog entry is refused beside another service, unless its type is shared."""
+def _services_of_the_same_type(
+    own: Resources, everybodys: Resources, held: Held, shared_types: Collection[str]
+) -> Iterator[Finding]:
+    """A catalog entry is refused beside another service of its type, but does not notice one that is added later."""
     types = ServiceTypes()
     in_catalog = {id_: row for id_, row in held.rows["service"].items() if row.get("enabled", True)}
     for id_, owned in own["service"].items():
-        if owned.ref.kind != kinds.KEYSTONE_SERVICE.kind or id_ not in in_catalog:
+        if id_ not in in_catalog:
             continue
         type_ = in_catalog[id_]["type"]
-        names = types.get_all_types(type_)
+        names = set(types.get_all_types(type_))
+        if owned.ref.kind == kinds.KEYSTONE_CATALOG_ENTRY.kind and not names.isdisjoint(shared_types):
+            continue
         for other_id, row in in_catalog.items():
             name = row.get("name") or ""
             if other_id == id_ or row["type"] not in names or name.startswith(adoption.INTERIM):
@@ -211,7 +201,7 @@ def _services_of_the_same_type(own: Resources, everybodys: Resources, held: Held
                 remedy = f"If that is not intended: delete this order or {other.ref.workflow_id}"
             else:
                 remedy = f"If that is not intended: openstack service set --disable {other_id}"
-            yield _finding(Problem.SAME_TYPE, owned, text, remedy)
+            yield owned.finding(Problem.SAME_TYPE, text, remedy)
 
 
 def _leftovers(everybodys: Resources, held: Held) -> Iterator[Finding]:

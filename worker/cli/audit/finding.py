@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from enum import Enum
+
+from pydantic import Field
 
 from workflows.api.meta import Model
 
@@ -14,29 +17,49 @@ class Problem(Enum):
     RENAMED = "renamed"
     CHANGED = "changed"
     SAME_TYPE = "same type"
+    OUTSIDE_REGION = "not in the region"
     UNORDERED = "granted without an order"
     INHERITED = "inherited"
+    NOT_REVOKED = "not revoked"
 
 
 class Finding(Model):
-    """One difference. `order` is a workflow id, and empty if no order has the resource."""
+    """One difference.
+
+    order        a workflow id, and empty if no order has the resource
+    confirmable  the order finds it too when it is resynced
+    """
 
     problem: Problem
     order: str = ""
     text: str
     remedy: str
+    confirmable: bool = Field(False, exclude=True)
+
+
+@dataclass
+class Compared:
+    """The result of one comparison. `Audited` describes the fields."""
+
+    findings: list[Finding] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
+    skipped: list[str] = field(default_factory=list)
 
 
 class Audited(Model):
     """The result of `audit`.
 
-    clean    there is no finding and no error
-    errors   what could not be compared, with the cause
-    skipped  what was not asked for
+    clean     there is no finding and no error
+    complete  there is no error
+    errors    what could not be read or requested, with the cause
+    skipped   what the given logins cannot read
+    resynced  the orders whose resync was requested
     """
 
     clean: bool
+    complete: bool
     orders: int
     findings: tuple[Finding, ...] = ()
     errors: tuple[str, ...] = ()
     skipped: tuple[str, ...] = ()
+    resynced: tuple[str, ...] = ()

@@ -1,24 +1,37 @@
-"""Reads the orders, the planes and the children that stand for something in Keystone or OpenBao."""
+"""Reads the orders, the planes, the lockouts, and the children that stand for something in Keystone or OpenBao.
+
+An object is an order's child if the order's `Marks` accept it, as in the steps. Its labels, its controller reference
+and its name only propose the order.
+"""
 
 from __future__ import annotations
 
+import asyncio
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
+from activities.orders.cluster_names import AnotherName, Registered
 from worker.cli import orders
+from worker.cli.audit.finding import Finding, Problem
+from worker.cli.doctor.check import in_batches
 from worker.cli.doctor.planes import planes_of
 from worker.cli.orders import Order, Unread
-from workflows.api import kinds
+from workflows.api import kinds, lockout
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
+from workflows.api.lockout import Lockout, Phase
+from workflows.children.declared import Beside
 from workflows.declaration.kind import Registry
 from workflows.reconcile.naming import order_named
 from workflows.reconcile.observed import child_of
 from workflows.reconcile.order import OrderRef
+from workflows.reconcile.payloads import OrderSeen
 
 _RESOURCES = (
     kinds.KORC_PROJECT,
@@ -26,6 +39,7 @@ _RESOURCES = (
     kinds.KORC_SERVICE,
     kinds.KORC_ENDPOINT,
     kinds.KORC_ROLE,
+    kinds.KORC_KEYSTONE_GROUP,
     kinds.KORC_ROLE_ASSIGNMENT,
     kinds.KORC_APPLICATION_CREDENTIAL,
     kinds.PUSH_SECRET,
@@ -33,56 +47,194 @@ _RESOURCES = (
 
 
 class Owned(NamedTuple):
-    """A child, and the order that its labels name. `order` is None if that was not listed."""
+    """A child and its order. If that was not listed, `order` is None and `ref` is from the child's labels."""
 
     child: Child
     ref: OrderRef
     order: Order | None
 
+    def finding(self, problem: Problem, text: str, remedy: str, *, confirmable: bool = False) -> Finding:
+        return Finding(problem=problem, order=self.ref.workflow_id, text=text, remedy=remedy, confirmable=confirmable)
+
 
 @dataclass(frozen=True)
 class Inventory:
-    """Everything of all planes, because several planes may share one Keystone."""
+    """Everything of all planes, because several planes may share one Keystone.
+
+    refs      each order's reference by its uid, with the cluster name that its children carry
+    lockouts  those that are not undone completely, by the plane's namespace, cluster and namespace
+    """
 
     planes: list[ControlPlane]
     orders: list[Order]
+    refs: Mapping[str, OrderRef]
     children: list[Owned]
+    lockouts: Mapping[tuple[str, str, str], Lockout]
     unread: tuple[Unread, ...]
 
     def of_plane(self, plane: ControlPlane) -> list[Owned]:
         """The children of the plane's orders, except those that are being deleted."""
+        key = plane.key
         return [
             each
             for each in self.children
-            if each.order and each.order.control_plane == plane.key and not (each.order.deleting or each.child.deleting)
+            if each.order and each.order.control_plane == key and not (each.order.deleting or each.child.deleting)
         ]
+
+    def lockout_of(self, order: Order | None) -> Lockout | None:
+        if order is None or not self.lockouts:
+            return None
+        home = order.control_plane.partition("/")[0]
+        ref = self.refs[order.uid]
+        under_former_name = self.lockouts.get((home, ref.labelled_cluster, ref.namespace))
+        return self.lockouts.get((home, ref.cluster, ref.namespace), under_former_name)
+
+    def is_serving(self, order: Order) -> bool:
+        """True if the order should work. A paused order may still read Ready during a lockout."""
+        return order.ready and self.lockout_of(order) is None
 
 
 async def read(clusters: Clusters, registry: Registry) -> Inventory:
-    """One list for each kind and cluster."""
-    planes = await planes_of(clusters)
-    served = [kind for kind in registry if kind.removal]
-    listed = await orders.listed(clusters, served, None, "all")
-    known = {order.ref: order for order in listed.orders}
+    """One list for each kind and cluster. Raises an error if planes or children cannot be listed."""
+    served = Registry(*(each for each in registry.workflows if each.kind.removal))
+    planes, lockouts, listed, children = await asyncio.gather(
+        planes_of(clusters),
+        _lockouts(clusters.management),
+        orders.listed(clusters, list(served), None, "all"),
+        in_batches(_listed(clusters.management, resource) for resource in _RESOURCES),
+    )
+    labelled = [(child, _labelled(child, served)) for of_kind in children for child in of_kind]
+    distinct = await _once_each(clusters, listed.orders)
+    refs, unread = await _references(clusters, served, distinct, planes, [ref for _, ref in labelled if ref])
+    owners = _Owners(served, [order for order in distinct if order.uid in refs], refs)
     homes = {plane.namespace for plane in planes}
-    children = []
-    for resource in _RESOURCES:
-        for child in await _listed(clusters.management, resource):
-            named = (order_named(kind.name, child.metadata.labels, at_home=not kind.on_targets) for kind in served)
-            ref = next(filter(None, named), None)
-            if ref is not None and (child.metadata.namespace in homes or _is_beside(child, ref)):
-                children.append(Owned(child, ref, known.get(ref)))
-    return Inventory(planes, list(listed.orders), children, listed.unread)
+    owned = []
+    for child, ref in labelled:
+        if order := owners.of(child, ref):
+            owned.append(Owned(child, refs[order.uid], order))
+        elif ref is not None and child.metadata.namespace in homes:  # elsewhere, a tenant may have set the labels
+            owned.append(Owned(child, ref, None))
+    return Inventory(planes, owners.orders, refs, owned, lockouts, (*listed.unread, *unread))
+
+
+def labelled_as(ref: OrderRef) -> OrderRef:
+    """The order that the labels of this order's children name."""
+    if not ref.made_on:
+        return ref
+    return OrderRef(kind=ref.kind, cluster=ref.made_on, namespace=ref.namespace, name=ref.name)
+
+
+class _Owners:
+    """Finds a child's order."""
+
+    def __init__(self, registry: Registry, listed: list[Order], refs: Mapping[str, OrderRef]) -> None:
+        self.orders = listed
+        self._registry = registry
+        self._refs = refs
+        self._by_uid = {order.uid: order for order in listed}
+        self._by_labels: dict[OrderRef, Order] = {}
+        self._by_name: dict[tuple[Kind, str, str], Order] = {}
+        # A renamed cluster's order comes last. It keeps its children if another cluster gets the former name.
+        for order in sorted(listed, key=lambda each: bool(refs[each.uid].made_on)):
+            ref = refs[order.uid]
+            self._by_labels[labelled_as(ref)] = order
+            for declared in registry[order.kind].children:
+                if declared.name and declared.beside is Beside.ORDER and not ref.cluster:
+                    self._by_name[declared.resource, ref.namespace, declared.name(ref)] = order
+
+    def of(self, child: Child, labelled: OrderRef | None) -> Order | None:
+        for order in self._proposed(child, labelled):
+            if order is None or not self._is_in_place(child, order):
+                continue
+            if self._registry[order.kind].marks(self._refs[order.uid], order.uid).own(child.metadata):
+                return order
+        return None
+
+    def _proposed(self, child: Child, labelled: OrderRef | None) -> Iterator[Order | None]:
+        meta = child.metadata
+        if labelled is not None:
+            yield self._by_labels.get(labelled)
+        for owner in meta.owner_references:
+            yield self._by_uid.get(owner.get("uid", ""))
+        yield self._by_name.get((child.kind, meta.namespace, meta.name))
+
+    def _is_in_place(self, child: Child, order: Order) -> bool:
+        """True if the steps look for the order's children there."""
+        meta = child.metadata
+        if meta.namespace == order.control_plane.partition("/")[0]:
+            return True
+        return self._by_name.get((child.kind, meta.namespace, meta.name)) is order
 
 
 async def _listed(cluster: Cluster, resource: Kind) -> list[Child]:
+    children = []
     try:
-        return [child_of(resource, item) async for page in cluster.pages(resource, None) for item in page["items"]]
+        async for page in cluster.pages(resource, None):
+            for item in page["items"]:
+                # Half of an object's size, for tens of thousands of objects.
+                meta = {**item["metadata"], "managedFields": ()}
+                children.append(child_of(resource, {**item, "metadata": meta}))
     except NotServed:
-        return []
+        if children:  # the kind is served, so the 404 for a later page is a failure
+            raise
+    return children
 
 
-def _is_beside(child: Child, ref: OrderRef) -> bool:
-    """Tenants can put any label on their own objects. Only a KeystoneService has its PushSecret beside itself."""
-    is_backup = (child.kind, ref.kind) == (kinds.PUSH_SECRET, kinds.KEYSTONE_SERVICE.kind)
-    return is_backup and child.metadata.namespace == ref.namespace
+async def _lockouts(management: Cluster) -> dict[tuple[str, str, str], Lockout]:
+    leases = await management.list(kinds.LEASE, labels=lockout.LABELS)
+    return {
+        (each.plane_namespace, each.cluster, each.namespace): each
+        for each in map(Lockout.of, leases["items"])
+        if each is not None and each.phase is not Phase.RESTORED
+    }
+
+
+def _labelled(child: Child, registry: Registry) -> OrderRef | None:
+    named = (order_named(kind.name, child.metadata.labels, at_home=not kind.on_targets) for kind in registry)
+    return next(filter(None, named), None)
+
+
+async def _once_each(clusters: Clusters, listed: Sequence[Order]) -> list[Order]:
+    """An order that two registrations reach is served under the older one."""
+    if len({order.uid for order in listed}) == len(listed):
+        return list(listed)
+    rank = {each.name: number for number, each in enumerate(await clusters.registrations())}
+    by_uid: dict[str, Order] = {}
+    for order in sorted(listed, key=lambda each: rank.get(each.cluster, -1)):
+        by_uid.setdefault(order.uid, order)
+    return list(by_uid.values())
+
+
+async def _references(
+    clusters: Clusters,
+    registry: Registry,
+    listed: Sequence[Order],
+    planes: Sequence[ControlPlane],
+    labelled: Sequence[OrderRef],
+) -> tuple[dict[str, OrderRef], list[Unread]]:
+    """`Inventory.refs`, without the orders whose children cannot be determined, and an error for each of those."""
+    refs = {order.uid: order.ref for order in listed}
+    names = defaultdict[tuple[str, str], set[str]](set)
+    for ref in labelled:
+        names[ref.kind, ref.key].add(ref.cluster)
+    registered = Registered(clusters, registry)
+    by_key = {plane.key: plane for plane in planes}
+    unread = []
+
+    async def resolve(order: Order) -> None:
+        # The claim of a paused order is only read.
+        seen = OrderSeen(
+            uid=order.uid, plane_key=order.control_plane, spec=order.spec, status=order.status, paused="by the audit"
+        )
+        try:
+            refs[order.uid] = await registered.with_children(order.ref, seen, by_key.get(order.control_plane))
+        except AnotherName as error:
+            unread.append(Unread(cluster=order.cluster, what=order.ref.workflow_id, error=str(error)))
+            del refs[order.uid]
+
+    def may_be_renamed(ref: OrderRef) -> bool:
+        """Saves a request for each order whose children all carry its cluster's current name."""
+        return bool(ref.cluster) and names[ref.kind, ref.key] != {ref.cluster}
+
+    await in_batches(resolve(order) for order in listed if may_be_renamed(order.ref))
+    return refs, unread

@@ -1,92 +1,250 @@
-"""Reads what Keystone holds: five lists, and two requests for each ordered user."""
+"""Reads what Keystone holds: a few lists, and the application credentials of each ordered user.
+
+Role assignments are listed without names. With them, Keystone needs a minute for 5,000 rows, and answers 404 if one row
+names a deleted project. The few names that a finding needs are read one by one.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
-from typing import Any
-from urllib.parse import quote
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from functools import partial
+from typing import NamedTuple
 
-from keystoneauth1.exceptions import ClientException
-from openstack.connection import Connection
-from openstack.exceptions import NotFoundException, SDKException, raise_from_response
-from openstack.proxy import Proxy
-
+from worker.cli.audit.lists import Cut, Failed, Lists, Row, for_each
 from worker.cli.errors import NotDone
 from worker.cli.plane import login
 from worker.cli.plane.config import AdminCloud
 
-Row = dict[str, Any]
 NOUNS = ("project", "user", "service", "endpoint")
+_SECONDS = 120
+"""For one request. All role assignments come in one response."""
+
+
+class Grant(NamedTuple):
+    """A role assignment.
+
+    actor  user or group
+    scope  project, domain or system
+    """
+
+    role_id: str
+    actor: str
+    actor_id: str
+    scope: str
+    scope_id: str
+    inherited: bool = False
+
+    @classmethod
+    def of(cls, row: Row) -> Grant:
+        actor = "user" if "user" in row else "group"
+        scope = next(noun for noun in ("project", "domain", "system") if noun in row["scope"])
+        inherited = "OS-INHERIT:inherited_to" in row["scope"]
+        return cls(row["role"]["id"], actor, row[actor]["id"], scope, row["scope"][scope].get("id", "all"), inherited)
 
 
 @dataclass(frozen=True)
+class Wanted:
+    """What the orders have in Keystone.
+
+    ids     of their resources, by noun
+    grants  their role assignments
+    users   the ids of the users whose groups and credentials are read
+    """
+
+    ids: Mapping[str, Collection[str]]
+    grants: Collection[Grant]
+    users: Collection[str]
+
+
+@dataclass
 class Held:
     """Keystone's rows.
 
-    rows         by noun and id
-    grants       all role assignments, with names
+    rows         by noun and id. Every ordered resource that exists is among them, even if a list was cut
+    grants       all role assignments
+    names        by noun and id, for the orders' grants that are missing or not ordered; None if it is gone
     groups       by the id of an ordered user
-    credentials  its application credentials, likewise
+    credentials  its application credentials, likewise. A user is absent if they were not read
+    trusts       the trusts that it has given, likewise
+    ec2          the ids of its EC2 credentials, likewise
+    errors       what could not be read
+    skipped      what the login is not able to read
     """
 
     rows: Mapping[str, Mapping[str, Row]]
     grants: list[Row]
-    groups: Mapping[str, list[Row]]
-    credentials: Mapping[str, list[Row]]
+    names: Mapping[tuple[str, str], str | None] = field(default_factory=dict)
+    groups: Mapping[str, list[Row]] = field(default_factory=dict)
+    credentials: Mapping[str, list[Row]] = field(default_factory=dict)
+    trusts: Mapping[str, list[Row]] = field(default_factory=dict)
+    ec2: Mapping[str, list[str]] = field(default_factory=dict)
+    errors: list[str] = field(default_factory=list)
+    skipped: list[str] = field(default_factory=list)
+
+    def name(self, noun: str, id_: str) -> str:
+        """The id, if the name is not known."""
+        row = self.rows.get(noun, {}).get(id_, {})
+        return row.get("name") or self.names.get((noun, id_)) or id_
+
+    def is_gone(self, noun: str, id_: str) -> bool:
+        return (noun, id_) in self.names and self.names[noun, id_] is None
 
 
-def read(cloud: AdminCloud, expected: Mapping[str, Collection[str]], keystone_id: str = "") -> Held:
-    """Raises NotDone.
-
-    expected     the ids of the orders' resources, by noun
-    keystone_id  the id of a role that the plane's Keystone has, if one is recorded
-    """
+def read(cloud: AdminCloud, wanted: Wanted, keystone_id: str = "") -> Held:
+    """Raises NotDone. `keystone_id` is the id of a role that the plane's Keystone has, if one is recorded."""
     session, _ = login.connect(cloud)
+    session.timeout = _SECONDS
+    lists = Lists(session, cloud.auth_url)
     try:
-        with Connection(session=session, identity_endpoint_override=cloud.auth_url) as connection:
-            if keystone_id and not _get(connection.identity, f"/roles/{quote(keystone_id, safe='')}"):
-                # Everything would be reported as missing.
-                raise NotDone(
-                    f"{cloud.auth_url} is not the plane's Keystone, or a gateway answers for it: it lacks the role"
-                    f" {keystone_id} that the plane has recorded. Nothing was compared"
-                )
-            return _held(connection.identity, expected)
-    except (SDKException, ClientException) as error:
+        if keystone_id and lists.one("role", keystone_id) is None:
+            # Everything would be reported as missing.
+            raise NotDone(
+                f"{cloud.auth_url} is not the plane's Keystone, or a gateway answers for it: it lacks the role"
+                f" {keystone_id} that the plane has recorded. Nothing was compared"
+            )
+        return held_by(lists, wanted, has_password=cloud.has_password)
+    except Failed as error:
         raise NotDone(f"Keystone at {cloud.auth_url} cannot be read: {error}") from None
     finally:
         session.session.close()
 
 
-def _held(identity: Proxy, expected: Mapping[str, Collection[str]]) -> Held:
-    rows = {noun: {row["id"]: row for row in _listed(identity, f"/{noun}s")} for noun in NOUNS}
-    for noun, ids in expected.items():
-        # A list may be truncated, and lacks the users of domains with their own backend.
-        for id_ in set(ids) - rows[noun].keys():
-            if found := _get(identity, f"/{noun}s/{quote(id_, safe='')}"):
-                rows[noun][id_] = found[noun]
-    users = [id_ for id_ in expected["user"] if id_ in rows["user"]]
-    return Held(
-        rows=rows,
-        grants=list(_listed(identity, "/role_assignments?include_names")),
-        groups={id_: list(_listed(identity, f"/users/{id_}/groups")) for id_ in users},
-        credentials={id_: list(_listed(identity, f"/users/{id_}/application_credentials")) for id_ in users},
-    )
+def held_by(lists: Lists, wanted: Wanted, *, has_password: bool) -> Held:
+    """Raises Failed without the resources or the role assignments. Other failures are in the result."""
+    errors: list[str] = []
+    rows = {noun: _rows(lists, noun, wanted, errors) for noun in NOUNS}
+    held = Held(rows=rows, grants=lists.all("/role_assignments"), errors=errors)
+    grants = [Grant.of(row) for row in held.grants]
+    with _noting(held, "the names in role assignments"):
+        held.names = _names(lists, grants, wanted, rows)
+
+    users = sorted(id_ for id_ in wanted.users if id_ in rows["user"])
+    if not users:
+        return held
+    with _noting(held, "the groups of ordered users"):
+        held.groups = _groups(lists, users, grants)
+    with _noting(held, "application credentials"):
+        # Keystone has no list of all users' application credentials.
+        held.credentials = for_each(users, partial(lists.below, "user", collection="application_credentials"))
+    with _noting(held, "trusts", needs_password=not has_password):
+        held.trusts = _trusts(lists)
+    with _noting(held, "EC2 credentials", needs_password=not has_password):
+        held.ec2 = _ec2_credentials(lists, users)
+    return held
 
 
-def _listed(identity: Proxy, path: str) -> Iterator[Row]:
-    """Follows the pages. A link has Keystone's public address, so only its query is used."""
-    base, _, query = path.partition("?")
-    while page := _get(identity, f"{base}?{query}"):
-        yield from page[base.rpartition("/")[2]]
-        if not (query := ((page.get("links") or {}).get("next") or "").partition("?")[2]):
-            return
-
-
-def _get(identity: Proxy, path: str) -> Row | None:
-    response = identity.get(path)
+@contextmanager
+def _noting(held: Held, what: str, *, needs_password: bool = False) -> Iterator[None]:
+    """Records a failure of the block. With `needs_password`, a 403 is expected."""
     try:
-        raise_from_response(response)
-    except NotFoundException:
-        return None
-    return dict(response.json())
+        yield
+    except Failed as error:
+        if needs_password and error.status == 403:
+            remedy = "name a login with a password in --os-cloud"
+            held.skipped.append(f"{what} were not read, because Keystone hides them from this login: {remedy}")
+        else:
+            held.errors.append(f"{what} could not be read: {error}")
+
+
+def _rows(lists: Lists, noun: str, wanted: Wanted, errors: list[str]) -> dict[str, Row]:
+    rows = _listed(lists, noun, errors)
+    domains = {row.get("domain_id") for row in rows.values()}
+    for id_ in wanted.ids[noun]:
+        # Only a request for the id shows that a resource is missing.
+        row = None if id_ in rows else lists.one(noun, id_)
+        if row is None:
+            continue
+        rows[id_] = row
+        if noun == "user" and row["domain_id"] not in domains:
+            # With domain-specific drivers, the list has only the users of the login's domain.
+            domains.add(row["domain_id"])
+            rows.update(_listed(lists, noun, errors, domain_id=row["domain_id"]))
+    return rows
+
+
+def _listed(lists: Lists, noun: str, errors: list[str], **filters: str) -> dict[str, Row]:
+    """The rows by id. A cut list gives its first rows, and an error."""
+    try:
+        rows = lists.all(f"/{noun}s", **filters)
+    except Cut as cut:
+        rows = cut.rows
+        in_ldap = noun == "user" and not any(_is_in_database(row["id"]) for row in rows)
+        if not in_ldap:  # no order makes a user there
+            errors.append(str(cut))
+    return {row["id"]: row for row in rows}
+
+
+def _is_in_database(id_: str) -> bool:
+    """False for a user or group in LDAP, whose id has another form."""
+    return re.fullmatch("[0-9a-f]{32}", id_) is not None
+
+
+def _names(
+    lists: Lists, grants: Collection[Grant], wanted: Wanted, rows: Mapping[str, Mapping[str, Row]]
+) -> dict[tuple[str, str], str | None]:
+    unknown = defaultdict[str, set[str]](set)
+    for grant in set(grants).symmetric_difference(wanted.grants):
+        if grant.actor_id not in wanted.ids["user"] and grant.scope_id not in wanted.ids["project"]:
+            continue
+        for noun, id_ in (("role", grant.role_id), (grant.actor, grant.actor_id), (grant.scope, grant.scope_id)):
+            if noun != "system" and id_ not in rows.get(noun, ()):
+                unknown[noun].add(id_)
+    return {
+        (noun, id_): row["name"] if row else None
+        for noun, ids in unknown.items()
+        for id_, row in for_each(ids, partial(lists.one, noun)).items()
+    }
+
+
+def _groups(lists: Lists, users: Sequence[str], grants: Sequence[Grant]) -> dict[str, list[Row]]:
+    """Asks each group for its members, or each user for its groups, whichever needs fewer requests."""
+    try:
+        groups = {row["id"]: row for row in lists.all("/groups")}
+        # With domain-specific drivers, the list lacks the groups of other domains. Those with a role are known anyway.
+        ids = groups.keys() | {grant.actor_id for grant in grants if grant.actor == "group"}
+        ids = set(filter(_is_in_database, ids))  # a group in LDAP has only members in LDAP
+        if len(ids) < len(users):
+            return _by_members(lists, ids, groups)
+    except Cut:
+        pass  # a user's own list is shorter
+    return for_each(users, partial(lists.below, "user", collection="groups"))
+
+
+def _by_members(lists: Lists, ids: Collection[str], groups: Mapping[str, Row]) -> dict[str, list[Row]]:
+    by_user = defaultdict[str, list[Row]](list)
+    for id_, members in for_each(ids, partial(lists.below, "group", collection="users")).items():
+        group = groups.get(id_) or lists.one("group", id_)
+        if group is None:
+            continue  # deleted meanwhile
+        for member in members:
+            by_user[member["id"]].append(group)
+    return by_user
+
+
+def _trusts(lists: Lists) -> dict[str, list[Row]]:
+    """By trustor. Keystone also lists expired trusts."""
+    by_user = defaultdict[str, list[Row]](list)
+    for row in lists.all("/OS-TRUST/trusts"):
+        if not row.get("expires_at") or datetime.fromisoformat(row["expires_at"]) > datetime.now(UTC):
+            by_user[row["trustor_user_id"]].append(row)
+    return by_user
+
+
+def _ec2_credentials(lists: Lists, users: Sequence[str]) -> dict[str, list[str]]:
+    """Only the ids are kept. The responses also have the secrets."""
+    # A login that may not read them gets an empty list of all credentials, but a 403 for this one.
+    lists.all(f"/users/{users[0]}/credentials/OS-EC2", key="credentials")
+    try:
+        rows = lists.all("/credentials", type="ec2")
+    except Cut:
+        of_users = for_each(users, lambda id_: lists.all("/credentials", type="ec2", user_id=id_))
+        rows = [row for listed in of_users.values() for row in listed]
+    by_user = defaultdict[str, list[str]](list)
+    for row in rows:
+        by_user[row["user_id"]].append(row["id"])
+    return by_user

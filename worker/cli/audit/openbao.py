@@ -1,25 +1,59 @@
-"""Compares OpenBao's database roles and backups with the orders. It lists names, and reads no secret."""
+"""Compares OpenBao's database roles and backups with the orders. It lists names, and reads no secret.
+
+A namespace's backups are in the mount that its secret store names.
+"""
 
 from __future__ import annotations
 
+import asyncio
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import cache, partial
+from typing import NamedTuple
 
 import hvac
 from hvac.exceptions import VaultError
 from requests import RequestException
 
-from worker.cli.audit.finding import Finding, Problem
+from activities.clients.errors import NotServed
+from activities.clients.kube.cluster import Cluster
+from worker.cli.audit.finding import Compared, Finding, Problem
 from worker.cli.audit.inventory import Inventory
+from worker.cli.audit.lists import for_each
 from worker.cli.errors import NotDone
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import MARIADB_DATABASE, PUSH_SECRET
+from workflows.api.kinds import CLUSTER_SECRET_STORE, MARIADB_DATABASE, PUSH_SECRET, STORE_KINDS
 from workflows.api.openbao import ENGINE
 from workflows.declaration.kind import Registry
 
-_BACKUPS = "kv-v2"
 _FOLDERS = {"openstack/keystone": "service-accounts/", "openstack/rabbitmq": ""}
 """Below each is a folder for each namespace, in that one for each order, and in that this one."""
+
+
+class Mount(NamedTuple):
+    """A key-value engine. Without a `path`, External Secrets takes the first part of each key for it."""
+
+    path: str
+    versioned: bool
+
+    def listing(self, folder: str) -> str:
+        path, below = self._split(folder)
+        return f"{path}/metadata/{below}" if self.versioned else f"{path}/{below}"
+
+    def deletion(self, key: str) -> str:
+        path, below = self._split(key)
+        return f"bao kv {'metadata delete' if self.versioned else 'delete'} -mount={path} {below}"
+
+    def _split(self, key: str) -> tuple[str, str]:
+        if self.path:
+            return self.path, key
+        path, _, below = key.partition("/")
+        return path, below
+
+
+Stores = Mapping[tuple[str, str, str], Mount]
+"""The mounts of the secret stores, by kind, namespace and name."""
 
 
 def client() -> hvac.Client | None:
@@ -36,12 +70,33 @@ def client() -> hvac.Client | None:
     return bao if bao.token else None
 
 
-def findings(bao: hvac.Client, planes: list[ControlPlane], inventory: Inventory, registry: Registry) -> list[Finding]:
+async def compared(
+    bao: hvac.Client, management: Cluster, planes: Sequence[ControlPlane], inventory: Inventory, registry: Registry
+) -> Compared:
     """Raises NotDone."""
+    stores = await _stores(management)
+
+    def findings() -> list[Finding]:
+        return [*_roles(bao, planes, inventory, registry), *_backups(bao, planes, inventory, stores)]
+
     try:
-        return [*_roles(bao, planes, inventory, registry), *_backups(bao, planes, inventory)]
+        return Compared(findings=await asyncio.to_thread(findings))
     except (VaultError, RequestException, OSError) as error:
         raise NotDone(f"OpenBao at {bao.url} cannot be read: {' '.join(str(error).split())}") from None
+
+
+async def _stores(management: Cluster) -> Stores:
+    stores = {}
+    for kind in STORE_KINDS.values():
+        with suppress(NotServed):
+            for store in (await management.list(kind))["items"]:
+                meta = store["metadata"]
+                if vault := store["spec"]["provider"].get("vault"):
+                    path = (vault.get("path") or "").strip("/").removesuffix("/data")
+                    stores[kind.kind, meta.get("namespace", ""), meta["name"]] = Mount(
+                        path, vault.get("version") != "v1"
+                    )
+    return stores
 
 
 def _keys(bao: hvac.Client, path: str) -> list[str]:
@@ -49,20 +104,18 @@ def _keys(bao: hvac.Client, path: str) -> list[str]:
     return list(found["data"]["keys"]) if isinstance(found, dict) else []
 
 
-def _folders(bao: hvac.Client, path: str) -> set[str]:
-    """One request, instead of one for each of a plane's thousands of namespaces."""
-    return {key.removesuffix("/") for key in _keys(bao, path)}
-
-
-def _roles(bao: hvac.Client, planes: list[ControlPlane], inventory: Inventory, registry: Registry) -> Iterator[Finding]:
+def _roles(
+    bao: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, registry: Registry
+) -> Iterator[Finding]:
     """An order also has short-lived roles, whose names continue that of its own."""
-    roles, keys = set(_keys(bao, f"{ENGINE}/roles")), {plane.key for plane in planes}
+    roles = set(_keys(bao, f"{ENGINE}/roles"))
+    keys = {plane.key for plane in planes}
     ordered = set()
     for order in (each for each in inventory.orders if each.kind == MARIADB_DATABASE.kind):
-        stem = registry[order.kind].marks(order.ref, "").prefix.removesuffix("-")
+        stem = registry[order.kind].marks(inventory.refs[order.uid], "").prefix.removesuffix("-")
         role = order.status.get("roleName") or f"order.{order.control_plane.partition('/')[0]}.{stem}"
         ordered.add(role)
-        if order.ready and order.control_plane in keys and role not in roles:
+        if inventory.is_serving(order) and order.control_plane in keys and role not in roles:
             yield Finding(
                 problem=Problem.MISSING,
                 order=order.ref.workflow_id,
@@ -79,37 +132,60 @@ def _roles(bao: hvac.Client, planes: list[ControlPlane], inventory: Inventory, r
             )
 
 
-def _backups(bao: hvac.Client, planes: list[ControlPlane], inventory: Inventory) -> Iterator[Finding]:
+def _mounts(planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores) -> dict[str, Mount]:
+    """The namespaces that may have backups, with their mounts."""
+    mounts = {}
+    for plane in planes:
+        namespaces = {plane.namespace, *plane.spec.korc.service_registrations.allowed_namespaces}
+        namespaces |= {each.child.metadata.namespace for each in inventory.of_plane(plane)}
+        kind = plane.store_ref["kind"]
+        name = plane.store_ref["name"]
+        of_plane = stores.get((kind, "" if kind == CLUSTER_SECRET_STORE.kind else plane.namespace, name))
+        for namespace in namespaces:
+            # A deleted namespace has lost its store, but may have left backups.
+            if mount := stores.get((kind, namespace, name), of_plane):
+                mounts[namespace] = mount
+    return mounts
+
+
+def _stored(bao: hvac.Client, mounts: Mapping[str, Mount]) -> dict[str, Mount]:
+    """The keys of all backups, with their mounts."""
+    keys = cache(partial(_keys, bao))
+    folders = {}
+    for namespace, mount in mounts.items():
+        for top, inner in _FOLDERS.items():
+            # The first list saves one for each of a plane's thousands of namespaces.
+            if f"{namespace}/" in keys(mount.listing(top)):
+                for order in keys(mount.listing(f"{top}/{namespace}")):
+                    folders[f"{top}/{namespace}/{order}{inner}"] = mount
+    leaves = for_each(folders, lambda folder: _keys(bao, folders[folder].listing(folder)))
+    return {
+        f"{folder}{leaf}": mount
+        for folder, mount in folders.items()
+        for leaf in leaves[folder]
+        if leaf in ("credentials", "application-credential")
+    }
+
+
+def _backups(
+    bao: hvac.Client, planes: Sequence[ControlPlane], inventory: Inventory, stores: Stores
+) -> Iterator[Finding]:
     pushed = {
         each["match"]["remoteRef"]["remoteKey"]: owned
         for owned in inventory.children
         if owned.child.kind == PUSH_SECRET
         for each in owned.child.spec.get("data") or ()
     }
-    keys = {plane.key for plane in planes}
-    namespaces = {plane.namespace for plane in planes}
-    namespaces |= {each for plane in planes for each in plane.spec.korc.service_registrations.allowed_namespaces}
-    namespaces |= {each.child.metadata.namespace for plane in planes for each in inventory.of_plane(plane)}
-    stored = {
-        f"{top}/{namespace}/{folder}{inner}{leaf}"
-        for top, inner in _FOLDERS.items()
-        for namespace in namespaces & _folders(bao, f"{_BACKUPS}/metadata/{top}")
-        for folder in _keys(bao, f"{_BACKUPS}/metadata/{top}/{namespace}")
-        for leaf in _keys(bao, f"{_BACKUPS}/metadata/{top}/{namespace}/{folder}{inner}")
-        if leaf in ("credentials", "application-credential")
-    }
-    for path in sorted(stored - pushed.keys()):
-        yield Finding(
-            problem=Problem.LEFT_OVER,
-            text=f"the backup {path} in OpenBao has no order",
-            remedy=f"bao kv metadata delete -mount={_BACKUPS} {path}",
-        )
-    for path, (child, ref, order) in pushed.items():
-        if order and order.ready and order.control_plane in keys and path not in stored:
-            meta = child.metadata
-            yield Finding(
-                problem=Problem.MISSING,
-                order=ref.workflow_id,
-                text=f"the backup {path} is not in OpenBao",
-                remedy=f"kubectl -n {meta.namespace} delete pushsecret {meta.name}",
-            )
+    mounts = _mounts(planes, inventory, stores)
+    stored = _stored(bao, mounts)
+    for key in sorted(stored.keys() - pushed.keys()):
+        text = f"the backup {key} in OpenBao has no order"
+        yield Finding(problem=Problem.LEFT_OVER, text=text, remedy=stored[key].deletion(key))
+    plane_keys = {plane.key for plane in planes}
+    for key, owned in pushed.items():
+        meta = owned.child.metadata
+        if key in stored or meta.namespace not in mounts:  # a store of another provider keeps it elsewhere
+            continue
+        if owned.order and owned.order.control_plane in plane_keys and inventory.is_serving(owned.order):
+            remedy = f"kubectl -n {meta.namespace} delete pushsecret {meta.name}"
+            yield owned.finding(Problem.MISSING, f"the backup {key} is not in OpenBao", remedy)

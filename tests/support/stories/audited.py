@@ -1,0 +1,87 @@
+"""A tenant and a KeystoneService in memory, and `c5c3-orders audit` on them."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+from unittest import mock
+
+from tests.support.fakes.keystone_http import KeystoneSession
+from tests.support.stories.story import ready
+from tests.support.stories.tenants import Tenants
+from worker.cli.audit import audit, openbao
+from worker.cli.audit.finding import Audited, Problem
+from worker.cli.plane import config, login
+from worker.cli.reach import Reach, settings
+from workflows.api.kinds import SECRET_STORE
+from workflows.api.requests import RESYNC_REQUESTED
+from workflows.api.tenant_store import TENANT_STORE
+from workflows.reconcile.order import OrderRef
+from workflows.registry import with_planes
+
+ACCOUNT = {"project": {"name": "billing", "create": True}, "roles": ["member"]}
+
+
+class AuditedTenant(Tenants):
+    """The tenant `one`, and a KeystoneService of the type `volumev3` with an account."""
+
+    async def begins(self) -> None:
+        await super().begins()
+        self.api = KeystoneSession(self.keystone)
+        self.mount = "kv-v2"
+        self.shared_types = ""
+        await self.order(self.service, catalog={"serviceType": "volumev3"}, account=ACCOUNT)
+        await self.turns(20, 1)
+        assert ready(await self.world.live(self.service))
+        await self.stores_name(self.mount)
+
+    async def serve(self, ref: OrderRef) -> None:
+        """Reconciles an order that the story does not know, until it is Ready."""
+        for _ in range(20):
+            await self.others_act()
+            await self.world.reconcile(ref, raising=False)
+            if ready(await self.world.live(ref)):
+                return
+            await asyncio.sleep(1)
+        raise AssertionError(f"{ref.workflow_id} is not Ready")
+
+    async def stores_name(self, mount: str) -> None:
+        for namespace in (self.plane, self.tenant):
+            spec = {"provider": {"vault": {"path": mount, "version": "v2"}}}
+            body = {"metadata": {"namespace": namespace, "name": TENANT_STORE}, "spec": spec}
+            await self.admin.apply(SECRET_STORE, body, force=True)
+
+    async def audit(self, *, resync: bool = False) -> Audited:
+        reach = Reach(with_planes(()), settings(shared_service_types=self.shared_types), None, None)
+        reach._clusters = self.world.clusters
+
+        auth = {"application_credential_secret" if self.api.delegated else "password": "any"}
+        cloud = config.AdminCloud("https://keystone/v3", auth, "RegionOne", "public", "")
+        bao = SimpleNamespace(list=self._listed_in_openbao, url="https://openbao")
+        with (
+            mock.patch.object(config, "of_entry", return_value=cloud),
+            mock.patch.object(login, "connect", return_value=(self.api, None)),
+            mock.patch.object(openbao, "client", return_value=bao),
+        ):
+            return await audit.audited(reach, None, None, with_resync=resync)
+
+    async def problems(self) -> list[tuple[Problem, str]]:
+        """The findings of a complete audit, with their orders."""
+        found = await self.audit()
+        assert found.errors == ()
+        return [(each.problem, each.order) for each in found.findings]
+
+    def annotated(self) -> set[str]:
+        """The workflow ids of all objects with a request for a resync."""
+        return {
+            OrderRef(kind=live["kind"], cluster=server.name, namespace=namespace, name=name).workflow_id
+            for server in (self.admin, self.world.target)
+            for (_, namespace, name), live in server.objects.items()
+            if RESYNC_REQUESTED in (live["metadata"].get("annotations") or {})
+        }
+
+    def _listed_in_openbao(self, path: str) -> dict | None:
+        stored = [f"{self.mount}/metadata/{key}" for key in (*self.backups.bao, *self.registered.eso.bao)]
+        folder = path.rstrip("/") + "/"
+        below = {"".join(key.removeprefix(folder).partition("/")[:2]) for key in stored if key.startswith(folder)}
+        return {"data": {"keys": sorted(below)}} if below else None

@@ -1,0 +1,196 @@
+"""Compares the ordered roles and application credentials with the access that Keystone grants."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from worker.cli.audit.finding import Finding, Problem
+from worker.cli.audit.inventory import Inventory, Owned
+from worker.cli.audit.keystone import Grant, Held
+from workflows.api import kinds
+from workflows.api.controlplane import ControlPlane
+from workflows.api.kinds import Kind
+from workflows.keystone import adoption, korc
+
+Ids = Mapping[tuple[Kind, str], str]
+"""The Keystone ids of children, by kind and name."""
+
+
+def findings(
+    plane: ControlPlane, inventory: Inventory, own: Mapping[str, Mapping[str, Owned]], held: Held
+) -> Iterator[Finding]:
+    """`own` has the plane's managed children, by noun and Keystone id."""
+    granted = {Grant.of(row) for row in held.grants}
+    children = inventory.of_plane(plane)
+    yield from _ordered_roles(children, granted, inventory, held)
+    yield from _ordered_credentials(children, inventory, held)
+    mistaken = _mistaken_grants(plane, inventory, granted)
+    yield from (_inherited(owned, grant, held) for grant, owned in mistaken.items())
+    for grant in granted - ordered_grants(inventory.children) - mistaken.keys():
+        yield from _unordered_role(grant, own, held)
+    yield from _unordered_logins(own["user"], inventory.children, held)
+
+
+def ordered_grants(children: Sequence[Owned]) -> set[Grant]:
+    return {_grant_of(each) for each in children if each.child.kind == kinds.KORC_ROLE_ASSIGNMENT}
+
+
+def users_of(some: Sequence[Owned], children: Sequence[Owned]) -> set[str]:
+    """The ids of the users among `some` of the children, and of the users of their application credentials."""
+    ids = _ids(children)
+    users = {each.child.status.id for each in some if each.child.kind == kinds.KORC_USER}
+    return users | {_user_of(each, ids) for each in some if each.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
+
+
+def not_revoked(owned: Owned, text: str) -> Finding:
+    command = f"c5c3-orders revoke {owned.ref.namespace}"
+    if owned.ref.cluster:
+        command += f" --cluster {owned.ref.cluster}"
+    if owned.order:
+        command += f" --plane {owned.order.control_plane}"
+    return owned.finding(Problem.NOT_REVOKED, f"{text}, although the namespace's access is revoked", command)
+
+
+def _ids(children: Sequence[Owned]) -> Ids:
+    return {(each.child.kind, each.child.metadata.name): each.child.status.id for each in children}
+
+
+def _user_of(credential: Owned, ids: Ids) -> str:
+    declared = credential.child.spec.get("resource") or {}
+    return ids.get((kinds.KORC_USER, declared.get("userRef", "")), "")
+
+
+def _grant_of(assignment: Owned) -> Grant:
+    """As K-ORC reports it. A child from CobaltCore may have a role on a domain."""
+    reported = assignment.child.status.resource
+    actor = "group" if reported.get("groupID") else "user"
+    scope = "domain" if reported.get("domainID") else "project"
+    return Grant(
+        reported.get("roleID", ""), actor, reported.get(f"{actor}ID", ""), scope, reported.get(f"{scope}ID", "")
+    )
+
+
+def _role_and_place(grant: Grant, held: Held) -> str:
+    place = "the system" if grant.scope == "system" else f"{grant.scope} {held.name(grant.scope, grant.scope_id)!r}"
+    return f"the role {held.name('role', grant.role_id)!r} on {place}"
+
+
+def _actor(grant: Grant, held: Held) -> str:
+    return f"{grant.actor} {held.name(grant.actor, grant.actor_id)!r}"
+
+
+def _command(verb: str, grant: Grant) -> str:
+    options = f"--{grant.actor} {grant.actor_id} --{grant.scope} {grant.scope_id}"
+    if grant.inherited:
+        options += " --inherited"
+    return f"openstack role {verb} {options} {grant.role_id}"
+
+
+def _ordered_roles(
+    children: Sequence[Owned], granted: set[Grant], inventory: Inventory, held: Held
+) -> Iterator[Finding]:
+    for owned in children:
+        if owned.child.kind != kinds.KORC_ROLE_ASSIGNMENT or owned.child.spec.get("import"):
+            continue
+        grant = _grant_of(owned)
+        if lockout := inventory.lockout_of(owned.order):
+            if grant in granted and not lockout.undo:
+                yield not_revoked(owned, f"{_actor(grant, held)} has {_role_and_place(grant, held)}")
+            continue
+        if grant in granted or not korc.up_to_date(owned.child):
+            continue
+        lost_user = grant.actor == "user" and grant.actor_id not in held.rows["user"]
+        if lost_user or grant.scope_id not in held.rows["project"]:
+            continue  # the missing user or project is the finding
+        if held.is_gone(grant.actor, grant.actor_id) or held.is_gone("role", grant.role_id):
+            text = f"{_actor(grant, held)} or {_role_and_place(grant, held)} is not in Keystone"
+            remedy = "Delete the order, and create it again once both exist."
+        else:
+            text = f"{_actor(grant, held)} lacks {_role_and_place(grant, held)}"
+            remedy = _command("add", grant)
+        yield owned.finding(Problem.MISSING, text, remedy, confirmable=True)
+
+
+def _ordered_credentials(children: Sequence[Owned], inventory: Inventory, held: Held) -> Iterator[Finding]:
+    ids = _ids(children)
+    for owned in children:
+        child = owned.child
+        if child.kind != kinds.KORC_APPLICATION_CREDENTIAL or not child.status.id or owned.order is None:
+            continue
+        rows = held.credentials.get(_user_of(owned, ids))
+        if rows is None:
+            continue  # its user is missing, or was not read
+        exists = any(row["id"] == child.status.id for row in rows)
+        named = f"application credential {child.metadata.name!r} ({child.status.id})"
+        if lockout := inventory.lockout_of(owned.order):
+            if exists and not lockout.undo:
+                yield not_revoked(owned, f"{named} is in Keystone")
+            continue
+        status = owned.order.status
+        live = ((status.get("account") or {}).get("applicationCredential") or status).get("credentialID")
+        if not exists and child.status.id == live:  # an earlier generation is not needed any more
+            remedy = f"c5c3-orders rotate {owned.ref.workflow_id}"
+            yield owned.finding(Problem.MISSING, f"{named} is not in Keystone", remedy, confirmable=True)
+
+
+def _mistaken_grants(plane: ControlPlane, inventory: Inventory, granted: set[Grant]) -> dict[Grant, Owned]:
+    """The inherited grants that K-ORC takes for ordered ones. `workflows.keystone.inherited_role` has the effects."""
+    # Children in deletion count too, because such a grant blocks their deletion.
+    children = [owned for owned in inventory.children if owned.order and owned.order.control_plane == plane.key]
+    ids = _ids(children)
+    mistaken = {}
+    for owned in children:
+        declared = owned.child.spec.get("resource")
+        if owned.child.kind != kinds.KORC_ROLE_ASSIGNMENT or not declared:
+            continue
+        actor, kind = ("group", kinds.KORC_KEYSTONE_GROUP) if "groupRef" in declared else ("user", kinds.KORC_USER)
+        # The references are resolved here, because K-ORC drops the ids from the status once it has two matches.
+        grant = Grant(
+            role_id=ids.get((kinds.KORC_ROLE, declared.get("roleRef", "")), ""),
+            actor=actor,
+            actor_id=ids.get((kind, declared.get(f"{actor}Ref", "")), ""),
+            scope="project",
+            scope_id=ids.get((kinds.KORC_PROJECT, declared.get("projectRef", "")), ""),
+            inherited=True,
+        )
+        if grant in granted:
+            mistaken[grant] = owned
+    return mistaken
+
+
+def _inherited(owned: Owned, grant: Grant, held: Held) -> Finding:
+    text = (
+        f"{_actor(grant, held)} has {_role_and_place(grant, held)} as an inherited grant. K-ORC takes it for the"
+        " ordered role, and can neither grant nor revoke that role"
+    )
+    return owned.finding(Problem.INHERITED, text, _command("remove", grant))
+
+
+def _unordered_role(grant: Grant, own: Mapping[str, Mapping[str, Owned]], held: Held) -> Iterator[Finding]:
+    """A role of an ordered user, or on an ordered project."""
+    owned = own["user"].get(grant.actor_id) or own["project"].get(grant.scope_id)
+    if owned is None or held.is_gone(grant.scope, grant.scope_id):  # Keystone may keep the row of a deleted project
+        return
+    text = f"{_actor(grant, held)} has {_role_and_place(grant, held)}"
+    yield owned.finding(Problem.UNORDERED, text, _command("remove", grant))
+
+
+def _unordered_logins(users: Mapping[str, Owned], children: Sequence[Owned], held: Held) -> Iterator[Finding]:
+    """The groups, credentials and trusts of ordered users. A new password ends none of them."""
+    ordered = {each.child.status.id for each in children if each.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
+    for id_, owned in users.items():
+        named = f"user {adoption.name_of(owned.child)!r}"
+        for group in held.groups.get(id_, ()):
+            text = f"{named} is a member of group {group['name']!r}"
+            yield owned.finding(Problem.UNORDERED, text, f"openstack group remove user {group['id']} {id_}")
+        for row in held.credentials.get(id_, ()):
+            if row["id"] not in ordered:
+                text = f"{named} has the application credential {row['name']!r}"
+                remedy = f"With that user's login: openstack application credential delete {row['id']}"
+                yield owned.finding(Problem.UNORDERED, text, remedy)
+        for row in held.trusts.get(id_, ()):
+            text = f"{named} has given the trust {row['id']} to user {held.name('user', row['trustee_user_id'])!r}"
+            yield owned.finding(Problem.UNORDERED, text, f"openstack trust delete {row['id']}")
+        for credential in held.ec2.get(id_, ()):
+            text = f"{named} has the EC2 credential {credential}"
+            yield owned.finding(Problem.UNORDERED, text, f"openstack credential delete {credential}")

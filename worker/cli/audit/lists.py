@@ -1,0 +1,119 @@
+"""Reads Keystone's lists so that a cut list is never taken for a whole one.
+
+Keystone 30 treats its lists in two ways. Projects, users and groups have pages, but only if the request has a `limit`.
+Without one they end at `max_db_limit` rows, and nothing shows that. Other lists have no pages. They are whole unless
+`list_limit` is set, which a request's `limit` overrides up to `max_db_limit`. Once cut, they have a `next` link that
+leads to the same rows again. Earlier releases ignore `limit`, and mark a cut list as `truncated`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, TypeVar
+from urllib.parse import quote
+
+from keystoneauth1.exceptions import ClientException
+from keystoneauth1.session import Session
+
+Row = dict[str, Any]
+T = TypeVar("T")
+
+_PAGED = ("/projects", "/users", "/groups")
+_LIMIT = "1000"
+_AT_ONCE = 4
+"""Concurrent requests. A Keystone has few workers, and logins need some of them."""
+
+
+class Failed(Exception):
+    """A request has failed. `status` is 0 without a response."""
+
+    def __init__(self, text: str, status: int = 0) -> None:
+        super().__init__(text)
+        self.status = status
+
+
+class Cut(Failed):
+    """Keystone has more than these `rows`, and does not give them."""
+
+    def __init__(self, path: str, rows: list[Row]) -> None:
+        super().__init__(f"the list {path} is cut after {len(rows)} rows: raise Keystone's list_limit and max_db_limit")
+        self.rows = rows
+
+
+class Lists:
+    """Keystone's API at `url`. All methods block, and raise Failed."""
+
+    def __init__(self, session: Session, url: str) -> None:
+        self._session = session
+        self._url = url
+
+    def one(self, noun: str, id_: str) -> Row | None:
+        """None if it does not exist."""
+        try:
+            return dict(self._get(f"/{noun}s/{quote(id_, safe='')}", {}, noun)[noun])
+        except Failed as error:
+            if error.status == 404:
+                return None
+            raise
+
+    def all(self, path: str, *, key: str = "", **filters: str) -> list[Row]:
+        """A whole list. `key` is the field with the rows, if that is not the end of the path."""
+        key = key or path.rpartition("/")[2]
+        if path in _PAGED:
+            return self._pages(path, key, filters)
+        page = self._get(path, filters, key)
+        if _has_more(page):
+            page = self._get(path, {**filters, "limit": _LIMIT}, key)
+        if _has_more(page):
+            raise Cut(path, page[key])
+        return list(page[key])
+
+    def below(self, noun: str, id_: str, collection: str) -> list[Row]:
+        """A list that belongs to one user or group. It is empty if that has just been deleted."""
+        try:
+            return self.all(f"/{noun}s/{quote(id_, safe='')}/{collection}")
+        except Failed as error:
+            if error.status == 404 and self.one(noun, id_) is None:
+                return []
+            raise
+
+    def _pages(self, path: str, key: str, filters: dict[str, str]) -> list[Row]:
+        """The links are not followed, because they have Keystone's public address."""
+        rows: dict[str, Row] = {}
+        query = {**filters, "limit": _LIMIT}
+        while True:
+            page = self._get(path, query, key)
+            new = {row["id"]: row for row in page[key] if row["id"] not in rows}
+            rows.update(new)
+            if not _has_more(page):
+                return list(rows.values())
+            if not new:  # the marker is ignored
+                raise Cut(path, list(rows.values()))
+            query["marker"] = page[key][-1]["id"]
+
+    def _get(self, path: str, query: dict[str, str], key: str) -> Row:
+        try:
+            # The retry is for a kept connection that the server has closed.
+            response = self._session.get(self._url + path, params=query, raise_exc=False, log=False, connect_retries=1)
+        except ClientException as error:
+            raise Failed(f"GET {path} failed: {error}") from None
+        if response.status_code != 200:
+            raise Failed(f"GET {path} was answered with {response.status_code}", response.status_code)
+        try:
+            body = response.json()
+        except ValueError:
+            body = None
+        if not isinstance(body, dict) or key not in body:
+            raise Failed(f"GET {path} was answered without {key}")
+        return body
+
+
+def for_each(ids: Collection[str], read: Callable[[str], T]) -> dict[str, T]:
+    """Reads something for each id, a few at a time. The first error ends it."""
+    with ThreadPoolExecutor(_AT_ONCE) as pool:
+        return dict(zip(ids, pool.map(read, ids), strict=True))
+
+
+def _has_more(page: Row) -> bool:
+    return bool(page.get("truncated") or (page.get("links") or {}).get("next"))
