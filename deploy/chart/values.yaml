@@ -116,10 +116,10 @@ leaderElection:
     enabled: false
     priorityLevel: leader-election
 
-# A CronJob that runs `c5c3-orders audit` with each plane's own login (docs/how-to/audit.md).
+# A CronJob that runs `c5c3-orders audit --resync` with each plane's own login (docs/how-to/audit.md).
 audit:
   enabled: false
-  schedule: "17 3 * * *"
+  schedule: "17 * * * *"
   # For the NetworkPolicy.
   keystonePorts: [443, 5000]
   resources:

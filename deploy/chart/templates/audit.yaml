@@ -1,6 +1,19 @@
 {{- if .Values.audit.enabled }}
 {{- $mine := dict "name" "audit" }}
-# Compares Keystone with the orders. A Job fails if it has a finding, and its log lists them.
+{{- /* If accounts or rights are made elsewhere, only the operator's account is known to exist. */}}
+{{- $account := .Values.serviceAccount.name }}
+{{- if and .Values.rbac.create .Values.serviceAccount.create }}
+{{- $account = "c5c3-orders-audit" }}
+{{- range include "c5c3.file" (dict "root" . "path" "files/audit.yaml") | splitList "\n---\n" }}
+{{- $one := fromYaml . }}
+{{- if $one.metadata.namespace }}{{ $_ := set $one.metadata "namespace" $.Release.Namespace }}{{ end }}
+{{- range $one.subjects }}{{ $_ := set . "namespace" $.Release.Namespace }}{{ end }}
+{{- $_ := set $one.metadata "labels" (include "c5c3.labels" $ | fromYaml) }}
+{{ toYaml $one }}
+---
+{{- end }}
+{{- end }}
+# Compares Keystone with the orders, and has them report what was changed by hand. A Job fails if it has a finding, and its log lists them.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -14,7 +27,8 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 0
-      activeDeadlineSeconds: 3600
+      # A Job that hangs ends before the next hour's is due.
+      activeDeadlineSeconds: 3000
       template:
         metadata:
           labels:
@@ -26,7 +40,7 @@ spec:
         spec:
           restartPolicy: Never
           {{- with include "c5c3.placed" .Values.worker }}{{ trim . | nindent 10 }}{{ end }}
-          serviceAccountName: {{ .Values.serviceAccount.name | quote }}
+          serviceAccountName: {{ $account | quote }}
           enableServiceLinks: false
           {{- with .Values.imagePullSecrets }}
           imagePullSecrets:
@@ -38,10 +52,13 @@ spec:
             - name: audit
               image: {{ include "c5c3.image" . }}
               imagePullPolicy: {{ .Values.image.pullPolicy }}
-              args: [worker.cli, audit]
+              args: [worker.cli, audit, --resync]
               env:
                 {{- include "c5c3.variable" (list "C5C3_CLUSTERS_NAMESPACE" .Values.clustersNamespace.name) | nindent 16 }}
                 {{- include "c5c3.variable" (list "TMPDIR" "/dev/shm") | nindent 16 }}
+                {{- with .Values.worker.settings.sharedServiceTypes }}
+                {{- include "c5c3.variable" (list "C5C3_SHARED_SERVICE_TYPES" .) | nindent 16 }}
+                {{- end }}
                 {{- with .Values.audit.extraEnv }}{{ toYaml . | nindent 16 }}{{ end }}
               terminationMessagePolicy: FallbackToLogsOnError
               resources:

@@ -373,6 +373,20 @@ def test_other_names_are_other_names_everywhere(helm: Helm) -> None:
     assert all(subject["name"] == "mine" and subject["namespace"] == "elsewhere" for subject in subjects)
 
 
+def test_the_audit_resyncs_with_an_account_of_its_own(helm: Helm) -> None:
+    def job(values: Object) -> tuple[list[str], str, set[str]]:
+        """The arguments, the account, and the verbs of the audit's own roles."""
+        rendered = named(helm.render(PRODUCT, merged({**NEEDED, "audit": {"enabled": True}}, values), namespace="mine"))
+        pod = rendered["CronJob", "c5c3-orders-audit"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+        own = [one for (_, name), one in rendered.items() if name.startswith("c5c3-orders-audit")]
+        assert "c5c3-system" not in str(own)
+        verbs = {verb for one in own for rule in one.get("rules", ()) for verb in rule["verbs"]}
+        return pod["containers"][0]["args"][1:], pod["serviceAccountName"], verbs
+
+    assert job({}) == (["audit", "--resync"], "c5c3-orders-audit", {"get", "list", "update"})
+    assert job({"rbac": {"create": False}}) == (["audit", "--resync"], "c5c3-operator", set())
+
+
 def test_egress_is_open_to_what_the_values_name(helm: Helm) -> None:
     policy = named(helm.render(PRODUCT, EVERYTHING))["NetworkPolicy", "c5c3-orders"]["spec"]
     ports = {port["port"] for rule in policy["egress"] for port in rule["ports"]}
