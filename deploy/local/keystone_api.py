@@ -6,8 +6,10 @@ authority.
 
 from __future__ import annotations
 
+import secrets
 import ssl
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
 from types import TracebackType
 from typing import Any, Self
 
@@ -53,6 +55,10 @@ class KeystoneAPI:
     async def users(self, name: str | None = None, domain: str | None = None) -> list[Object]:
         """Users, likewise."""
         return await self._list("users", name=name, domain_id=domain)
+
+    async def groups(self, name: str | None = None, domain: str | None = None) -> list[Object]:
+        """Groups, likewise."""
+        return await self._list("groups", name=name, domain_id=domain)
 
     async def roles(self, name: str | None = None) -> list[Object]:
         """Roles of no domain."""
@@ -100,6 +106,19 @@ class KeystoneAPI:
         """Gives a user a role on a project, all by id."""
         await self.request("PUT", f"/projects/{project}/users/{user}/roles/{role}")
 
+    @asynccontextmanager
+    async def member_of(self, group: str) -> AsyncIterator[tuple[str, str]]:
+        """Name and password of a person who is in this group of the default domain, and has no role of their own."""
+        (row,) = await self.groups(group, "default")
+        name = f"person-{secrets.token_hex(3)}"
+        password = secrets.token_urlsafe(16)
+        user = await self.create("users", name=name, domain_id="default", password=password)
+        try:
+            await self.request("PUT", f"/groups/{row['id']}/users/{user['id']}")
+            yield name, password
+        finally:
+            await self.delete("users", user["id"])
+
     async def application_credential(self, user: str, password: str, project: str, **fields: object) -> Object:
         """Creates one with the user's own login, as Keystone demands. User and project are ids."""
         token, _ = await self._authenticate({"id": user, "password": password}, {"id": project}, self._url)
@@ -108,11 +127,11 @@ class KeystoneAPI:
         return dict(made["application_credential"])
 
     async def login(
-        self, user: str, password: str, domain: str = "Default", project: str | None = None
+        self, user: str, password: str, domain: str = "Default", project: str | None = None, project_domain: str = ""
     ) -> Object | None:
         """The token's body that these credentials get, or None when Keystone refuses them."""
         account = {"name": user, "domain": {"name": domain}, "password": password}
-        scope = {"name": project, "domain": {"name": domain}} if project is not None else None
+        scope = {"name": project, "domain": {"name": project_domain or domain}} if project is not None else None
         return await self._login(account, scope, self._url)
 
     async def login_with(self, clouds: str, cloud: str = "admin") -> Object | None:

@@ -22,6 +22,7 @@ from deploy.local.demo.orders import (
     ACCOUNT,
     DATABASE,
     DATABASES,
+    PEOPLE,
     PROJECT,
     PROJECTS,
     SERVICE,
@@ -64,6 +65,9 @@ async def demonstrate(instance: str, *, once: bool) -> None:
     console.print("\nA tenant, from one file: a user, a project, a role and an application credential.\n")
     await _order(console, here, TENANT)
     await proofs.tenant(console, here)
+    console.print("\nThe team's people: a role on that project for a group that Keystone already has.\n")
+    await _order(console, here, (PEOPLE,))
+    await proofs.people(console, here)
     console.print("\nTwo databases on the shared MariaDB: one ordered here, one on the target cluster.\n")
     await _order(console, here, DATABASES)
     console.print()
@@ -74,7 +78,7 @@ async def demonstrate(instance: str, *, once: bool) -> None:
     await _order(console, here, whole)
     await proofs.whole_service(console, here)
     console.print(f"  {await bus.round_trip(here)}" if has_broker else rabbitmq.SKIPPED)
-    every = (*PROJECTS, SERVICE, *TENANT, *DATABASES, *whole)
+    every = (*PROJECTS, SERVICE, *TENANT, PEOPLE, *DATABASES, *whole)
     if once:
         await _take_back(console, here, every)
         await stack.down(instance)
@@ -137,7 +141,8 @@ async def _take_back(console: Console, here: Stack, samples: Sequence[Sample]) -
 
 
 async def _children_left(here: Stack) -> list[str]:
-    kinds = ("projects", "users", "services", "endpoints", "roles", "roleassignments", "applicationcredentials")
+    kinds = ["projects", "users", "groups", "domains", "services", "endpoints"]
+    kinds += ["roles", "roleassignments", "applicationcredentials"]
     resources = [f"{kind}.openstack.k-orc.cloud" for kind in kinds]
     resources += ["secrets", "pushsecrets.external-secrets.io", "externalsecrets.external-secrets.io"]
     resources += ["databases.k8s.mariadb.com", "vaultdynamicsecrets.generators.external-secrets.io"]

@@ -92,6 +92,7 @@ TENANT = USER, PROJECT, ROLE, CREDENTIAL = (
     Sample("management", "tenant.yaml", (("AssignmentReady", "RoleAssigned"),), 2),
     Sample("management", "tenant.yaml", (("CredentialReady", "CredentialMinted"), ("DeliveryReady", "Delivered")), 3),
 )
+PEOPLE = Sample("management", "keystoneroleassignment-group.yaml", ROLE.reasons)
 
 _DELIVERED = (("DatabaseReady", "DatabaseProvisioned"), ("DeliveryReady", "Delivered"))
 DATABASES = (

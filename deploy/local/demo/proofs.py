@@ -16,7 +16,18 @@ from temporalio.client import Client
 
 from deploy.local import kube
 from deploy.local.commands import run
-from deploy.local.demo.orders import ACCOUNT, CREDENTIAL, DATABASE, DATABASES, PROJECT, PROJECTS, SERVICE, USER, Sample
+from deploy.local.demo.orders import (
+    ACCOUNT,
+    CREDENTIAL,
+    DATABASE,
+    DATABASES,
+    PEOPLE,
+    PROJECT,
+    PROJECTS,
+    SERVICE,
+    USER,
+    Sample,
+)
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao, temporal
@@ -70,6 +81,17 @@ async def tenant(console: Console, here: Stack) -> None:
             raise Surprise(f"`openstack {command}` does not show the project: {output}")
         console.print(f"\n  as {sample.name}, `openstack {command}`: {output}")
         await _rotate(console, here, sample)
+
+
+async def people(console: Console, here: Stack) -> None:
+    """Logs in as a person who is only a member of the group."""
+    group = PEOPLE.body["spec"]["group"]["name"]
+    async with KeystoneAPI(here) as keystone, keystone.member_of(group) as (name, password):
+        token = await keystone.login(name, password, project=PROJECT.name)
+    if token is None:
+        raise Surprise(f"Keystone refuses a member of {group} on the project {PROJECT.name}")
+    roles = ", ".join(sorted(role["name"] for role in token["roles"]))
+    console.print(f"\n  a member of {group} logs in to {PROJECT.name} with their own password: roles {roles}")
 
 
 async def _openstack_client(here: Stack, clouds_file: str) -> list[str]:

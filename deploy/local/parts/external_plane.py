@@ -96,7 +96,8 @@ class ExternalPlane(Part):
         inherited = {key: value for key, value in os.environ.items() if not key.startswith("OS_")}
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-m", "worker.cli", "plane", "init", NAME, "-n", NAMESPACE, "--os-cloud", "admin"),
-            *("--assign", "team-ext=member,reader", *(f"--allow-services={each}" for each in REGISTRATIONS)),
+            *("--assign", "team-ext=member,reader", "--group", planes.GROUP),
+            *(f"--allow-services={each}" for each in REGISTRATIONS),
             f"--kubeconfig={kube.kubeconfig(stack, 'management')}",  # or it would read the developer's own cluster
             env={**inherited, "OS_CLIENT_CONFIG_FILE": str(login_file(stack))},
             cwd=_REPOSITORY,

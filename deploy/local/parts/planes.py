@@ -27,6 +27,7 @@ Object = dict[str, Any]
 TARGET = "edge-1"  # the name that the target cluster is registered under
 MARIADB = services.MARIADB
 RABBITMQ = "rabbitmq"
+GROUP = "developers"  # in Keystone's default domain; both planes allow it
 NAMESPACES = ("openstack", "openstack-ext", "my-cloud", "team-a", "team-b", "team-ext")
 
 
@@ -42,7 +43,7 @@ class Plane:
 
 def managed(stack: Stack) -> Plane:
     """The plane `cp`."""
-    allowed = {"allowedRoles": ["member", "reader"], "allowCatalogEntries": True}
+    allowed = {"allowedRoles": ["member", "reader"], "allowedGroups": [{"name": GROUP}], "allowCatalogEntries": True}
     spec = {
         "infrastructure": {
             "database": {"clusterRef": {"name": MARIADB}, "credentialsMode": "Dynamic"},
@@ -98,6 +99,12 @@ async def _provide_credential(stack: Stack) -> None:
     made = response["application_credential"]
     login = {"application_credential_id": made["id"], "application_credential_secret": made["secret"]}
     write_secret(_credential_file(stack), json.dumps(login).encode())
+
+
+async def _provide_group(stack: Stack) -> None:
+    async with KeystoneAPI(stack) as api:
+        if not await api.groups(GROUP, "default"):
+            await api.create("groups", name=GROUP, domain_id="default")
 
 
 def secret(namespace: str, name: str, **data: str) -> Object:
@@ -172,6 +179,7 @@ class Planes(Part):
             },
         ]
         await _provide_credential(stack)
+        await _provide_group(stack)
         plane = managed(stack)
         await kube.apply(stack, "management", [*database, *supplied(stack, plane)])
         await asyncio.gather(

@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
 from deploy.local import kube
-from deploy.local.parts import openbao
+from deploy.local.parts import openbao, planes
 from tests.support.stack.services import KORC, RESOURCES, SECRETS, decoded
 from tests.support.stack.stage import (
     CP,
@@ -30,6 +30,7 @@ from tests.support.stack.stage import (
 
 CHILD_RESOURCES = RESOURCES | {
     "ApplicationCredential": f"applicationcredentials.{KORC}",
+    "Group": f"groups.{KORC}",
     "Vhost": "vhosts.rabbitmq.com",
     "BrokerUser": "users.rabbitmq.com",
     "Permission": "permissions.rabbitmq.com",
@@ -37,7 +38,7 @@ CHILD_RESOURCES = RESOURCES | {
 _CHILDREN = {
     "KeystoneUser": ("User", "Secret", "PushSecret", "Lease"),
     "KeystoneProject": ("Project", "Lease"),
-    "KeystoneRoleAssignment": ("Role", "RoleAssignment", "Lease"),
+    "KeystoneRoleAssignment": ("Role", "Group", "Domain", "RoleAssignment", "Lease"),
     "KeystoneApplicationCredential": ("ApplicationCredential", "Project", "Secret", "PushSecret", "Lease"),
     "KeystoneCatalogEntry": ("Service", "Endpoint", "Lease"),
     "RabbitMQVhost": ("Vhost", "BrokerUser", "Permission", "Secret", "PushSecret", "Lease"),
@@ -191,6 +192,11 @@ class Tenant:
         """Another order, which is removed with the tenant."""
         self.orders.append(Ordered(self.stage, kind, name, self.namespace, self.cluster, self.plane, spec))
         return self.orders[-1]
+
+    def for_group(self, role: str = "member") -> Ordered:
+        """Orders a role on the tenant's project for the stack's group."""
+        spec = {"group": {"name": planes.GROUP}, "projectRef": {"name": self.name}, "role": role}
+        return self.order("KeystoneRoleAssignment", f"{self.name}-people", **spec)
 
     async def ready(self, *orders: Ordered) -> None:
         """Places these orders at once, by default all, and waits for them."""
