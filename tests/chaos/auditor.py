@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from deploy.local import kube
-from deploy.local.parts import mariadb, openbao, rabbitmq
+from deploy.local.parts import mariadb, openbao, planes, rabbitmq
 from tests.chaos.bundles import Bundle, State
 from tests.chaos.clients import DELIVERING, Clients
 from tests.chaos.people import Foreign
@@ -33,6 +33,8 @@ class Violation(NamedTuple):
 async def violations(stage: Stage, bundles: list[Bundle], foreign: list[Foreign], clients: Clients) -> list[Violation]:
     places = await _places(stage)
     found = [each for made in foreign if (each := await _changed(stage, made, places))]
+    if planes.GROUP not in [row["name"] for row in places["groups"]]:
+        found.append(Violation("foreign", f"the group {planes.GROUP} is gone"))
     theirs = {(made.collection, made.id) for made in foreign}
     ours = {
         place: [row for row in rows if (place, row.get("id", row["name"])) not in theirs and not _by_hand(row)]
@@ -62,6 +64,11 @@ async def _places(stage: Stage) -> Places:
     places["endpoints"] = [{**row, "name": services[row["service_id"]]} for row in await keystone.endpoints()]
     grants = (await keystone.request("GET", "/role_assignments", params={"include_names": "true"}))["role_assignments"]
     places["grants"] = [{"name": row["user"]["name"], "role": row["role"]["name"]} for row in grants if "user" in row]
+    of_groups = [row for row in grants if "group" in row]
+    places["group grants"] = [
+        {"name": row["scope"]["project"]["name"], "role": row["role"]["name"]} for row in of_groups
+    ]
+    places["groups"] = await keystone.groups()
     places["application credentials"] = [
         {"name": user["name"]}
         for user in places["users"]
@@ -128,6 +135,7 @@ def _as_ordered(bundle: Bundle, places: Places) -> Iterator[Violation]:
     declared = [(each["interface"], each["url"]) for each in spec.get("catalog", spec).get("endpoints", [])]
     for what, wanted, held in (
         ("roles", roles, [row["role"] for row in rows("grants")]),
+        ("group's roles", ["reader"] if bundle.sort == "tenant" else [], [row["role"] for row in rows("group grants")]),
         ("endpoints", declared, [(row["interface"], row["url"]) for row in rows("endpoints")]),
     ):
         if sorted(wanted) != sorted(held):

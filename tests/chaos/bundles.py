@@ -62,6 +62,7 @@ def bundles(stage: Stage, stem: str) -> list[Bundle]:
         if sort == "tenant":
             tenant = Tenant(stage, name, cluster=cluster)
             tenant.credential.spec["rotation"] = _ROTATION
+            tenant.for_group("reader")
             return tenant.orders
         if sort == "service":
             credential = {"credentialType": "ApplicationCredential", "rotation": _ROTATION} if number == 1 else {}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import secrets
 import time
 from collections import Counter
@@ -121,8 +122,10 @@ class Run:
 
     async def _products_audit(self) -> list[Violation]:
         shell = Shell(self.stage, self.stage.stack.folder, **for_openbao(self.stage))
-        said = await shell.run("c5c3-orders audit --plane openstack/cp 2>&1 || true")
-        return [] if said.startswith("no findings") else [Violation("audit", said)]
+        found = json.loads(await shell.run("c5c3-orders audit --plane openstack/cp -o json || true"))
+        # K-ORC 2.6 cannot set an endpoint's region.
+        findings = [each["text"] for each in found["findings"] if each["problem"] != "not in the region"]
+        return [Violation("audit", text) for text in (*findings, *found["errors"])]
 
     async def clear(self) -> list[Violation]:
         for bundle in self.bundles:

@@ -19,7 +19,7 @@ ANY = "team-a"
 KEPT = {"get", "list", "watch", "create", "patch", "delete"}
 """The verbs for an object that the product applies, watches and deletes."""
 KORC = (
-    "projects", "services", "endpoints", "regions", "users", "domains", "roles", "roleassignments",
+    "projects", "services", "endpoints", "regions", "users", "groups", "domains", "roles", "roleassignments",
     "applicationcredentials",
 )  # fmt: skip
 ORDERS = (
@@ -46,7 +46,7 @@ MANAGEMENT: dict[tuple[str, str, str, str], set[str]] = {
     ("c5c3.io", "controlplanes", "status", ANY): {"patch"},  # planes.yaml
     **{("openstack.k-orc.cloud", plural, "", ANY): KEPT for plural in KORC},
     **{("openstack.k-orc.cloud", plural, "status", ANY): {"patch"} for plural in KORC},
-    ("openstack.k-orc.cloud", "groups", "", ANY): set(),
+    ("openstack.k-orc.cloud", "servers", "", ANY): set(),
     ("external-secrets.io", "externalsecrets", "", ANY): KEPT,
     ("external-secrets.io", "externalsecrets", "status", ANY): set(),
     ("external-secrets.io", "pushsecrets", "", ANY): KEPT,

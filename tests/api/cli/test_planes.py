@@ -76,6 +76,34 @@ async def test_unassign_removes_every_duplicate_and_names_the_consents_that_rema
     assert Consents.of(await live(world)) == Consents([{**ON_TARGET, "allowedRoles": ["b"]}], [])
 
 
+async def test_groups_are_replaced_and_removed_like_roles(world: World) -> None:
+    entry = {"namespace": "books", "allowedRoles": ["member"]}
+    await world.plane(namespaceAssignments=[{**entry, "allowedGroups": [{"name": "former"}]}])
+
+    printed = await edit(world, "assign", "books --group Équipe --group all@example.org@sso -o json")
+    assert (printed.json["changes"][0]["removedGroups"], "GroupNotAllowed" in printed.err) == (["former"], True)
+    from_sso = {"name": "all@example.org", "domainName": "sso"}
+    assert Consents.of(await live(world)).entries == [{**entry, "allowedGroups": [{"name": "Équipe"}, from_sso]}]
+
+    assert not (await edit(world, "assign", "books=member -o json")).json["changed"]
+    assert not (await edit(world, "unassign", "books --group Équipe@sso -o json")).json["changed"]
+    await edit(world, "unassign", "books --group Équipe@Default")
+    assert Consents.of(await live(world)).entries == [{**entry, "allowedGroups": [from_sso]}]
+
+
+async def test_a_definition_that_drops_groups_is_named(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    await world.plane(namespaceAssignments=[{"namespace": "books"}])
+    patch = Cluster.patch
+
+    async def pruning(self: Cluster, kind, namespace, name, body, **options) -> Object:
+        spec = {"namespaceAssignments": [{"namespace": "books"}]}
+        return await patch(self, kind, namespace, name, {**body, "spec": spec}, **options)
+
+    monkeypatch.setattr(Cluster, "patch", pruning)
+    printed = await edit(world, "assign", "books --group developers")
+    assert (printed.code, "drops allowedGroups. CobaltCore's" in printed.err) == (1, True)
+
+
 async def test_an_edit_between_read_and_write_is_kept(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     await world.plane(namespaceAssignments=[{"namespace": "leaves"}])
     patch = Cluster.patch

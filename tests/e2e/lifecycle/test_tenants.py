@@ -6,7 +6,7 @@ import pytest
 
 from deploy.local import kube
 from deploy.local.parts.keystone import auth_url
-from deploy.local.parts.planes import secret
+from deploy.local.parts.planes import GROUP, secret
 from tests.support.stack.services import SECRETS, decoded, login_of
 from tests.support.stack.stage import until
 from tests.support.stack.tenants import Tenants
@@ -53,6 +53,26 @@ async def test_a_tenant_logs_in_rotates_and_leaves_nothing(tenants: Tenants, clu
     assert await keystone.users(name=tenant.name) == await keystone.projects(name=tenant.name) == []
     for each in (user, credential):
         assert (await each.delivered(), await each.stored("metadata")) == ({}, None)
+
+
+@pytest.mark.row("R28")
+async def test_a_member_of_a_group_gets_into_the_project_until_the_order_is_deleted(tenants: Tenants) -> None:
+    tenant = tenants(cluster="target")
+    people, keystone = tenant.for_group(), tenant.stage.keystone
+    (group,) = await keystone.groups(GROUP, "default")
+    await tenant.ready(tenant.project, people)
+    status = await people.ready_with(groupID=group["id"], userID=None)
+    (reader,) = await keystone.roles("reader")
+    by_hand = f"/projects/{status['projectID']}/groups/{group['id']}/roles/{reader['id']}"
+    async with keystone.member_of(GROUP) as person:
+        assert await keystone.login(*person, project=tenant.name)
+        await keystone.request("PUT", by_hand)
+        await people.delete()
+        await people.gone()
+        assert [role["name"] for role in (await keystone.login(*person, project=tenant.name))["roles"]] == ["reader"]
+        await keystone.request("DELETE", by_hand)
+        assert await keystone.login(*person, project=tenant.name) is None
+    assert await keystone.groups(GROUP, "default") == [group]
 
 
 @pytest.mark.row("U19", "AC18")

@@ -28,6 +28,9 @@ create:
   - {case: a group without a name, unset: [spec.userRef], set: {spec.group: {domainName: corp}}, refused: Required value, field: spec.group.name}
   - {case: a group that ends with a blank, unset: [spec.userRef], set: {spec.group: {name: "developers "}}, refused: should match, field: spec.group.name}
   - {case: a group of 65 bytes, unset: [spec.userRef], set: {spec.group: {name: !times [65, a]}}, refused: Too long, field: spec.group.name}
+  - {case: a group with an empty name, unset: [spec.userRef], set: {spec.group: {name: ""}}, refused: at least 1 chars long, field: spec.group.name}
+  - {case: a domain that begins with a blank, unset: [spec.userRef], set: {spec.group: {name: a, domainName: " corp"}}, refused: should match, field: spec.group.domainName}
+  - {case: a domain of 65 bytes, unset: [spec.userRef], set: {spec.group: {name: a, domainName: !times [65, a]}}, refused: Too long, field: spec.group.domainName}
   - {case: a group with an empty domain, unset: [spec.userRef], set: {spec.group: {name: developers, domainName: ""}}, refused: at least 1 chars long, field: spec.group.domainName}
   - {case: a userRef without a name, unset: [spec.userRef.name], refused: Required value, field: spec.userRef.name}
   - {case: a userRef with an empty name, set: {spec.userRef.name: ""}, refused: at least 1 chars long, field: spec.userRef.name}

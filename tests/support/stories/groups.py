@@ -97,7 +97,7 @@ class Groups(Story):
         kind = KORC_KEYSTONE_GROUP if suffix == "group" else KORC_DOMAIN
         name = prefix(self.ref("one")) + suffix
         live = await self.admin.get(kind, self.plane, name)
-        # A restored finalizer holds a child that somebody deletes, until it is removed by hand.
+        # A restored finalizer holds a deleted child until it is removed by hand.
         if live and "velero" not in str(live["metadata"].get("managedFields")):
             await self.admin.delete(kind, self.plane, name, live["metadata"]["uid"])
 
