@@ -1,4 +1,4 @@
-"""Orders of every Keystone kind that are created, changed and deleted during a long outage of Keystone."""
+"""Orders recover from a long outage of Keystone, and from the deletion of their secret store. `-s` prints the times."""
 
 from __future__ import annotations
 
@@ -9,10 +9,13 @@ from functools import partial
 
 import pytest
 
+from deploy.local import kube
+from tests.support.fakes.external_secrets import STORE_FINALIZER
 from tests.support.stack.entries import Entry, endpoints
-from tests.support.stack.services import Service, whole
-from tests.support.stack.stage import Placed, Plane, Stage, until
+from tests.support.stack.services import PUSHES, Service, whole
+from tests.support.stack.stage import Object, Placed, Plane, Stage, until
 from tests.support.stack.tenants import Tenants
+from workflows.api.tenant_store import TENANT_STORE
 
 pytestmark = [pytest.mark.prove, pytest.mark.timeout(2400)]
 
@@ -20,6 +23,7 @@ OUTAGE = 350
 """Seconds. K-ORC makes an attempt after 328 s, and the next one after 655 s."""
 PATIENCE = 300
 
+STORES = "secretstores.external-secrets.io"
 SERVED = {"namespace": "team-ext", "plane": Plane("cp-ext", "openstack-ext")}
 
 
@@ -89,3 +93,40 @@ async def _timed(wait: Awaitable[object]) -> float:
     began = time.monotonic()
     await wait
     return time.monotonic() - began
+
+
+async def test_a_deleted_store_of_a_served_plane_comes_back(
+    real_stack: Stage, tenants: Tenants, register: Callable[..., Service]
+) -> None:
+    """The stack's External Secrets sets no finalizer on a store, so the test does what version 2.9 does."""
+    here = real_stack.stack
+    tenant = tenants("store", **SERVED)
+    service = whole(register, "store", **SERVED)
+    await tenant.ready()
+    await service.place()
+    await service.is_ready()
+    orders = (tenant.user, tenant.credential, service)
+    backups = [(await order.stored() or {})["data"] for order in orders]
+
+    async def delete_store(namespace: str) -> None:
+        where = ("management", STORES, namespace, TENANT_STORE)
+        held = await kube.patch(here, *where, {"metadata": {"finalizers": [STORE_FINALIZER]}})
+        uid = held["metadata"]["uid"]
+        await real_stack.delete(*where)
+        await until(partial(kube.items, here, "management", PUSHES, namespace), partial(_have_policy, "None"))
+        await kube.patch(here, *where, {"metadata": {"finalizers": None}})
+        await until(partial(kube.get, here, *where), lambda new: new and new["metadata"]["uid"] != uid)
+        await until(partial(kube.items, here, "management", PUSHES, namespace), partial(_have_policy, "Delete"))
+
+    for namespace in ("openstack-ext", "team-ext"):
+        print(f"{await _timed(delete_store(namespace)):4.0f} s  the store of {namespace} is in use again")
+    for order in orders:
+        await order.is_ready()
+    assert [(await order.stored() or {})["data"] for order in orders] == backups
+
+    await tenant.remove()
+    assert await tenant.user.stored("metadata") is None
+
+
+def _have_policy(policy: str, pushes: list[Object]) -> bool:
+    return {push["spec"]["deletionPolicy"] for push in pushes} == {policy}
