@@ -14,6 +14,7 @@ from tests.unit.watcher.test_planes import whole
 from watcher.queue.probes import Probes
 from workflows.api.kinds import (
     CONTROL_PLANE,
+    CREDENTIAL_ROTATION,
     KEYSTONE_PROJECT,
     KEYSTONE_SERVICE,
     MARIADB_DATABASE,
@@ -45,6 +46,21 @@ def test_a_store_that_becomes_ready() -> None:
     for namespace, status, expected in (("team-a", "False", ""), ("team-b", "True", ""), ("team-a", "True", "a b c")):
         house.handler(SECRET_STORE).on_event("MODIFIED", says(part(STORE, namespace=namespace), "Ready", status))
         assert signalled(house) == expected
+
+
+def test_a_deleted_store_of_a_namespace_with_services() -> None:
+    house = waiting(KEYSTONE_SERVICE, "WaitingForServiceAccounts")
+    for namespace, expected in (("team-b", ""), ("team-a", "a b c done")):
+        house.handler(SECRET_STORE).on_event("DELETED", part(STORE, namespace=namespace))
+        assert signalled(house) == expected
+
+
+def test_a_service_whose_rotation_was_requested() -> None:
+    house = waiting(KEYSTONE_SERVICE, "WaitingForServiceAccounts")
+    house.handler(CREDENTIAL_ROTATION).listed([{**order("rotation"), "spec": {"keystoneService": "a"}}])
+    for name, expected in (("b", False), ("a", True)):
+        house.handler(KEYSTONE_SERVICE).on_event("MODIFIED", ready(order(name)))
+        assert ("rotation" in signalled(house)) is expected
 
 
 def test_a_client_certificate_that_is_issued() -> None:

@@ -1,0 +1,46 @@
+"""The doctor's warnings about orders that wait for Keystone or for a rotation, and the exit code of `rotate`."""
+
+from __future__ import annotations
+
+import pytest
+
+from worker.cli.act.rotate import Rotation, exit_code
+from worker.cli.doctor import waits
+from worker.cli.orders import Order
+from workflows.api.requests import ROTATE
+from workflows.registry import REGISTRY
+from workflows.run.state import Rotated
+
+REFUSED = 'Get "https://keystone/v3/users/1": dial tcp 10.0.0.1:5000: connect: connection refused'
+
+
+def warnings(*, declared=1, request="", reason="WaitingForUser", message=""):
+    condition = {"type": "UserReady", "status": "False", "reason": reason, "message": message}
+    raw = {"spec": {"passwordGeneration": declared}, "status": {"passwordGeneration": 1, "conditions": [condition]}}
+    order = Order(
+        kind="KeystoneUser", cluster="management", namespace="team-a", name="analyst", ready=False, reason=reason,
+        message=message, control_plane="openstack/cp", uid="uid", annotations={ROTATE: request}, raw=raw,
+    )  # fmt: skip
+    return " ".join(check.text for check in waits.checks([order], REGISTRY))
+
+
+@pytest.mark.parametrize(
+    ("state", "warning"),
+    [
+        ({}, ""),
+        ({"request": "another-uid/1"}, ""),
+        ({"request": "uid/1"}, "a requested rotation has not replaced the credential of"),
+        ({"declared": 2}, "a requested rotation has not replaced the credential of"),
+        ({"message": REFUSED}, "Keystone does not answer K-ORC's requests for"),
+        ({"message": "but got 503 instead"}, "Keystone does not answer K-ORC's requests for"),
+        ({"message": "but got 400 instead"}, ""),
+        ({"message": REFUSED, "reason": "UserError"}, ""),
+    ],
+)
+def test_the_doctor_warns(state, warning):
+    assert warnings(**state) == (f"{warning} KeystoneUser:team-a/analyst" if warning else "")
+
+
+def test_rotate_fails_until_the_next_credential_is_delivered():
+    results = (Rotation(order="", rotated=Rotated(generation=1, delivered=each)) for each in (False, True))
+    assert list(map(exit_code, results)) == [1, 0]
