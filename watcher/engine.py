@@ -204,10 +204,15 @@ class Engine:
             if source.is_child:
                 self._lockouts.children_changed(affected)
 
+        def is_served(served: bool) -> None:
+            if not cluster.name and (orders := self.index.record_served(source.kind, served)):
+                _log.info("%s are served now: %d orders are to be checked", source.kind.plural, len(orders))
+                self.queue.cold((), orders)
+
         handler = EventHandler(source, cluster.name, self.index, enqueue, cold)
         return Stream(
             cluster, source.kind, handler, namespace=namespace, metadata_only=source.metadata_only, pace=self._pace,
-            recovered=recovered,
+            recovered=recovered, is_served=is_served,
         )  # fmt: skip
 
     async def _run(self, stream: Stream) -> None:

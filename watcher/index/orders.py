@@ -14,6 +14,7 @@ from watcher.index.statistics import OrderStatistics
 from watcher.index.tally import Tally
 from workflows.api.kinds import Kind
 from workflows.children.controller import Keeps
+from workflows.children.declared import Beside
 from workflows.declaration.kind import Registry
 from workflows.declaration.plane import Awaited, Server
 from workflows.reconcile.order import OrderRef
@@ -52,6 +53,8 @@ class Index:
         self.registry = registry
         self.registrations: dict[str, bytes] = {}
         """A digest of each watched target cluster's Secret."""
+        self.unserved: set[Kind] = set()
+        """The watched kinds that the management cluster lacks."""
         self.named_changed = asyncio.Event()
         self._waiting: dict[str, set[OrderRef]] = {}
         self._cites: dict[OrderRef, frozenset[str]] = {}
@@ -90,7 +93,7 @@ class Index:
         """A digest of what a known order depends on, besides itself and its children.
 
         That is its view of the plane, the objects that the plane names, the orders at the other end of its references,
-        and the registrations of its own and of Keystone's cluster.
+        the registrations of its own and of Keystone's cluster, and the kinds of children that it does without.
         """
         plane, use = self._entries[ref].plane, self.registry[ref.kind].plane
         views, followed = self.planes.get(plane), self.registry.followed_kinds
@@ -102,7 +105,23 @@ class Index:
         )
         clusters = (ref.cluster, self._keystones.get(plane, ("", ""))[0])
         registrations = b"".join(self.registrations.get(name, b"") for name in clusters)
-        return f"{named} {self.links.digest(ref)} ".encode() + (views.view(ref) if views else b"") + registrations
+        lacking = "".join(kind.plural for kind in self._lacking(ref.kind))
+        view = views.view(ref) if views else b""
+        return f"{named} {self.links.digest(ref)} {lacking}".encode() + view + registrations
+
+    def record_served(self, resource: Kind, served: bool) -> list[OrderRef]:
+        """Records whether the management cluster serves a kind. Returns the orders that have done without it so far."""
+        if not served:
+            self.unserved.add(resource)
+            return []
+        kinds = [kind.name for kind in self.registry if resource in self._lacking(kind.name)]
+        self.unserved.discard(resource)
+        return [ref for kind in kinds for ref in self.of_kind(kind)]
+
+    def _lacking(self, kind: str) -> list[Kind]:
+        """The unserved kinds of an order's optional children beside the plane, such as K-ORC's Region."""
+        optional = (each for each in self.registry[kind].children if each.optional and each.beside is Beside.PLANE)
+        return [each.resource for each in optional if each.resource in self.unserved]
 
     def edit(self, plane: Plane, found: Object) -> frozenset[OrderRef]:
         """Records a new version of a plane, and returns the orders that it changes."""

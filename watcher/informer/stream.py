@@ -68,6 +68,8 @@ class _Trouble:
 class Stream:
     """Passes every list and event to its listener. It calls `recovered` after an outage.
 
+    `is_served` is called with True after each list, and with False whenever the cluster does not serve the kind.
+
     fresh_at  the time of the last list, event or bookmark
     answered  set once the cluster has listed the kind or reported it as not served
     """
@@ -83,6 +85,7 @@ class Stream:
         metadata_only: bool = False,
         pace: Pace | None = None,
         recovered: Callable[[], None] = lambda: None,
+        is_served: Callable[[bool], None] = lambda _: None,
     ) -> None:
         self.cluster = cluster
         self.kind = kind
@@ -95,6 +98,7 @@ class Stream:
         self._selection: dict[str, Any] = {"labels": labels, "metadata_only": metadata_only}
         self._pace = pace or Pace()
         self._recovered = recovered
+        self._is_served = is_served
         self._version = ""
 
     def __str__(self) -> str:
@@ -166,6 +170,7 @@ class Stream:
             ends = not page["metadata"].get("continue")
             if ends:
                 self.served = True
+                self._is_served(True)
                 self.answered.set()
                 metrics.RELISTS.add(1, self._counted_as)
             self.listener.listed(page["items"], begins=begins, ends=ends)
@@ -207,6 +212,7 @@ class Stream:
         usual = not self.served
         if self.served is None:
             self.served = False
+        self._is_served(False)
         self.answered.set()
         sentence = f"{self}: this kind is not served; asking again every minute ({error})"
         self._log_trouble(sentence, "unserved", logging.INFO if usual else logging.WARNING)

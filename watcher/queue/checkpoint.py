@@ -86,7 +86,8 @@ class Checkpoint:
         saved = None
         while self._namespace:
             owed = {*undecided(), *self._queue.unsent, *filter(self._queue.in_backlog, self._index)}
-            if (state := (self._index.tally.edits, self._index.links.edits, owed)) != saved:
+            state = (self._index.tally.edits, self._index.links.edits, frozenset(self._index.unserved), owed)
+            if state != saved:
                 try:
                     await self._save(ref for ref in self._index if ref not in owed)
                     saved = state

@@ -7,11 +7,12 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 import pytest
+from aiohttp import web
 
 from activities.clients.kube.cluster import Cluster
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import ScriptedApiServer, serving
-from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, secret
+from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, secret, service
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.queue.checkpoint import FINGERPRINTS, NAME
@@ -37,6 +38,7 @@ async def start(server: ScriptedApiServer, cluster: Cluster, release: str = "1",
     """The signalled orders of a watcher that runs for this long. Temporal has all runs."""
     signaller = Recorder()
     signaller.open = [ref(each["metadata"]["name"], each["metadata"]["namespace"]) for each in server.objects]
+    signaller.open += [service() for _ in server.of("keystoneservices").objects]
     engine = Engine(
         cluster, signaller, "c5c3-clusters", REGISTRY, rates=Rates(cold=1), namespace="own", release=release
     )
@@ -157,4 +159,26 @@ async def test_a_secret_that_is_older_than_its_plane_is_no_change(installation: 
     edited["metadata"]["generation"] = 2
     await server.of("controlplanes").say("MODIFIED", edited)
     await running_watcher
+    assert await start(*installation) == []
+
+
+@pytest.mark.parametrize("watched", [False, True])
+@clock.virtual
+async def test_ready_orders_are_signalled_once_when_korc_begins_to_serve_region(
+    installation: Installation, watched: bool
+) -> None:
+    server, _ = installation
+    server.of("keystoneservices").objects = [ready(order("images", finalizers=["c5c3.io/keystoneservice-teardown"]))]
+    server.of("regions").always = lambda: web.Response(status=404, text="404 page not found\n")
+    assert "images" in await start(*installation)
+    assert await start(*installation) == []
+
+    def install() -> None:
+        server.of("regions").always = None
+
+    if watched:
+        asyncio.get_running_loop().call_later(10, install)
+    else:
+        install()
+    assert await start(*installation, seconds=140) == ["images"]
     assert await start(*installation) == []
