@@ -50,7 +50,7 @@ async def check_cluster(
             " our kinds and K-ORC's with K-ORC. ControlPlane's comes with the chart's planes.serve, or is in"
             " deploy/crds/upstream"
         )
-    known = (*needed, KORC_REGION)  # catalog entries do without regions
+    known = (*needed, KORC_REGION)  # endpoints do without regions
     others = [kind for kind in (*registry.child_kinds, MARIADB, CERTIFICATE) if kind.group and kind not in known]
     if missing := await _unserved(cluster, others, settings.operator_namespace):
         _log.warning("the management cluster does not serve %s: orders that need them will report it", missing)

@@ -8,14 +8,13 @@ from os_service_types import ServiceTypes
 
 from activities.step.context import StepContext
 from activities.step.functions import implements
-from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
+from workflows.api.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
 from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
 from workflows.keystone.answers import proof_kind
 from workflows.keystone.catalog import Entry
 from workflows.keystonecatalogentry import kind
-from workflows.keystonecatalogentry.decide import EntryOrder, decide
+from workflows.keystonecatalogentry.decide import SUFFIXES, EntryOrder, decide
 from workflows.keystonecatalogentry.service_type import ServiceType
-from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.decision import Decision
 
 _TYPES = ServiceTypes()
@@ -28,12 +27,17 @@ async def provision_catalog_entry(ctx: StepContext) -> Decision:
     ref, spec = ctx.inputs.ref, KeystoneCatalogEntrySpec.model_validate(ctx.inputs.order.spec)
     names = tuple(_TYPES.get_all_types(spec.service_type))
     exclusive = ServiceType(ctx.children, spec.service_type, names)
-    entry = Entry(ctx.children, spec.service_type, spec.service_name or ref.name)
-    order = EntryOrder(ref, entry, spec.endpoints, exclusive if ctx.options.shared_types.isdisjoint(names) else None)
+    entry = Entry(
+        children=ctx.children,
+        type=spec.service_type,
+        name=spec.service_name or ref.name,
+        endpoints=spec.endpoints,
+        suffixes=SUFFIXES,
+        searches_new=True,
+    )
+    order = EntryOrder(ref, entry, exclusive if ctx.options.shared_types.isdisjoint(names) else None)
     async with await ctx.projection() as projection:
-        await side_by_side(
-            projection.list(ctx.plane.namespace, (KORC_SERVICE, KORC_ENDPOINT, proof_kind(ctx.plane))),
-            projection.get(order.region),
-        )
-        await projection.get_missing(entry.service, *(order.endpoint(each, projection.seen) for each in spec.endpoints))
+        await projection.list(ctx.plane.namespace, (KORC_SERVICE, KORC_ENDPOINT, KORC_REGION, proof_kind(ctx.plane)))
+        await projection.get_missing(entry.service)
+        await projection.get_missing(*entry.read_by_name(projection.seen))
         return await projection.drive(partial(decide, order))

@@ -1,23 +1,66 @@
-"""A service in Keystone's catalog and its endpoints, for the kinds that register one."""
+"""Decides on a service in Keystone's catalog and its endpoints, for the kinds that register one.
+
+Clients look an endpoint up by region. Where K-ORC serves Region, an endpoint has a **regional** child, which refers to
+an import of the plane's region. Elsewhere it has a **plain** child. The two have different names, because `regionRef`
+is immutable. Once K-ORC serves Region, each plain child that is Ready moves:
+
+1. A search shows that the regional child cannot adopt a foreign endpoint, and an import by id that no administrator has
+   changed the plain child's endpoint.
+2. The regional child is created. It adopts that endpoint if it is in the region already, and otherwise makes a new one.
+3. The plain child is deleted. It is detached first if its endpoint may be the regional child's.
+
+So the catalog has the interface throughout, and a teardown at any point has a child that deletes each endpoint.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from workflows.api.kinds import KORC_ENDPOINT, KORC_SERVICE
+from workflows.api.child import Child
+from workflows.api.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
 from workflows.api.orders.keystoneservice import Endpoint
 from workflows.children.manifests import Manifests
+from workflows.children.removal import Removing
+from workflows.children.state import ChildState, Phase, blocking, writes
+from workflows.keystone import adoption, answers, endpoints, korc
+from workflows.keystone.child import blocked, decide_child, detach_without_login
 from workflows.keystone.manifests import imported, managed
 from workflows.keystone.probing import Probed, Wording
+from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import claim_name
+from workflows.reconcile.observed import Body, Seen, mention
+from workflows.reconcile.verdict import Verdict, not_ready
+
+_READY = ChildState(phase=Phase.READY)
 
 
-class Entry(NamedTuple):
-    """The children of one service. Keystone admits duplicates, so type and name are claimed together."""
+class Suffixes(NamedTuple):
+    """The suffixes of an endpoint's two children, with `{}` for the interface."""
+
+    plain: str
+    regional: str
+
+    def of(self, interface: str) -> tuple[str, str]:
+        return self.plain.format(interface), self.regional.format(interface)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Entry:
+    """The children of one service. Keystone admits duplicates, so type and name are claimed together.
+
+    adopt         the order takes over an existing service and its endpoints
+    searches_new  every new endpoint follows a search for a foreign one, not only an endpoint that moves
+    """
 
     children: Manifests
     type: str
     name: str
+    endpoints: Sequence[Endpoint]
+    suffixes: Suffixes
+    adopt: bool = False
+    searches_new: bool = False
 
     @property
     def service(self) -> dict[str, Any]:
@@ -28,6 +71,10 @@ class Entry(NamedTuple):
         return imported(self.children, KORC_SERVICE, "service-probe", {"type": self.type, "name": self.name})
 
     @property
+    def region(self) -> dict[str, Any]:
+        return imported(self.children, KORC_REGION, "region", {"name": self.children.plane.region})
+
+    @property
     def claim(self) -> str:
         return claim_name(self.children.plane.key, "Service", self.type, self.name, exact=True)
 
@@ -36,13 +83,48 @@ class Entry(NamedTuple):
         """The Lease by which earlier releases claimed all spellings of the name."""
         return claim_name(self.children.plane.key, "Service", self.type, self.name)
 
-    def endpoint(self, declared: Endpoint, ending: str = "", **more: str) -> dict[str, Any]:
-        """`ending` extends the child's name, and `more` its resource."""
-        service = self.children.name("service")
-        resource = {"interface": declared.interface, "url": declared.url, "serviceRef": service, "enabled": True}
-        return managed(self.children, KORC_ENDPOINT, f"endpoint-{declared.interface}{ending}", resource | more)
+    def endpoint(self, declared: Endpoint) -> dict[str, Any]:
+        """The plain child."""
+        return self._endpoint(declared, self.suffixes.plain)
 
-    def probed(self, *, remedy: str, recreate: str, adopt: bool = False) -> Probed:
+    def regional_endpoint(self, declared: Endpoint) -> dict[str, Any]:
+        return self._endpoint(declared, self.suffixes.regional, regionRef=self.children.name("region"))
+
+    def current(self, declared: Endpoint, seen: Seen) -> dict[str, Any]:
+        """The child that is kept as declared: the regional one, unless only the plain one exists or can exist."""
+        regional = self.regional_endpoint(declared)
+        if KORC_REGION in seen.unserved:
+            # A regional child outlasts a downgrade. A plain one beside it would adopt the same endpoint.
+            return self._endpoint(declared, self.suffixes.regional) if seen.of(regional) else self.endpoint(declared)
+        if seen.of(regional) is None and self.own(self.endpoint(declared), seen):
+            return self.endpoint(declared)
+        return regional
+
+    def own(self, body: Body, seen: Seen) -> Child | None:
+        """The live child, unless it is missing or foreign."""
+        live = seen.of(body)
+        return live if live is not None and self.children.marks.own(live.metadata) else None
+
+    def endpoint_id(self, declared: Endpoint, seen: Seen) -> str:
+        """The id for the status. The plain child's id stands until the regional child has one."""
+        for body in (self.regional_endpoint(declared), self.endpoint(declared)):
+            if (live := self.own(body, seen)) and live.status.id:
+                return live.status.id
+        return ""
+
+    def read_by_name(self, seen: Seen) -> list[Body]:
+        """The children to read after the lists by label, which miss foreign objects and some of CobaltCore's."""
+        if KORC_REGION in seen.unserved:
+            return [self.current(declared, seen) for declared in self.endpoints]
+        bodies: list[Body] = [self.region]
+        for declared in self.endpoints:
+            regional = self.regional_endpoint(declared)
+            bodies.append(regional)
+            if seen.of(self.service) is not None and seen.of(regional) is None:
+                bodies.append(self.endpoint(declared))  # it may have yet to move
+        return bodies
+
+    def probed(self, *, remedy: str, recreate: str) -> Probed:
         """The Service behind its probe. `Wording` describes the two sentences."""
         named = f"service {self.name!r} of type {self.type!r}"
         return Probed(
@@ -52,6 +134,150 @@ class Entry(NamedTuple):
             folded_claim=self.folded_claim,
             marks=self.children.marks,
             wording=Wording(named=named, where="the catalog", remedy=remedy, recreate=recreate),
-            adopt=adopt,
+            adopt=self.adopt,
             same=lambda name, resource: (resource.get("type"), name) == (self.type, self.name),
         )
+
+    def _endpoint(self, declared: Endpoint, suffix: str, **more: str) -> dict[str, Any]:
+        service = self.children.name("service")
+        resource = {"interface": declared.interface, "url": declared.url, "serviceRef": service, "enabled": True}
+        return managed(self.children, KORC_ENDPOINT, suffix.format(declared.interface), resource | more)
+
+
+def decide_endpoints(entry: Entry, service: ChildState, seen: Seen, check: ChildState = _READY) -> list[ChildState]:
+    """The states of the region and of the endpoints. `check` has to pass before an endpoint is created."""
+    live = entry.own(entry.service, seen)
+    # Clients find a service by its type, so it gets endpoints only after its name has proved free.
+    if live is None or adoption.is_interim(live) or service.phase in (Phase.REFUSED, Phase.COLLISION):
+        return []
+    states = _region(entry, seen)
+    may_create = service.ready and all(state.ready for state in states)
+    if may_create and any(_is_new(entry, declared, seen) for declared in entry.endpoints):
+        checks = [check, endpoints.decide_unused(_searched(entry, seen), entry.children, seen)]
+        states += [each for each in checks if not each.ready]
+        may_create = all(each.ready for each in checks)
+    for declared in entry.endpoints:
+        if may_create or not _is_new(entry, declared, seen):
+            states.append(_move(entry, declared, seen) or _current_state(entry, declared, seen))
+        if handover := _hand_over(entry, declared, seen):
+            states.append(handover)
+    return states
+
+
+def kept_endpoints(entry: Entry, seen: Seen) -> set[str]:
+    """The names of the endpoints' children and imports that stay now. A sweep removes the others."""
+    names = endpoints.searches_of(_searched(entry, seen), entry.children)
+    for declared in entry.endpoints:
+        current = entry.current(declared, seen)["metadata"]["name"]
+        names |= {current, current + answers.PROBE}
+        plain = entry.own(entry.endpoint(declared), seen)
+        if plain is not None and not _is_replaced(plain, _successor(entry, declared, seen)):
+            names.add(plain.metadata.name)
+    return names
+
+
+def decide_condition(
+    entry: Entry, states: Sequence[ChildState], swept: Removing, seen: Seen, type_: str, reasons: Mapping[Phase, str]
+) -> Decision:
+    """The condition and the next writes, from the states of the service and its endpoints and from their sweep."""
+    do = (*writes(states), *swept.do)
+    if (blocker := blocking(states)) is not None:
+        return replace(blocked(type_, entry.children.plane, blocker, reasons), do=do)
+    if swept.left:
+        verdict = not_ready(type_, reasons[Phase.WAITING], f"Waiting for {'; '.join(swept.left)}.")
+        return Decision(verdict=verdict, do=do, stays=swept.stays)
+    count = f"{len(entry.endpoints)} endpoint{'' if len(entry.endpoints) == 1 else 's'}"
+    where = "" if _plain_ids(entry, seen) else f" in region {entry.children.plane.region!r}"
+    message = f"Service {entry.name!r} of type {entry.type!r} is in the catalog with {count}{where}."
+    return Decision(verdict=Verdict(type=type_, status=True, reason=reasons[Phase.READY], message=message), do=do)
+
+
+def describe_plain(entry: Entry, seen: Seen) -> str:
+    """The remark on endpoints without a region, or empty. It ends in commands, so it is the last of a message."""
+    region = entry.children.plane.region
+    commands = "; ".join(endpoints.region_command(region, id_) for id_ in _plain_ids(entry, seen))
+    if not commands:
+        return ""
+    return (
+        f"This K-ORC can neither set nor see a region. For clients that name {region!r}, an administrator runs once:"
+        f" {commands}"
+    )
+
+
+def _plain_ids(entry: Entry, seen: Seen) -> list[str]:
+    plain = (entry.own(entry.endpoint(declared), seen) for declared in entry.endpoints)
+    return [live.status.id for live in plain if live is not None and live.status.id]
+
+
+def _region(entry: Entry, seen: Seen) -> list[ChildState]:
+    if KORC_REGION in seen.unserved:
+        return []
+    live = entry.own(entry.region, seen)
+    is_needed = any(_is_new(entry, declared, seen) for declared in entry.endpoints)
+    if live is not None and live.deleting and not is_needed:
+        return []  # K-ORC holds the import as long as its endpoints exist, and these work without it
+    return [decide_child(entry.region, entry.children.marks, seen)]
+
+
+def _current_state(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState:
+    return endpoints.decide_endpoint(entry.current(declared, seen), entry.children, seen, {"serviceID": entry.service})
+
+
+def _is_new(entry: Entry, declared: Endpoint, seen: Seen) -> bool:
+    """True if the next write lets K-ORC create or adopt an endpoint."""
+    return _moving(entry, declared, seen) is not None or endpoints.could_adopt(entry.current(declared, seen), seen)
+
+
+def _searched(entry: Entry, seen: Seen) -> list[Body]:
+    """The new children that follow a search. An administrator may have made the regional endpoint by hand."""
+    bodies: list[Body] = []
+    for declared in entry.endpoints:
+        current = entry.current(declared, seen)
+        if not entry.adopt and _moving(entry, declared, seen):
+            bodies.append(entry.regional_endpoint(declared))
+        elif entry.searches_new and endpoints.could_adopt(current, seen):
+            bodies.append(current)
+    return bodies
+
+
+def _moving(entry: Entry, declared: Endpoint, seen: Seen) -> Child | None:
+    """The plain child, if the regional one is due. A plain child that is disabled or not Ready does not move."""
+    if KORC_REGION in seen.unserved or seen.of(entry.regional_endpoint(declared)) is not None:
+        return None
+    plain = entry.own(entry.endpoint(declared), seen)
+    return plain if plain is not None and _current_state(entry, declared, seen).ready else None
+
+
+def _move(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState | None:
+    """Creates the regional child beside the plain one."""
+    plain = _moving(entry, declared, seen)
+    if plain is None:
+        return None
+    create = decide_child(entry.regional_endpoint(declared), entry.children.marks, seen)
+    return endpoints.once_found_in_place(entry.endpoint(declared), plain, entry.children, seen, create)
+
+
+def _successor(entry: Entry, declared: Endpoint, seen: Seen) -> Child | None:
+    """The regional child, once it has an endpoint that K-ORC would delete with it."""
+    live = entry.own(entry.regional_endpoint(declared), seen)
+    if live is None or live.deleting or not (live.status.id and korc.available(live)):
+        return None
+    return live
+
+
+def _is_replaced(plain: Child, successor: Child | None) -> bool:
+    """True once the plain child can be deleted without the successor's endpoint."""
+    if successor is None:
+        return plain.deleting
+    return plain.deleting or adoption.is_kept(plain) or plain.status.id not in ("", successor.status.id)
+
+
+def _hand_over(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState | None:
+    """Detaches a plain child that has its successor's endpoint, or that has no id and could adopt it."""
+    plain = entry.own(entry.endpoint(declared), seen)
+    successor = _successor(entry, declared, seen)
+    if plain is None or successor is None or _is_replaced(plain, successor):
+        return None
+    message = f"{mention(entry.endpoint(declared))} leaves its endpoint to {successor.metadata.name}."
+    # Without its login, the child cannot write an outdated URL or `enabled` when the patch wakes K-ORC.
+    return ChildState(phase=Phase.WAITING, message=message, do=(detach_without_login(plain, log=message),))

@@ -19,6 +19,8 @@ GROUPS = Children(kinds.KORC_KEYSTONE_GROUP, controller=KORC, optional=True)
 """A cluster whose orders name no group does not need this kind."""
 ENDPOINTS = Children(kinds.KORC_ENDPOINT, controller=KORC)
 SERVICES = Children(kinds.KORC_SERVICE, controller=KORC)
+REGIONS = Children(kinds.KORC_REGION, controller=KORC, optional=True)
+"""Older versions of K-ORC lack this kind too."""
 USERS = Children(kinds.KORC_USER, controller=KORC)
 PROJECTS = Children(kinds.KORC_PROJECT, controller=KORC)
 DOMAINS = Children(kinds.KORC_DOMAIN, controller=KORC)

@@ -85,7 +85,7 @@ def _replaced_catalog(order: ServiceOrder, catalog: Catalog, seen: Seen, claims:
     elif claims is not None and claims.isdisjoint(_former_service_claim(order, catalog, seen)):
         return Replaced()
     was = f"service {live.get('name', '')!r} of type {live.get('type')!r}"
-    return Replaced(names=_names(order, seen, "service", "endpoint-"), was=was)
+    return Replaced(names=_names(order, seen, "service", "endpoint-", "region-ep-"), was=was)
 
 
 def _replaced_account(order: ServiceOrder, account: Account, seen: Seen, claims: Claims) -> Replaced:

@@ -22,7 +22,7 @@ from workflows.api.kinds import (
 from workflows.api.meta import Model
 from workflows.api.orders.keystoneservice import Account, Catalog
 from workflows.children.manifests import Manifests
-from workflows.keystone.catalog import Entry
+from workflows.keystone.catalog import Entry, Suffixes
 from workflows.keystone.manifests import imported, managed
 from workflows.logins.passwords import GENERATION, STEM
 from workflows.reconcile.inherited import Inherited
@@ -31,6 +31,9 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks, owners
 
 Body = dict[str, Any]
+
+ENDPOINT_SUFFIXES = Suffixes(plain="endpoint-{}", regional="region-ep-{}")
+"""As in CobaltCore."""
 
 
 class ServiceOrder(Model):
@@ -103,7 +106,14 @@ def _owners(order: ServiceOrder, namespace: str) -> list[Body]:
 
 
 def entry(order: ServiceOrder, catalog: Catalog) -> Entry:
-    return Entry(order.children, catalog.service_type, catalog.effective_name(order.ref.name))
+    return Entry(
+        children=order.children,
+        type=catalog.service_type,
+        name=catalog.effective_name(order.ref.name),
+        endpoints=catalog.endpoints,
+        suffixes=ENDPOINT_SUFFIXES,
+        adopt=catalog.adopt,
+    )
 
 
 def domain(order: ServiceOrder, account: Account) -> Body | None:

@@ -5,19 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from dataclasses import replace
 
-from workflows.api.kinds import EXTERNAL_SECRET, KORC_ENDPOINT, PUSH_SECRET
+from workflows.api.kinds import EXTERNAL_SECRET, PUSH_SECRET
 from workflows.api.orders.keystoneservice import Catalog, KeystoneServiceSpec
 from workflows.children.declared import Beside, Children
-from workflows.children.manifests import Manifests
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.delivery.removal import EXTERNAL_SECRETS, PUSHES
-from workflows.keystone import korc
+from workflows.keystone.answers import PROBE
+from workflows.keystone.catalog import kept_endpoints
 from workflows.keystone.declared import (
     ASSIGNMENTS,
     CREDENTIALS,
     DOMAINS,
     ENDPOINTS,
     PROJECTS,
+    REGIONS,
     ROLES,
     SECRETS,
     SERVICES,
@@ -26,7 +27,7 @@ from workflows.keystone.declared import (
 from workflows.keystone.revocation import LOGIN
 from workflows.keystoneservice import unserved
 from workflows.keystoneservice.delivery import backup_name, consumer_name, source_name
-from workflows.keystoneservice.manifests import prefix, role_slug, roles
+from workflows.keystoneservice.manifests import ENDPOINT_SUFFIXES, ServiceOrder, entry, prefix, role_slug, roles
 from workflows.logins.passwords import STEM
 from workflows.reconcile.observed import Seen
 from workflows.reconcile.order import OrderRef
@@ -34,7 +35,7 @@ from workflows.reconcile.ownership import Marks
 from workflows.reconcile.unknown import names_to_keep
 
 # Dependents first. K-ORC's finalizers would enforce this order too, but with a failed attempt for each child.
-CATALOG = (ENDPOINTS, SERVICES)
+CATALOG = (ENDPOINTS, SERVICES, REGIONS)
 _ACCESS = (replace(CREDENTIALS, optional=True), ASSIGNMENTS, ROLES)
 _IDENTITY = (USERS, PROJECTS, DOMAINS)
 ACCOUNT = (*_ACCESS, *_IDENTITY)
@@ -76,15 +77,20 @@ def spared(marks: Marks, seen: Seen, declares: Callable[[str], bool], replaced: 
     return names_to_keep(unknown, must_go.__contains__)
 
 
-def shares_row(name: str, children: Manifests, catalog: Catalog | None, seen: Seen) -> bool:
-    """True for the reference operator's Endpoint with a region, while ours may be the same row in Keystone."""
-    theirs = children.own(KORC_ENDPOINT, name.removeprefix(children.marks.prefix), seen)
-    resource = (theirs.spec.get("resource") or {}) if theirs else {}
-    interfaces = {each.interface for each in catalog.endpoints} if catalog else set()
-    if theirs is None or not resource.get("regionRef") or resource.get("interface") not in interfaces:
-        return False
-    ours = children.own(KORC_ENDPOINT, f"endpoint-{resource['interface']}", seen)
-    return ours is None or not korc.up_to_date(ours) or ours.status.id == theirs.status.id
+def keeps_now(order: ServiceOrder, spec: KeystoneServiceSpec, seen: Seen) -> Callable[[str], bool]:
+    """Like `keeps`, but of an endpoint's two children and their imports only those that are needed now."""
+    declares = keeps(order.ref, spec)
+    if spec.catalog is None:
+        return declares
+    needed = kept_endpoints(entry(order, spec.catalog), seen)
+    replaced = _endpoint_names(order.ref, spec.catalog) - needed
+    return lambda name: name in needed or (declares(name) and name not in replaced)
+
+
+def _endpoint_names(order: OrderRef, catalog: Catalog) -> set[str]:
+    """Both children of each declared endpoint, and their probes."""
+    names = {prefix(order) + suffix for each in catalog.endpoints for suffix in ENDPOINT_SUFFIXES.of(each.interface)}
+    return names | {name + PROBE for name in names}
 
 
 def declared(order: OrderRef, spec: KeystoneServiceSpec) -> frozenset[str]:
@@ -96,9 +102,8 @@ def declared(order: OrderRef, spec: KeystoneServiceSpec) -> frozenset[str]:
     start = prefix(order)
     names: set[str] = set()
     if spec.catalog is not None:
-        names |= {f"{start}service", f"{start}service-probe"}
-        names |= {f"{start}endpoint-{endpoint.interface}" for endpoint in spec.catalog.endpoints}
-        names |= {f"{start}endpoint-{endpoint.interface}-probe" for endpoint in spec.catalog.endpoints}
+        names |= {f"{start}service", f"{start}service-probe", f"{start}region"}
+        names |= _endpoint_names(order, spec.catalog)
     if spec.account is not None:
         names |= {f"{start}{each}" for each in ("project", "project-probe", "user", "user-probe")}
         names |= {f"{start}domain"} if spec.account.domain_name else set()

@@ -20,7 +20,7 @@ from workflows.reconcile.unknown import unknown_children
 
 _SUFFIXES = {
     kinds.KORC_SERVICE: "service",
-    # CobaltCore's regional endpoint is known too, because ours succeeds it. See `sweep.shares_row`.
+    kinds.KORC_REGION: "region",
     kinds.KORC_ENDPOINT: "(endpoint|region-ep)-(public|internal|admin)",
     kinds.KORC_DOMAIN: "domain",
     kinds.KORC_PROJECT: "project",
@@ -53,8 +53,8 @@ def could_make(child: Child, prefix: str) -> bool:
         return resource.get("userRef") == f"{prefix}user" and resource.get("projectRef") == f"{prefix}project"
     if child.kind == kinds.KORC_ENDPOINT:
         return resource.get("serviceRef") == f"{prefix}service"
-    if child.kind in (kinds.KORC_ROLE, kinds.KORC_DOMAIN):
-        return "import" in child.spec  # deleting a managed one would delete the role or domain in Keystone
+    if child.kind in (kinds.KORC_ROLE, kinds.KORC_DOMAIN, kinds.KORC_REGION):
+        return "import" in child.spec  # deleting a managed one would delete the resource in Keystone
     return True
 
 

@@ -11,6 +11,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_SERVICE
 from workflows.api.orders.keystoneservice import Catalog
 from workflows.keystone import same_type
+from workflows.keystone.catalog import describe_plain
 from workflows.keystoneservice import kind, manifests, unserved
 from workflows.keystoneservice.catalog import decide_catalog, name_other_services
 from workflows.reconcile import unknown
@@ -29,9 +30,9 @@ async def provision_catalog(shared: StepContext) -> Decision:
         if catalog is None:
             found = await ctx.read(projection, CATALOG)
         else:
-            service = manifests.entry(order, catalog).service, manifests.entry(order, catalog).probe
-            endpoints = [manifests.entry(order, catalog).endpoint(endpoint) for endpoint in catalog.endpoints]
-            found = await ctx.read(projection, CATALOG, [service], endpoints)
+            entry = manifests.entry(order, catalog)
+            found = await ctx.read(projection, CATALOG, [(entry.service, entry.probe)])
+            await projection.get_missing(*entry.read_by_name(projection.seen))
 
         def decide(seen: Seen) -> Decision:
             swept = ctx.decide_sweep(CATALOG.children, found, seen)
@@ -39,10 +40,12 @@ async def provision_catalog(shared: StepContext) -> Decision:
 
         decision = await ctx.drive(projection, decide)
         await ctx.release_former_claims(CATALOG, found, projection, decision.verdict.status)
+    plain = ""
     if catalog is not None and decision.verdict.status:
+        plain = describe_plain(manifests.entry(order, catalog), projection.seen)
         decision = name_other_services(decision, await _other_services(ctx, catalog, projection.seen))
     kept = unknown.mentions(unserved.children(ctx.marks, projection.seen))
-    return unknown.with_remarks(decision, unserved.describe_limits(catalog), unknown.describe(kept))
+    return unknown.with_remarks(decision, unserved.describe_limits(catalog), unknown.describe(kept), plain)
 
 
 async def _other_services(ctx: ServiceContext, catalog: Catalog, seen: Seen) -> list[Child]:

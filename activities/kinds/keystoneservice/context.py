@@ -132,7 +132,7 @@ class ServiceContext(StepContext):
     def decide_sweep(self, children: Sequence[Children], found: Found, seen: Seen) -> Removing:
         """The removal of those children that the spec does not declare."""
         spec, replaced = self.spec, found.replaced(seen).names
-        declares = sweep.keeps(self.inputs.ref, spec)
+        declares = sweep.keeps_now(self.order, spec, seen)
         # The Domain that user and project refer to stays, even if the spec now names it differently.
         domain = identity.bound_to(self.order, spec.account, seen) if spec.account else ""
 
@@ -143,9 +143,7 @@ class ServiceContext(StepContext):
                 return True
             if name in replaced:
                 return False
-            if declares(name) or name == domain:
-                return True
-            return not replaced and sweep.shares_row(name, self.children, spec.catalog, seen)
+            return declares(name) or name == domain
 
         return decide_removal(children, self.marks, self.inputs.plane, seen, keeps, self.inputs.order.deleted)
 

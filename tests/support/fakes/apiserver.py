@@ -20,7 +20,7 @@ from typing import Any, cast
 from activities.clients.errors import ClusterError, Conflict, NotServed
 from activities.clients.kube.cluster import Cluster, Object, selector
 from activities.clients.kube.transport import Transport
-from workflows.api.kinds import Kind
+from workflows.api.kinds import KORC_REGION, Kind
 
 Place = tuple[str, str, str]
 """A kind's plural, a namespace and a name."""
@@ -44,7 +44,7 @@ class FakeApiServer(Cluster):
 
     objects  the stored objects, by place
     version  grows with every change
-    lacks    the kinds that it does not serve
+    lacks    the kinds that it does not serve; at first Region, like the real servers of the tests
     """
 
     def __init__(self, name: str = "") -> None:
@@ -53,7 +53,7 @@ class FakeApiServer(Cluster):
         self._owned: dict[Place, dict[tuple[str, str], set[Path]]] = {}
         self._events: list[tuple[int, str, Place, Object]] = []
         self.version = 100
-        self.lacks: set[Kind] = set()
+        self.lacks: set[Kind] = {KORC_REGION}
         self._moved = asyncio.Event()
 
     async def close(self) -> None:

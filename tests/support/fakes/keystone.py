@@ -19,6 +19,7 @@ SOMEBODY = "somebody"
 """The maker of resources that a person has created by hand."""
 
 DOMAIN = "default"
+REGION = "RegionOne"
 ADMIN_PASSWORD = {"username": "admin", "password": "the admin's password", "project_name": "admin",
                   "user_domain_name": "Default", "project_domain_name": "Default"}  # fmt: skip
 ADMIN_CREDENTIAL = {"application_credential_id": "admins", "application_credential_secret": "the admin's secret"}
@@ -99,6 +100,7 @@ class FakeKeystone:
     def __post_init__(self) -> None:
         domain = {"name": "Default", "description": "The default domain", "enabled": True}
         self.rows[DOMAIN] = Resource("Domain", INSTALLATION, domain)
+        self.rows[REGION] = Resource("Region", INSTALLATION, {"name": REGION})  # a region's id is its name
         admin, *_ = (self.add("Role", name, maker=INSTALLATION) for name in ("admin", "member", "reader"))
         user, project = (self.add(kind, "admin", maker=INSTALLATION) for kind in ("User", "Project"))
         self.rows[user].secret = ADMIN_PASSWORD["password"]

@@ -101,6 +101,7 @@ class FakeKorc:
     stalled    the controllers of these kinds do nothing
     hesitates  an object's turn ends with each write of its status, so a step can see every state in between
     paced      a failed object waits as long as with the real K-ORC. It suits tests on the virtual clock
+    region_field  the name of an Endpoint's region in its status: `region` as in pull request 873, or `regionID`
     """
 
     def __init__(self, cluster: Cluster, namespace: str, keystone: FakeKeystone | None = None, version: str = V2_6):
@@ -109,6 +110,7 @@ class FakeKorc:
         self.stalled: set[str] = set()
         self.hesitates = False
         self.paced = False
+        self.region_field = "region"
         self._pauses: dict[str, _Pause] = {}
         self.projects = self.of("Project")
         self._cache: dict[tuple[str, str], Object] = {}
@@ -284,8 +286,9 @@ class FakeKorc:
             fields.setdefault("unrestricted", False)
         if row.kind in ("Role", "Group"):
             fields.pop("enabled", None)
-        if not self._serves_regions:
-            fields.pop("regionID", None)
+        region = fields.pop("regionID", None)
+        if region and self._serves_regions:
+            fields[self.region_field] = region
         return fields
 
     def _latest(self, live: Object) -> Object:

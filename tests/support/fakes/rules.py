@@ -73,6 +73,7 @@ RULES = {
     "K-ORC internal/controllers/endpoint/actuator.go": (
         "an endpoint is listed by service, interface and URL, and by region only if the object has one",
         "an unset `enabled` is not written",
+        "the region is set only when the endpoint is created",
     ),
     "topology operator internal/controller/topology_controller.go": (
         "every declaration overwrites, and is repeated only after a change or a failure",

@@ -30,7 +30,7 @@ from tests.support.stack.gateway import gateway_before_keystone
 from tests.support.stack.stage import SLACK, Stage, condition, unique
 from tests.support.stack.watching import connected, recording
 from tests.support.waiting import next_second, until
-from workflows.api.kinds import KORC_REGION, SECRET
+from workflows.api.kinds import SECRET
 from workflows.keystone import korc
 
 _KINDS = {kind.kind: kind for kind in INSTALLED if kind.kind != "RoleAssignment"}
@@ -311,7 +311,6 @@ class RealSite(Site):
 @asynccontextmanager
 async def fake_site(stem: str) -> AsyncIterator[FakeSite]:
     server = FakeApiServer()
-    server.lacks = {KORC_REGION}
     async with recording(server, _KINDS.values(), stem) as events:
         yield FakeSite(server, stem, events)
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import hashlib
 
 from activities.clients.kube.cluster import Object
-from tests.support.fakes.keystone import INSTALLATION, SOMEBODY
+from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.story import Story, event, ready
 from tests.support.world import World
-from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY, KORC_REGION
+from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY
 
 TYPES = {"one": "workflow", "two": "workflowv2"}
 
@@ -24,9 +24,7 @@ class Entries(Story):
 
     def __init__(self, korc: str, real: World | None = None) -> None:
         super().__init__(korc, real)
-        self.admin.lacks = {KORC_REGION}
         self.one = self.ref("one")
-        self.region = self.keystone.add("Region", "RegionOne", maker=INSTALLATION)
 
     async def begins(self) -> None:
         await super().begins()

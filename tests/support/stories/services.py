@@ -96,6 +96,10 @@ class Services(Story):
             self.keystone.create("Endpoint", {"serviceID": id_, "interface": "public", "url": "https://two"}, SOMEBODY)
             self.shared.add(id_)
 
+    @event("K-ORC gets the kind Region")
+    async def korc_is_upgraded(self) -> None:
+        self.admin.lacks = set()
+
     @event("somebody edits the K-ORC User of {!r}", *Story.orders)
     async def child_is_edited(self, name: str, kind: str = "User") -> None:
         hand, child = self.registered.hand(self.ref(name), _SUFFIXES[kind])

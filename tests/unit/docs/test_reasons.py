@@ -114,6 +114,8 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
     of_backup = set(constants(backup).values()) - {backup.DELIVERY_READY}
     known = {f"reasons.{key}": {value} for key, value in own.items() if key not in types} | {
         "blocked": of_korc,
+        "decide_condition": of_korc,
+        "catalog.decide_condition": of_korc,
         "Reporting": of_korc,
         "NOT_PUBLISHED": {NOT_PUBLISHED},
         "korc.classify_wait": {reason for _, reason in korc._CLASSES},

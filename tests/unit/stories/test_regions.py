@@ -1,66 +1,286 @@
-"""A catalog entry under a K-ORC with regions, which exists only as the model."""
+"""The endpoints of catalog entries and services under a K-ORC with regions, which the stack lacks."""
+
+from __future__ import annotations
+
+import copy
 
 import pytest
+from temporalio.exceptions import ApplicationError
 
+from activities.projection.writes import Writer
 from tests.support import clock
+from tests.support.fakes.keystone import REGION, SOMEBODY
 from tests.support.fakes.rules import MAIN
-from tests.support.stories.entries import Entries
-from tests.support.stories.story import ready
-from workflows.api.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
+from tests.support.stories.entries import Entries, endpoints
+from tests.support.stories.story import Story, ready
+from workflows.api.kinds import KEYSTONE_SERVICE, KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
+
+URL = "https://flows.example.org/public"
+MOVED = "https://moved.example.org/public"
+
+
+class Entry(Entries):
+    """One order with a public endpoint."""
+
+    orders = ("one",)
+    plain = "endpoint-public-plain"
+    regional = "endpoint-public"
+
+    async def declare(self, declared):
+        await self.edit(self.one, endpoints=declared)
+
+    async def serve(self):
+        await self.begins()
+        await self.is_placed("one")
+        await self.turns(14, 1)
+        assert ready(await self.find("one")), await self.message()
+
+    async def is_woken(self, turns=10):
+        await self.world.reconcile(self.one, raising=False)
+        await self.turns(turns, 1)
+
+    async def message(self):
+        return await self.registered.message(self.one, "CatalogReady")
+
+    def children(self):
+        start = self.child_name("")
+        return sorted(name.removeprefix(start) for _, _, name in self.admin.objects if name.startswith(start))
+
+    def found(self):
+        """The URLs that a client of the plane's region gets."""
+        return [row["url"] for row in self.rows("Endpoint") if row["enabled"] and row.get("regionID") == REGION]
+
+    async def has_moved(self, url=URL):
+        assert ready(await self.find("one")), await self.message()
+        assert (await self.message()).endswith("with 1 endpoint in region 'RegionOne'.")
+        assert (self.found(), len(self.rows("Endpoint"))) == ([url], 1)
+        assert self.children() == sorted(["region", self.regional, "service"])
+
+    async def is_deleted(self):
+        await self.delete("one")
+        await self.turns(16, 1)
+        await self.nothing_is_left()
+        assert REGION in self.keystone.rows
+
+
+class Service(Entry):
+    kind = KEYSTONE_SERVICE
+    plain = "endpoint-public"
+    regional = "region-ep-public"
+    begins = Story.begins
+
+    async def place(self, name):
+        await self.order(self.one, catalog={"serviceType": "workflow", "endpoints": endpoints("public")})
+
+    async def declare(self, declared):
+        await self.edit(self.one, catalog={"endpoints": declared})
+
+    def child_name(self, suffix):
+        return self.registered.name(self.one, suffix)
+
+
+both_kinds = pytest.mark.parametrize("kind", [Entry, Service])
+
+
+def kill_after_each_write(monkeypatch):
+    """From now on, every step ends after its first write."""
+    perform = Writer.perform
+
+    async def first_only(self, writes):
+        await perform(self, writes[:1])
+        raise ApplicationError("killed", non_retryable=True)
+
+    monkeypatch.setattr(Writer, "perform", first_only)
 
 
 @pytest.mark.row("CE18")
-def test_the_children_follow_from_the_order_and_the_planes_region():
+@both_kinds
+def test_the_children_follow_from_the_order_and_the_planes_region(kind):
     async def play():
-        story = Entries(MAIN)
+        story = kind(MAIN)
         await story.korc_is_upgraded()
-        await story.begins()
-        await story.is_placed("one")
-        await story.turns(14)
-        kinds = {"service": KORC_SERVICE, "region": KORC_REGION, "endpoint-public": KORC_ENDPOINT}
+        await story.serve()
+        await story.has_moved()
+        kinds = {"service": KORC_SERVICE, "region": KORC_REGION, story.regional: KORC_ENDPOINT}
         service, region, endpoint = [
             await story.admin.get(kind, story.plane, story.child_name(name)) for name, kind in kinds.items()
         ]
         assert {"type": "workflow", "name": "one", "enabled": True}.items() <= service["spec"]["resource"].items()
         assert region["spec"]["import"] == {"filter": {"name": "RegionOne"}}
         references = {"serviceRef": story.child_name("service"), "regionRef": story.child_name("region")}
-        assert endpoint["spec"]["resource"] == {
-            "interface": "public",
-            "url": "https://flows.example.org/public",
-            "enabled": True,
-            **references,
-        }
-        stem = "c5c3.io/keystonecatalogentry"
-        assert endpoint["metadata"]["labels"] == {
-            f"{stem}-name": "one",
-            f"{stem}-namespace": "team-a",
-            f"{stem}-cluster": "",
-        }
-        await story.delete("one")
-        await story.rests()
-        await story.nothing_is_left()
-        assert story.region in story.keystone.rows
+        assert endpoint["spec"]["resource"] == {"interface": "public", "url": URL, "enabled": True, **references}
+        stem = f"c5c3.io/{kind.kind.kind.lower()}"
+        cluster = {f"{stem}-cluster": ""} if kind is Entry else {}
+        assert endpoint["metadata"]["labels"] == {f"{stem}-name": "one", f"{stem}-namespace": "team-a", **cluster}
+        await story.is_deleted()
 
     clock.run(play())
 
 
-@pytest.mark.row("CE09")
+@pytest.mark.row("CE09", "C12")
+@both_kinds
 @pytest.mark.parametrize("set_by_hand", [False, True])
-def test_plain_endpoints_move_to_the_region_without_a_gap(set_by_hand):
+def test_an_endpoint_moves_without_a_gap_although_each_step_is_killed(kind, set_by_hand, monkeypatch):
     async def play():
-        story = Entries(MAIN)
-        await story.begins()
-        await story.is_placed("one")
-        await story.turns(14)
-        (plain,) = story.rows("Endpoint")
-        plain |= {"regionID": story.region} if set_by_hand else {}
+        story = kind(MAIN)
+        await story.serve()
+        (id_,) = story.keystone.list("Endpoint", {})
+        assert (await story.message()).endswith(f"runs once: openstack endpoint set --region RegionOne {id_}")
+        if set_by_hand:
+            story.keystone.rows[id_].fields["regionID"] = REGION
         await story.korc_is_upgraded()
-        await story.world.reconcile(story.one)
-        for _ in range(8):
-            await story.turns(1)
-            assert story.rows("Endpoint")
-        assert [row["regionID"] for row in story.rows("Endpoint")] == [story.region]
-        assert await story.admin.get(KORC_ENDPOINT, story.plane, story.child_name("endpoint-public-plain")) is None
-        assert ready(await story.find("one"))
+        kill_after_each_write(monkeypatch)
+        for _ in range(16):
+            await story.is_woken(turns=0)
+            await story.korc.turn()
+            assert story.found() or (story.rows("Endpoint") and not set_by_hand)
+        await story.has_moved()
+        assert (id_ in story.keystone.rows) is set_by_hand
+
+    clock.run(play())
+
+
+@pytest.mark.parametrize("set_by_hand", [False, True])
+@pytest.mark.parametrize("writes", [3, 5, 6, 10])
+def test_a_service_that_is_deleted_during_the_move_leaves_nothing(writes, set_by_hand, monkeypatch):
+    async def play():
+        story = Service(MAIN)
+        await story.serve()
+        if set_by_hand:
+            (row,) = [row for row in story.keystone.rows.values() if row.kind == "Endpoint"]
+            row.fields["regionID"] = REGION
+        await story.korc_is_upgraded()
+        with monkeypatch.context() as patched:
+            kill_after_each_write(patched)
+            for _ in range(writes):
+                await story.korc.turn()
+                await story.is_woken(turns=0)
+        story.holds = _either_child_may_write(story)
+        await story.is_deleted()
+
+    clock.run(play())
+
+
+def _either_child_may_write(story):
+    """The fake Keystone takes the regional child for a stranger to the plain child's endpoint."""
+
+    async def holds():
+        assert not [each for each in story.keystone.trespasses if each.endswith(SOMEBODY)]
+
+    return holds
+
+
+@both_kinds
+@pytest.mark.parametrize(
+    ("change", "field", "reported"),
+    [
+        ({"enabled": False}, "region", "is disabled in Keystone"),
+        ({"regionID": "West"}, "region", "is in region 'West'"),
+        ({"regionID": "West"}, "regionID", "is in region 'West'"),
+    ],
+)
+def test_an_endpoint_that_an_administrator_has_changed_moves_only_once_that_is_undone(kind, change, field, reported):
+    async def play():
+        story = kind(MAIN)
+        story.korc.region_field = field
+        story.holds = _either_child_may_write(story)
+        await story.serve()
+        story.rows("Endpoint")[0].update(change)
+        before = copy.deepcopy(story.rows("Endpoint"))
+        await story.korc_is_upgraded()
+        await story.is_woken()
+        assert (story.rows("Endpoint"), reported in await story.message()) == (before, True)
+        story.rows("Endpoint")[0].update(enabled=True, regionID=REGION)
+        await story.turns(16, 20)
+        await story.has_moved()
+
+    clock.run(play())
+
+
+@both_kinds
+def test_a_regional_endpoint_stays_in_the_region_to_which_an_administrator_has_moved_it(kind):
+    async def play():
+        story = kind(MAIN)
+        await story.korc_is_upgraded()
+        await story.serve()
+        (id_,) = story.keystone.list("Endpoint", {})
+        story.keystone.rows[id_].fields["regionID"] = "West"
+        await story.declare([{"interface": "public", "url": MOVED}])
+        await story.turns(8, 1)
+        assert [row["regionID"] for row in story.rows("Endpoint")] == ["West"]
+        assert (await story.message()).endswith(f"has run: openstack endpoint set --region RegionOne {id_}")
+        story.keystone.rows[id_].fields["regionID"] = REGION
+        await story.turns(12, 20)
+        await story.has_moved(MOVED)
+
+    clock.run(play())
+
+
+@both_kinds
+@pytest.mark.parametrize("region", [REGION, "West"])
+def test_a_move_never_adopts_an_administrators_endpoint_with_the_same_url(kind, region):
+    async def play():
+        story = kind(MAIN)
+        await story.serve()
+        theirs = story.keystone.create("Endpoint", {**story.rows("Endpoint")[0], "regionID": region}, SOMEBODY)
+        await story.korc_is_upgraded()
+        await story.is_woken(12)
+        assert ready(await story.find("one")) is (region == "West")
+        assert len(story.rows("Endpoint")) == 2
+        story.keystone.remove(theirs)
+        await story.turns(16, 20)
+        await story.has_moved()
+
+    clock.run(play())
+
+
+@pytest.mark.parametrize("plain", ["has the same endpoint", "has no id"])
+def test_a_plain_child_beside_cobaltcores_regional_one_goes_and_writes_nothing(plain):
+    """An earlier release has made it, or a restore has brought it back."""
+
+    async def play():
+        story = Service(MAIN)
+        await story.korc_is_upgraded()
+        await story.serve()
+        regional = await story.admin.get(KORC_ENDPOINT, story.plane, story.child_name(story.regional))
+        meta = {
+            "name": story.child_name(story.plain),
+            "namespace": story.plane,
+            "labels": regional["metadata"]["labels"],
+        }
+        resource = {key: value for key, value in regional["spec"]["resource"].items() if key != "regionRef"}
+        await story.admin.create(KORC_ENDPOINT, {"metadata": meta, "spec": {**regional["spec"], "resource": resource}})
+        if plain == "has the same endpoint":
+            await story.korc.turn()
+        await story.declare([{"interface": "public", "url": MOVED}])
+        await story.is_woken()
+        await story.has_moved(MOVED)
+        assert regional["status"]["id"] in story.keystone.rows
+
+    clock.run(play())
+
+
+def test_the_region_import_goes_with_the_catalog_block():
+    async def play():
+        story = Service(MAIN)
+        await story.korc_is_upgraded()
+        await story.serve()
+        await story.edit(story.one, catalog=None)
+        await story.turns(16, 1)
+        assert (story.children(), story.rows("Service")) == ([], [])
+
+    clock.run(play())
+
+
+def test_a_region_import_that_somebody_deletes_does_not_fail_working_endpoints():
+    async def play():
+        story = Service(MAIN)
+        await story.korc_is_upgraded()
+        await story.serve()
+        region = await story.admin.get(KORC_REGION, story.plane, story.child_name("region"))
+        await story.admin.delete(KORC_REGION, story.plane, story.child_name("region"), region["metadata"]["uid"])
+        await story.is_woken(3)
+        await story.has_moved()
+        await story.is_deleted()
 
     clock.run(play())

@@ -180,5 +180,5 @@ async def test_ready_orders_are_signalled_once_when_korc_begins_to_serve_region(
         asyncio.get_running_loop().call_later(10, install)
     else:
         install()
-    assert await start(*installation, seconds=140) == ["images"]
+    assert await start(*installation, seconds=130) == ["images"]
     assert await start(*installation) == []

@@ -17,20 +17,19 @@ from tests.support.things import NOW, plane
 from tests.unit.workflows.services.registrations import DONE, Live
 from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
-from workflows.api.kinds import KORC_ENDPOINT, SECRET
+from workflows.api.kinds import SECRET
 from workflows.api.orders.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
-from workflows.api.orders.keystoneservice import Account, AccountStatus, Catalog
+from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.api.orders.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from workflows.api.rotation import Schedule
 from workflows.children.manifests import Manifests
 from workflows.delivery import backup
-from workflows.keystone.manifests import managed
 from workflows.keystone.membership import Membership
 from workflows.keystoneapplicationcredential import decide as credential
 from workflows.keystoneroleassignment import manifests as assignment
 from workflows.keystoneroleassignment.decide import not_allowed
-from workflows.keystoneservice import rotation, sweep
+from workflows.keystoneservice import rotation
 from workflows.keystoneuser import manifests as user
 from workflows.keystoneuser.decide import UserOrder, decide
 from workflows.logins import clouds, passwords
@@ -243,35 +242,6 @@ def test_first_rotations_of_existing_accounts_are_spread_over_one_interval() -> 
     orders = (Live().reg.model_copy(update={"uid": f"uid-{number}"}) for number in range(100))
     starts = [rotation.scheduled_from(each, account, AccountStatus(password_generation=1), NOW) for each in orders]
     assert {start and (NOW - start) // HOUR for start in starts} == set(range(10))
-
-
-@pytest.mark.parametrize(
-    ("region", "declared", "ours", "stays"),
-    [
-        ("region", "public", None, True),
-        ("region", "public", "", True),
-        ("region", "public", "same", True),
-        ("region", "public", "another", False),
-        ("region", "admin", None, False),
-        ("", "public", None, False),
-    ],
-)
-def test_an_endpoint_with_a_region_stays_until_ours_has_another_id(
-    region: str, declared: str, ours: str | None, stays: bool
-) -> None:
-    live = Live()
-    own = live.reg.children
-    live.put(
-        managed(own, KORC_ENDPOINT, "region-ep-public", {"interface": "public", "regionRef": region}), *DONE, id_="same"
-    )
-    if ours is not None:
-        live.put(
-            managed(own, KORC_ENDPOINT, "endpoint-public", {"interface": "public"}), *(DONE if ours else ()), id_=ours
-        )
-    catalog = Catalog.model_validate(
-        {"serviceType": "image", "endpoints": [{"interface": declared, "url": "http://x"}]}
-    )
-    assert sweep.shares_row(own.name("region-ep-public"), own, catalog, live.seen) == stays
 
 
 def test_durations_are_read_as_go_reads_them() -> None:

@@ -309,6 +309,6 @@ def test_names_of_others_are_never_swept() -> None:
 
 def test_dependents_go_first() -> None:
     kinds = tuple(dict.fromkeys(each.resource.kind for each in KIND.children))
-    assert kinds == ("ApplicationCredential", "RoleAssignment", "Role", "Endpoint", "Service", "User", "Project",
-                     "Domain", "PushSecret", "ExternalSecret", "Secret")  # fmt: skip
+    assert kinds == ("ApplicationCredential", "RoleAssignment", "Role", "Endpoint", "Service", "Region", "User",
+                     "Project", "Domain", "PushSecret", "ExternalSecret", "Secret")  # fmt: skip
     assert {*sweep.CATALOG, *sweep.OF_UNDECLARED_ACCOUNT} == set(KIND.children)

@@ -39,7 +39,7 @@ LATCHED = stopped(REFUSED, since=NOW - timedelta(minutes=3))
 def whole() -> Live:
     """The service is adopted, so its deletion needs no search for the endpoints of others."""
     live = Live()
-    for body in everything(live.reg, FULL):
+    for body in (*everything(live.reg, FULL), manifests.entry(live.reg, ENTRY).region):
         bare = {key: value for key, value in body.items() if key != "data"}
         if body["kind"] == KORC_SERVICE:
             bare["metadata"] = {**body["metadata"], "annotations": {"c5c3.io/adopts": "true"}}
@@ -69,7 +69,7 @@ def test_dependents_go_first_and_managed_before_probes(gone: bool) -> None:
     names = [name for _, _, name in does(found)]
     for what in ("service", "project", "user"):
         assert names.index(f"{P}{what}") < names.index(f"{P}{what}-probe")
-    assert len(names) == len(everything(whole().reg, FULL)) == len(found.left)
+    assert len(names) == len(whole().children) == len(found.left)
     assert found.stays
     if gone:  # K-ORC has no credentials any more; External Secrets may have its store
         without = whole()
@@ -91,9 +91,9 @@ def test_a_sweep_wants_both_marks_and_name_and_keeps_what_is_declared() -> None:
 @pytest.mark.row("S13")
 def test_a_removed_block_goes_whole_and_the_other_stays() -> None:
     live = whole()
-    assert {kind for _, kind, _ in does(swept(live, None, USER))} == {"Endpoint", "Service"}
+    assert {kind for _, kind, _ in does(swept(live, None, USER))} == {"Endpoint", "Service", "Region"}
     account = does(swept(live, ENTRY, None))
-    assert {kind for _, kind, _ in account} == set(KINDS) - {"Endpoint", "Service"}
+    assert {kind for _, kind, _ in account} == set(KINDS) - {"Endpoint", "Service", "Region"}
     assert (Act.DELETE, "Secret", delivery.password_name(live.reg.ref, 1)) in account
 
 
