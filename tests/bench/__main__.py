@@ -143,7 +143,7 @@ class Bench:
             found["requests_all"].append(len(mine))
             found["events"].append(events)
             verbs = [f"{request.verb} {request.resource}" for request in named]
-            await self.client.get_workflow_handle(id_).execute_update("resync_now")
+            await self.client.get_workflow_handle(id_).signal("changed")
             found["resync"].append(await history.quiet(self.client, id_) - events)
             await self.desk.clear(batch)
             batch, (name,) = self.names(1)

@@ -8,6 +8,10 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from temporalio.client import WorkflowHandle
+
+from workflows.reconcile.order import CHANGED
+
 
 async def pause(began: float, least: float = 0.05) -> None:
     """Sleeps for a tenth of the time since `began`, between `least` and four times as long.
@@ -30,6 +34,18 @@ async def until(
             return seen
         assert time.monotonic() < began + seconds, f"not as awaited after {seconds:g} s: {str(seen)[:1500]}"
         await pause(began, every)
+
+
+async def reconciled(handle: WorkflowHandle[Any, Any]) -> None:
+    """Waits for the end of an ordinary reconciliation. Unlike a resync, that asks Keystone nothing."""
+    await handle.signal(CHANGED)
+
+    async def rests() -> bool:
+        raw = (await handle.describe()).raw_description
+        is_working = any(each.activity_type.name != "settle" for each in raw.pending_activities)
+        return not is_working and not raw.HasField("pending_workflow_task")
+
+    await until(rests, seconds=120)
 
 
 async def next_second() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.audit import WRITES, Audit
 from tests.support.programs import Product
-from tests.support.waiting import until
+from tests.support.waiting import reconciled, until
 from tests.support.world import TARGET
 from workflows.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
 from workflows.keystone import membership
@@ -40,7 +40,7 @@ async def test_a_ready_order_costs_few_events_and_requests(product: Product) -> 
             ref = await world.order("reporting" if not cluster else "edge", cluster=cluster)
             await product.reads(ref, reasons.PROVISIONED)
         events = await product.events(ref)
-        await product.resync(ref)
+        await reconciled(product.client.get_workflow_handle(ref.workflow_id))
         asked = await home.asked(world.plane_ns, world.order_ns) + await target.asked(world.order_ns)
         asked.sort(key=lambda one: one.at)
         until_ready = next(i for i, one in enumerate(asked, 1) if one.resource == "keystoneprojects/status")

@@ -26,7 +26,7 @@ from worker.encryption import NONE
 from worker.runtime.temporal import data_converter
 from worker.settings import ConnectionSettings
 from workflows.keystoneproject import reasons
-from workflows.reconcile.order import RESYNC, OrderRef
+from workflows.reconcile.order import CHANGED, OrderRef
 
 pytestmark = pytest.mark.timeout(420)
 
@@ -183,7 +183,7 @@ async def test_a_key_that_is_missing_holds_its_orders_and_destroys_none(rollout:
     names = await world.names()
     await world.delete(dying)
     for ref in (kept, lost):
-        await rollout.client.get_workflow_handle(ref.workflow_id).signal(RESYNC)
+        await rollout.client.get_workflow_handle(ref.workflow_id).signal(CHANGED)
     await second.logs(f"a payload is encrypted with key 'key-1', and {keys} has no file of that name: put it back")
 
     async def all_held() -> bool:

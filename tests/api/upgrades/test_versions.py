@@ -9,7 +9,7 @@ import pytest
 from tests.support.upgrades.rollout import Rollout
 from tests.support.upgrades.states import all_come_out, in_every_state, one_is_in_a_step, signalling, touched
 from tests.support.waiting import until
-from workflows.reconcile.order import RESYNC
+from workflows.reconcile.order import CHANGED
 from workflows.run.loop import MANY_SIGNALS
 
 pytestmark = pytest.mark.timeout(420)
@@ -46,7 +46,7 @@ async def test_a_version_gets_no_order_until_it_is_current_and_then_every_one(ro
     # Runs that begin under the new version take its path, whether continued as new, handed over or started.
     handle = rollout.client.get_workflow_handle(early.workflow_id)
     run = (await handle.describe()).run_id
-    await asyncio.gather(*(handle.signal(RESYNC) for _ in range(MANY_SIGNALS + 1)))
+    await asyncio.gather(*(handle.signal(CHANGED) for _ in range(MANY_SIGNALS + 1)))
     await world.delete(late := orders.living[1])  # K-ORC is not running, so the teardown waits
     fresh = await world.order("fresh")
 

@@ -46,7 +46,7 @@ async def test_one_workflow_per_order_and_the_same_id_for_a_re_created_one(real_
 
 @pytest.mark.row("T02")
 async def test_resync_by_command_line_by_wire_call_and_by_update(real_stack: Stage, place: Place) -> None:
-    """Each causes exactly one full reconciliation, even of an up-to-date order."""
+    """Each causes a full reconciliation, even of an up-to-date order. Only the first asks Keystone at once."""
     order = await place("resynced").place()
     await order.is_ready()
     await until(order.describe, lambda found: bool(found["ready"]))
@@ -54,7 +54,10 @@ async def test_resync_by_command_line_by_wire_call_and_by_update(real_stack: Sta
     passes = await order.passes()
 
     await real_stack.command("workflow", "signal", "--workflow-id", order.workflow_id, "--name", "resync")
-    await until(order.passes, lambda now: now >= passes + 1)
+    await until(order.passes, lambda now: now > passes)
+    await order.quiet()
+    await until(order.describe, lambda found: not found["pending"])
+    passes = await order.passes()
 
     # Like the older tctl: no input and nothing that an SDK would add.
     await real_stack.temporal.workflow_service.signal_workflow_execution(
@@ -65,18 +68,19 @@ async def test_resync_by_command_line_by_wire_call_and_by_update(real_stack: Sta
             identity="tctl@somewhere",
         )
     )
-    await until(order.passes, lambda now: now >= passes + 2)
+    await until(order.passes, lambda now: now >= passes + 1)
 
     answer: dict[str, Any] = await order.handle.execute_update("resync_now", result_type=dict)
-    assert await order.passes() == passes + 3
+    assert await order.passes() == passes + 2
     (verdict,) = answer["verdicts"]
     assert (verdict["type"], verdict["status"], verdict["reason"]) == ("ProjectReady", True, "ProjectProvisioned")
-    assert answer["ready"] is True
+    assert (answer["ready"], answer["pending"]) == (True, True)
+    assert "A resync waits until" in verdict["message"]
 
     told = await real_stack.command("workflow", "update", "execute", "--workflow-id", order.workflow_id,
                          "--name", "resync_now", "--output", "json")  # fmt: skip
     assert json.loads(told)["result"]["verdicts"][0]["reason"] == "ProjectProvisioned"
-    assert await order.passes() == passes + 4
+    assert await order.passes() == passes + 3
 
 
 @pytest.mark.row("T02")

@@ -6,9 +6,9 @@ import asyncio
 from dataclasses import dataclass
 
 from tests.support.upgrades.rollout import Rollout
-from tests.support.waiting import until
+from tests.support.waiting import reconciled, until
 from workflows.keystoneproject import reasons
-from workflows.reconcile.order import RESYNC, OrderRef
+from workflows.reconcile.order import CHANGED, OrderRef
 
 
 @dataclass
@@ -55,11 +55,9 @@ async def all_come_out(rollout: Rollout, orders: Orders) -> None:
 
 async def touched(rollout: Rollout, *refs: OrderRef) -> None:
     """Triggers a full reconciliation of each order."""
-    await asyncio.gather(
-        *(rollout.client.get_workflow_handle(ref.workflow_id).execute_update("resync_now") for ref in refs)
-    )
+    await asyncio.gather(*(reconciled(rollout.client.get_workflow_handle(ref.workflow_id)) for ref in refs))
 
 
 async def signalling(rollout: Rollout, *refs: OrderRef) -> None:
     for ref in refs:
-        await rollout.client.get_workflow_handle(ref.workflow_id).signal(RESYNC)
+        await rollout.client.get_workflow_handle(ref.workflow_id).signal(CHANGED)
