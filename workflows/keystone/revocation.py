@@ -89,6 +89,11 @@ def decide_revocation(child: Child, proved: ChildState, marks: Marks, plane: Con
         state = decide_answer(importing(probe, login, {"id": id_}), message, marks, seen)
         if state.child is not None and not state.ready and login_refused(state.child):
             return replace(state, do=switch_login(child, plane.managed_cred_ref))
+        if state.child is not None and korc.read_probe(state.child) is korc.Probe.ABSENT:
+            # Keystone answers 404 to a token for a deleted project. The admin's proof rules out a gateway.
+            if proved.ready:
+                return replace(state, do=switch_login(child, plane.managed_cred_ref))
+            state = replace(state, do=(*state.do, *proved.do))
         return _with_start_recorded(state, child, seen.of(probe))
     recorded = decide_spec(importing(probe, plane.managed_cred_ref, {"id": id_}), marks, seen)
     if recorded.ready:

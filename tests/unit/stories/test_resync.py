@@ -10,7 +10,7 @@ from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
-from workflows.api.kinds import CONTROL_PLANE, KORC_USER
+from workflows.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, KORC_USER
 from workflows.keystone.resync.record import FINDING
 from workflows.reconcile.order import OrderRef
 
@@ -250,6 +250,23 @@ async def test_a_teardown_removes_the_probes_of_an_open_question(story):
         await story.world.reconcile(ref, resync=True)
     await story.turns(1, 1)
     assert len(story.live_probes()) > 4
+    await story.delete("one")
+    await story.rests()
+    await story.nothing_is_left()
+
+
+@story_test
+async def test_the_orders_of_a_deleted_project_can_be_deleted(story):
+    story.changed = True
+    story.keystone.remove(story.only("Project"))
+    await story.delete_order(story.ref_of("credential"))
+    probe = f"{prefix(story.ref_of('credential'))}credential-v1-probe"
+    await story.world.torn_down(story.ref_of("credential"))
+    # K-ORC has a cached token of the user, which Keystone answers with 404.
+    await story.korc.projects.terminal(probe, "referenced resource does not exist in OpenStack")
+    await story.turns(2, 1)
+    credential = await story.admin.get(KORC_APPLICATION_CREDENTIAL, story.plane, probe.removesuffix("-probe"))
+    assert credential["spec"]["cloudCredentialsRef"]["secretName"] == "cp-admin-password-cloud"
     await story.delete("one")
     await story.rests()
     await story.nothing_is_left()
