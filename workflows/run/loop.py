@@ -313,7 +313,6 @@ class Run:
         if workflow_type != workflow.info().workflow_type:
             self.result = replace(self.result, note=f"The order goes on as {workflow_type}.")
         await self.requests.close()
-        self.requests.take_resyncs()
         run_state = RunState(
             verdicts=self.result.verdicts,
             troubles=self._backoff.failures,

@@ -51,9 +51,9 @@ class Requests:
     def begin(self) -> None:
         self.pending = False
         self.begun += 1
-        self.take_resyncs()
+        self._take_resyncs()
 
-    def take_resyncs(self) -> None:
+    def _take_resyncs(self) -> None:
         if self.resyncs:
             self.want_answer()
         self.resyncs = False
@@ -109,3 +109,4 @@ class Requests:
         """Answers every accepted update, because an update does not outlive its run."""
         self.closing = True
         await workflow.wait_condition(workflow.all_handlers_finished)
+        self._take_resyncs()  # the next run gets the question

@@ -284,3 +284,21 @@ def test_a_region_import_that_somebody_deletes_does_not_fail_working_endpoints()
         await story.is_deleted()
 
     clock.run(play())
+
+
+@both_kinds
+@pytest.mark.parametrize("region", ["Elsewhere", None])
+def test_a_resync_reports_an_endpoint_that_has_left_the_region(kind, region):
+    async def play():
+        story = kind(MAIN)
+        await story.korc_is_upgraded()
+        await story.serve()
+        (id_,) = story.keystone.list("Endpoint", {})
+        story.keystone.rows[id_].fields["regionID"] = region
+        await story.world.reconcile(story.one, resync=True)
+        for _ in range(3):
+            await story.others_act()
+            await story.world.reconcile(story.one)
+        assert f"`openstack endpoint set --region=RegionOne {id_}`" in await story.message()
+
+    clock.run(play())

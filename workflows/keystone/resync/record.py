@@ -5,9 +5,7 @@ The annotation wakes nothing, because K-ORC skips a child whose status is comple
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from datetime import datetime
-from typing import Any
 
 from pydantic import AwareDatetime, Field, ValidationError
 
@@ -15,6 +13,7 @@ from workflows.api.child import Child
 from workflows.api.kinds import KORC_ENDPOINT, KORC_PROJECT, KORC_SERVICE, KORC_USER
 from workflows.api.meta import Model
 from workflows.keystone import findings
+from workflows.keystone.endpoints import region_of
 from workflows.reconcile.decision import Write, patch
 from workflows.reconcile.observed import reference_to
 
@@ -92,7 +91,9 @@ def compared(child: Child, probe: Child, region: str, now: datetime) -> Finding 
         return missing(child, now)  # a search by name has found a successor
     if not is_compared(child):
         return None
-    actual = _with_region(probe.status.resource)
+    actual = dict(probe.status.resource)
+    if region_of(probe) or region_of(child):  # otherwise this K-ORC reports no region
+        actual["region"] = region_of(probe)
     changed = {}
     for field, value in expected(child, region).items():
         found = str(actual.get(field) or "")
@@ -111,11 +112,6 @@ def expected(child: Child, region: str) -> dict[str, str]:
     if "regionRef" in known:
         values["region"] = region
     return values
-
-
-def _with_region(resource: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Versions of K-ORC differ in the name of that field."""
-    return {"region": resource["regionID"], **resource} if "regionID" in resource else resource
 
 
 def _since(child: Child, now: datetime) -> datetime:
