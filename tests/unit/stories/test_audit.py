@@ -155,7 +155,6 @@ async def test_a_catalog_entry_is_reported_without_its_region_or_beside_a_later_
     await story.admin.patch(kinds.CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [entry]}})
     ref = OrderRef(kind=kinds.KEYSTONE_CATALOG_ENTRY.kind, cluster="", namespace=story.tenant, name="zones")
     await story.order(ref, serviceType="dns", endpoints=[{"interface": "public", "url": "https://dns.example.org"}])
-    story.admin.lacks = {kinds.KORC_REGION}
     await story.serve(ref)
     story.keystone.add("Service", "theirs", type="dns")
     found = await story.audit(resync=True)

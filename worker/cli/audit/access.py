@@ -42,13 +42,8 @@ def users_of(some: Sequence[Owned], children: Sequence[Owned]) -> set[str]:
     return users | {_user_of(each, ids) for each in some if each.child.kind == kinds.KORC_APPLICATION_CREDENTIAL}
 
 
-def not_revoked(owned: Owned, text: str) -> Finding:
-    command = f"c5c3-orders revoke {owned.ref.namespace}"
-    if owned.ref.cluster:
-        command += f" --cluster {owned.ref.cluster}"
-    if owned.order:
-        command += f" --plane {owned.order.control_plane}"
-    return owned.finding(Problem.NOT_REVOKED, f"{text}, although the namespace's access is revoked", command)
+def not_revoked(owned: Owned, text: str, remedy: str) -> Finding:
+    return owned.finding(Problem.NOT_REVOKED, f"{text}, although the namespace's access is revoked", remedy)
 
 
 def _ids(children: Sequence[Owned]) -> Ids:
@@ -95,7 +90,8 @@ def _ordered_roles(
         grant = _grant_of(owned)
         if lockout := inventory.lockout_of(owned.order):
             if grant in granted and not lockout.undo:
-                yield not_revoked(owned, f"{_actor(grant, held)} has {_role_and_place(grant, held)}")
+                text = f"{_actor(grant, held)} has {_role_and_place(grant, held)}"
+                yield not_revoked(owned, text, _command("remove", grant))
             continue
         if grant in granted or not korc.up_to_date(owned.child):
             continue
@@ -124,7 +120,8 @@ def _ordered_credentials(children: Sequence[Owned], inventory: Inventory, held: 
         named = f"application credential {child.metadata.name!r} ({child.status.id})"
         if lockout := inventory.lockout_of(owned.order):
             if exists and not lockout.undo:
-                yield not_revoked(owned, f"{named} is in Keystone")
+                remedy = f"Its deletion has not ended: c5c3-orders explain {owned.ref.workflow_id}"
+                yield not_revoked(owned, f"{named} is in Keystone", remedy)
             continue
         status = owned.order.status
         live = ((status.get("account") or {}).get("applicationCredential") or status).get("credentialID")

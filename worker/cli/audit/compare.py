@@ -132,7 +132,8 @@ def _enabled_or_not(noun: str, owned: Owned, row: Row, inventory: Inventory) -> 
     lockout = inventory.lockout_of(owned.order)
     if lockout is not None and noun in _DISABLED_BY_LOCKOUT:
         if enabled and not lockout.undo:
-            yield access.not_revoked(owned, f"{_named(noun, owned)} is enabled")
+            remedy = f"openstack {noun} set --disable {owned.child.status.id}"
+            yield access.not_revoked(owned, f"{_named(noun, owned)} is enabled", remedy)
         return
     if enabled:
         return
