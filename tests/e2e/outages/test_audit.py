@@ -1,0 +1,134 @@
+"""The audit where it affects a whole stack: `--resync` reaches every order with a finding, and lists are cut."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+
+import pytest
+
+from deploy.local.parts.operator import SYSTEM
+from tests import ROOT
+from tests.support.stack.services import catalog
+from tests.support.stack.shell import Shell, for_openbao
+from tests.support.stack.stage import condition, unique, until
+from workflows.keystone import findings
+
+pytestmark = pytest.mark.timeout(900)
+
+AUDIT = "c5c3-orders audit --plane openstack/cp -o json"
+
+
+@pytest.fixture
+def shell(real_stack, tmp_path):
+    return Shell(real_stack, tmp_path, OS_CLOUD="admin", **for_openbao(real_stack))
+
+
+async def as_the_charts_job(shell, folder):
+    """A prefix for commands, which then have the rights of the audit's ServiceAccount."""
+    await shell.run(f"kubectl apply -f {ROOT}/deploy/rbac/audit.yaml")
+    config = json.loads(await shell.run("kubectl config view --raw --flatten -o json"))
+    config["users"][0]["user"] = {
+        "token": (await shell.run(f"kubectl -n {SYSTEM} create token c5c3-orders-audit")).strip()
+    }
+    (folder / "audit.kubeconfig").write_text(json.dumps(config))
+    return f"KUBECONFIG={folder / 'audit.kubeconfig'}"
+
+
+async def rows_about(keystone, word):
+    """Everything in Keystone that belongs to the resources with this word in their names."""
+    named = [row for rows in (keystone.projects, keystone.users, keystone.services) for row in await rows()]
+    rows = [row for row in named if word in row["name"]]
+    ids = {row["id"] for row in rows}
+    rows += [row for row in await keystone.endpoints() if row["service_id"] in ids]
+    for user in (row for row in await keystone.users() if row["id"] in ids):
+        rows += await keystone.assignments(user=user["id"])
+        rows += (await keystone.request("GET", f"/users/{user['id']}/application_credentials"))[
+            "application_credentials"
+        ]
+    return sorted(json.dumps(row, sort_keys=True) for row in rows)
+
+
+async def reported(order):
+    """Waits for the order's finding, and returns its condition."""
+    status = await until(order.status, findings.is_reported)
+    return next(each for each in status["conditions"] if each["reason"] in findings.REASONS)
+
+
+@pytest.mark.parametrize("until_ready", [False, pytest.param(True, marks=pytest.mark.prove)])
+async def test_after_one_resync_exactly_the_changed_orders_are_false(
+    real_stack, tenants, register, shell, tmp_path, until_ready
+):
+    """An order asks Keystone at most once a minute, so only the long variant waits until all are Ready again."""
+    keystone = real_stack.keystone
+    alone, on_target, whole = tenants("drifted"), tenants("drifted", cluster="target"), tenants("drifted")
+    service = register("drifted", catalog=catalog("public", type_=unique("drifted")))
+    with_endpoint = register("drifted", catalog=catalog("public", type_=unique("drifted")))
+    await asyncio.gather(service.place(), with_endpoint.place())
+    placed = (alone.ready(alone.user, alone.project), on_target.ready(*on_target.orders[:3]), whole.ready())
+    await asyncio.gather(*placed, service.is_ready(), with_endpoint.is_ready())
+    job = await as_the_charts_job(shell, tmp_path)
+
+    await keystone.request("PATCH", f"/users/{(await alone.user.status())['userID']}", {"user": {"enabled": False}})
+    await keystone.delete("projects", (await alone.project.status())["projectID"])
+    grant = await on_target.role.status()
+    await keystone.request("DELETE", "/projects/{projectID}/users/{userID}/roles/{roleID}".format(**grant))
+    user = (await whole.user.status())["userID"]
+    await keystone.delete(f"users/{user}/application_credentials", (await whole.credentials())[0]["id"])
+    await keystone.request(
+        "PATCH", f"/services/{(await service.service_rows())[0]['id']}", {"service": {"enabled": False}}
+    )
+    (endpoint,) = await keystone.endpoints((await with_endpoint.service_rows())[0]["id"])
+    await keystone.delete("endpoints", endpoint["id"])
+    before = await rows_about(keystone, "drifted")
+
+    changed = (alone.user, alone.project, on_target.role, whole.credential, service, with_endpoint)
+    found = json.loads(await shell.run(f"{job} {AUDIT} --resync || true"))
+    assert found["errors"] == []
+    assert {each for each in found["resynced"] if "drifted" in each} == {each.workflow_id for each in changed}
+    conditions = [await reported(order) for order in changed]
+    for order in (on_target.user, on_target.project, whole.user, whole.project, whole.role):
+        assert condition(await order.live(), "Ready")["status"] == "True"
+    assert await rows_about(keystone, "drifted") == before
+
+    for order, each in zip(changed, conditions, strict=True):
+        if order is alone.project:
+            await order.delete()
+            await order.gone()
+            await order.place()
+        else:
+            await shell.run(re.findall("`([^`]+)`", each["message"])[0])
+    await alone.project.is_ready()
+    await until(lambda: keystone.endpoints(endpoint["service_id"]), bool)
+    assert await alone.user.logs_in()
+    assert await on_target.roles() == {"member"}
+    assert await whole.credential.logs_in()
+    assert (await service.service_rows())[0]["enabled"]
+
+    if until_ready:
+        await shell.run(f"{job} {AUDIT} --resync || true")
+        for order in changed:
+            await order.is_ready(120)
+
+
+@pytest.mark.prove
+async def test_cut_lists_are_read_whole_or_reported(real_stack, shell):
+    keystone = real_stack.keystone
+    services = [await keystone.create("services", name=unique("cut"), type=unique("cut")) for _ in range(7)]
+    lost = [
+        await keystone.create("projects", name=unique("cut"), domain_id="default", tags=["c5c3-order-1"])
+        for _ in range(7)
+    ]
+    for options, complete in (
+        ({"list_limit": 2}, True),
+        ({"max_db_limit": 2}, True),
+        ({"list_limit": 5, "max_db_limit": 5}, False),
+    ):
+        async with real_stack.keystone_rules(DEFAULT=options):
+            found = json.loads(await shell.run(f"{AUDIT} || true"))
+        assert all(row["id"] in str(found["findings"]) for row in lost), options
+        assert (found["complete"], "/services is cut" in str(found["errors"])) == (complete, not complete)
+    for collection, rows in (("services", services), ("projects", lost)):
+        for row in rows:
+            await keystone.delete(collection, row["id"])
