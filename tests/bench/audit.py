@@ -71,7 +71,7 @@ async def _audit(here: Stack, title: str, *, orders: int, findings: int) -> bool
 
 
 async def measure(instance: str, size: int) -> bool:
-    here = await stack.up(instance, ["crds", "keystone"])
+    here = await stack.up(instance, ["crds", "operator", "keystone"])
     await _make_plane(here)
     await asyncio.to_thread(large_cloud.fill_keystone, here, large_cloud.tenants("foreign", size), in_groups=True)
     results = [await _audit(here, f"{size} foreign tenants", orders=0, findings=0)]
