@@ -10,6 +10,7 @@ from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
 from worker import assembly
+from workflows.lockout import contract
 from workflows.reconcile import payloads
 from workflows.reconcile.question import Inspected
 from workflows.reconcile.verdict import Outcome
@@ -21,6 +22,7 @@ def test_every_step_that_workflows_name_is_there_with_the_same_types() -> None:
     wanted: dict[str, type] = {
         each.name: each.result for each in vars(payloads).values() if isinstance(each, payloads.Activity)
     }
+    wanted[contract.ACTIVITY] = contract.Next
     for kind in REGISTRY:
         wanted |= {step.name: Outcome for step in kind.steps}
         wanted |= {kind.removal.activity: payloads.Remains} if kind.removal else {}
