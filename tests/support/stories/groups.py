@@ -23,7 +23,7 @@ ALLOWED = [group for group in SPELLINGS.values() if group["name"] != "admins"]
 class Groups(Story):
     """The order `one` is Ready at the start. Each group also has the role `reader`, from the administrator.
 
-    changed   a group was deleted behind K-ORC's back
+    changed   a group was deleted behind K-ORC's back, or a duplicate was restored
     replaced  the first order has lost its finalizer by hand
     """
 
@@ -85,6 +85,12 @@ class Groups(Story):
             await self.strip(self.ref("one"))
             await self.place("one", SPELLINGS[spelling])
             await self.turns(1, 1)  # until it has its finalizer, no order answers for the children
+
+    @event("what is missing is restored from the backup")
+    async def backup_is_restored(self) -> None:
+        """A restore changes which of two duplicates is older, and one may then revoke what the other is binding."""
+        await super().backup_is_restored()
+        self.changed |= await self.find("two") is not None
 
     @event("the first order is lost and restored {} status", "with", "without")
     async def is_restored(self, status: str) -> None:
