@@ -2,10 +2,11 @@
 PYTHON ?= $(shell python3 -m deploy.local.interpreter || echo python3)
 INSTANCE ?= demo
 RUN = .venv/bin/python
+COMPILE = uv pip compile pyproject.toml --quiet --generate-hashes --no-emit-index-url --no-header --python-version 3.11 --no-emit-package c5c3-orders
 # Tests and the stack start Python hundreds of times; without bytecode each start compiles every library again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-all test-rest check docs dist prove bench scale chaos up down status logs clean
+.PHONY: demo test test-all test-rest check docs dist lock prove bench scale chaos up down status logs clean
 
 demo: .venv/ready                 ## the stack, the product, sample orders; ARGS=--once takes it all back and exits
 	$(RUN) -m deploy.local.demo --instance $(INSTANCE) $(ARGS)
@@ -28,6 +29,10 @@ docs: .venv/ready                 ## the documentation as a site in build/docs; 
 
 dist: .venv/ready                 ## the wheel and both packaged charts, in dist/
 	$(RUN) -m deploy.dist
+
+lock:                             ## pins pyproject.toml's packages for development and for the image; needs uv
+	$(COMPILE) --extra dev -o requirements.lock $(ARGS)
+	$(COMPILE) -c requirements.lock -o deploy/image/requirements.lock
 
 prove: .venv/ready                ## the long runs: idle for ten minutes, two hundred orders, killed workers
 	$(RUN) -m pytest -m prove $(ARGS)

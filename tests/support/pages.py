@@ -18,7 +18,7 @@ _WHOLE_PAGE = re.compile(r"\A<!-- commands not run: (?P<why>[^>]+?) -->")
 
 def pages() -> list[Path]:
     """Every page of the documentation, and those at the top of the repository."""
-    top = [ROOT / name for name in ("README.md", "CONTRIBUTING.md", "CHANGELOG.md")]
+    top = [ROOT / name for name in ("README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md")]
     return [*top, *sorted((ROOT / "docs").rglob("*.md"))]
 
 

@@ -1,0 +1,48 @@
+# Builds image, charts and wheel for a tag, and attaches them to a draft release. CONTRIBUTING.md has the steps before.
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  release:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/prepare
+      - name: Name the version and the registry
+        run: |
+          echo "VERSION=${GITHUB_REF_NAME#v}" >> "$GITHUB_ENV"
+          echo "REGISTRY=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >> "$GITHUB_ENV"
+      - name: Build the wheel and the charts, and compare their versions with the tag
+        run: |
+          make dist
+          ls "dist/c5c3_orders-$VERSION-py3-none-any.whl" "dist/c5c3-orders-$VERSION.tgz" "dist/target-cluster-access-$VERSION.tgz"
+      - name: Build the image, and start it
+        run: |
+          docker build -f deploy/image/Dockerfile -t "$REGISTRY/c5c3-orders:$VERSION" .
+          docker run --rm --read-only "$REGISTRY/c5c3-orders:$VERSION" --help
+      - name: Push the image and the charts
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          echo "$TOKEN" | docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
+          echo "$TOKEN" | helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
+          docker push "$REGISTRY/c5c3-orders:$VERSION"
+          for chart in dist/*.tgz; do
+            helm push "$chart" "oci://$REGISTRY/charts"
+          done
+      - name: Draft the release, with its part of the changelog
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          awk -v version="$VERSION" '/^## / { wanted = ($2 == version); next } wanted' CHANGELOG.md > notes.md
+          gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --title "$VERSION" --notes-file notes.md
