@@ -47,5 +47,8 @@ async def revoke_credentials(ctx: StepContext, lockout: Lockout) -> Progress:
     """An undo finishes the deletions too, because the credentials would work again with their user."""
     async with await ctx.projection() as projection:
         await credentials.read(ctx, projection)
+        await projection.drive(partial(grants.decide_request, ctx.children))
         progress = await projection.drive(partial(grants.decide_credentials, ctx.children))
+        if not progress.stays:
+            await projection.drive(partial(grants.decide_secrets, ctx.children))
     return Progress() if lockout.undo and not progress.stays else progress

@@ -10,7 +10,7 @@ from workflows.access import disabling
 from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
 from workflows.children.manifests import Manifests, revoking_all
 from workflows.children.progress import Progress, done, of_removal, pending
-from workflows.children.removal import decide_removal
+from workflows.children.removal import Removing, decide_removal
 from workflows.delivery.overlap import CREDENTIAL, VALUE
 from workflows.keystone import adoption, revocation
 from workflows.keystone.declared import ASSIGNMENTS, PROOFS, SECRETS
@@ -65,6 +65,12 @@ def _role_names(seen: Seen) -> list[str]:
     return sorted(each["name"] for each in filters if "name" in each)
 
 
+def decide_request(children: Manifests, seen: Seen) -> Progress:
+    """Precedes the credentials. With this record, the order does not take their deletion for a loss."""
+    login = children.own(SECRET, revocation.LOGIN, seen)
+    return Progress(do=revoking_all(login, children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)))
+
+
 def decide_credentials(children: Manifests, seen: Seen) -> Progress:
     """Nothing is reported for an order that has never had an application credential."""
     login = children.own(SECRET, revocation.LOGIN, seen)
@@ -73,17 +79,17 @@ def decide_credentials(children: Manifests, seen: Seen) -> Progress:
         return Progress()
     if _user_is_in_doubt(seen):
         return pending(_CREDENTIALS, _IN_DOUBT)
-    if request := revoking_all(login, credentials):
-        return pending(_CREDENTIALS, "They are about to be deleted.", request)
 
     removing = decide_revocations(children, None, None, seen)
     if credentials and all(map(revocation.admin_refused, credentials.values())):
         return done(_CREDENTIALS, _RESTRICTED)
-    if removing.left:
-        return of_removal(_CREDENTIALS, removing)
+    return of_removal(_CREDENTIALS, removing)
 
-    # An order that has lost its status would make generation 1 again, with the same name and the same secret.
+
+def decide_secrets(children: Manifests, seen: Seen) -> Removing:
+    """Follows the credentials. An order that has lost its status would make generation 1 again with the same secret."""
+
     def keeps(name: str) -> bool:
         return not name.startswith(children.name(VALUE))
 
-    return of_removal(_CREDENTIALS, decide_removal((SECRETS,), children.marks, children.plane, seen, keeps))
+    return decide_removal((SECRETS,), children.marks, children.plane, seen, keeps)
