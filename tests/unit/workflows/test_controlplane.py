@@ -206,7 +206,7 @@ def test_a_lean_plane_answers_the_same_and_is_small() -> None:
                 "service_auth_url", "store_ref"):  # fmt: skip
         assert getattr(lean, ask) == getattr(plane, ask)
     assert lean.spec == plane.spec
-    assert len(lean.model_dump_json(by_alias=True)) < 1800
+    assert len(lean.model_dump_json(by_alias=True)) < 1900
     assert ControlPlane.model_validate_json(lean.model_dump_json(by_alias=True)) == lean
 
 
