@@ -20,6 +20,7 @@ from workflows.delivery.overlap import CREDENTIAL
 from workflows.keystone.answers import proof_kind
 from workflows.keystone.revocation import LOGIN
 from workflows.logins import clouds, credentials
+from workflows.logins.condition import Reporting
 from workflows.logins.generations import Generations, Series, failed
 from workflows.logins.login import Login, withdraw
 from workflows.reconcile.decision import Decision
@@ -55,7 +56,7 @@ async def access(ctx: StepContext, series: Series, password: str) -> Access | No
 
 
 async def provision(
-    ctx: StepContext, series: Series, status: CredentialStatus, access: Access, reporting: credentials.Reporting
+    ctx: StepContext, series: Series, status: CredentialStatus, access: Access, reporting: Reporting
 ) -> Decision:
     """Makes, switches and removes generations."""
     async with await ctx.projection(fill=partial(_fill, access.values)) as projection:
@@ -77,9 +78,7 @@ async def suspend(ctx: StepContext, refusal: Verdict) -> Decision:
         return await projection.drive(lambda seen: Decision(verdict=refusal, do=withdraw(ctx.children, seen)))
 
 
-async def retire(
-    ctx: StepContext, series: Series, status: CredentialStatus, reporting: credentials.Reporting
-) -> Decision:
+async def retire(ctx: StepContext, series: Series, status: CredentialStatus, reporting: Reporting) -> Decision:
     """Removes all generations. The decision has no fields once nothing is left."""
     async with await ctx.projection() as projection:
         await read(ctx, projection)

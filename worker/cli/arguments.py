@@ -31,6 +31,7 @@ SHORT_NAMES = {
 """The short names of the CustomResourceDefinitions."""
 
 FORMS = "KIND/NAME -n NAMESPACE, or KIND NAMESPACE/NAME[@CLUSTER]"
+_PLACE = re.compile("(?:(?P<namespace>[^/@]+)/)?(?P<name>[^/@]+)(?:@(?P<cluster>[^/@]*))?")
 _EVERY_KIND = ("c5c3", "all", "orders")
 _ALSO = {"plane": CONTROL_PLANE.plural, "planes": CONTROL_PLANE.plural}
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
@@ -153,23 +154,50 @@ def order(
     With a `default_kind`, PLACE alone is enough. `A/B` then means KIND/NAME only if A is a kind and the flag or the
     kubeconfig's context gives a namespace. With `any_namespace`, the order need not have one.
     """
-    invalid = click.UsageError(f"{' '.join(words)!r} does not name one order. Write {FORMS}.")
-    first, *rest = words if len(words) > 1 else re.split("[:/]", words[0], maxsplit=1)
-    if len(words) == 1 and ":" not in words[0] and words[0].count("/") < 2:
-        is_kind = first.lower() in _spellings(known) or (first.lower() in _ALSO and not default_kind)
-        names_kind = rest and (first != namespace_flag if namespace_flag else is_kind and context_namespace())
-        if default_kind and not names_kind:
-            first, rest = default_kind, [*words]
-        elif not is_kind and not names_kind and not difflib.get_close_matches(first.lower(), _spellings(known)):
-            raise click.UsageError(f"{words[0]!r} lacks the kind. Write {FORMS}.")
-    if len(rest) != 1 or not (place := re.fullmatch("(?:([^/@]+)/)?([^/@]+)(?:@([^/@]*))?", rest[0])):
-        raise invalid
-    found = kind(known, first)
-    within = agreed("namespace", place[1], namespace_flag) or context_namespace()
+    if len(words) > 1:
+        kind_word, *places = words
+    else:
+        kind_word, *places = _split(known, words[0], namespace_flag, context_namespace, default_kind)
+    place = _PLACE.fullmatch(places[0]) if len(places) == 1 else None
+    if place is None:
+        raise click.UsageError(f"{' '.join(words)!r} does not name one order. Write {FORMS}.")
+
+    found = kind(known, kind_word)
+    within = agreed("namespace", place["namespace"], namespace_flag) or context_namespace()
     if not within and not any_namespace:
-        raise click.UsageError(f"{found} {place[2]!r} lacks the namespace. Add -n NAMESPACE.")
-    cluster = agreed("cluster", place[3], cluster_flag)
-    return OrderName(found, namespace(within), place[2], "" if cluster == MANAGEMENT else cluster)
+        raise click.UsageError(f"{found} {place['name']!r} lacks the namespace. Add -n NAMESPACE.")
+    cluster = agreed("cluster", place["cluster"], cluster_flag)
+    return OrderName(found, namespace(within), place["name"], "" if cluster == MANAGEMENT else cluster)
+
+
+def _split(
+    known: Sequence[Kind],
+    word: str,
+    namespace_flag: str | None,
+    context_namespace: Callable[[], str],
+    default_kind: str,
+) -> list[str]:
+    """Splits a single word into the kind and the place."""
+    parts = re.split("[:/]", word, maxsplit=1)
+    if ":" in word or word.count("/") > 1:  # user:shop/owner, user/shop/owner
+        return parts
+
+    first = parts[0].lower()
+    is_kind = first in _spellings(known) or (first in _ALSO and not default_kind)
+    if len(parts) == 1:  # owner
+        begins_with_kind = False
+    elif namespace_flag:  # user/owner -n shop, but not shop/owner -n shop
+        begins_with_kind = parts[0] != namespace_flag
+    else:  # user/owner. Without a namespace from the context, `user` has to be the namespace
+        begins_with_kind = is_kind and bool(context_namespace())
+
+    if begins_with_kind:
+        return parts
+    if default_kind:
+        return [default_kind, word]
+    if not is_kind and not difflib.get_close_matches(first, _spellings(known)):
+        raise click.UsageError(f"{word!r} lacks the kind. Write {FORMS}.")
+    return parts  # the caller reports the misspelled kind, or the missing name
 
 
 def agreed(option: str, argument: str | None, flag: str | None) -> str:

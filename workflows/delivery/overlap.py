@@ -88,7 +88,7 @@ class Overlap:
 
     @property
     def spent(self) -> int:
-        """The highest number that cannot be used for the next generation, although the status may not have it."""
+        """The highest number that was used before a restore. The status may not have it, and the next one skips it."""
         return 0
 
     @property
@@ -144,23 +144,43 @@ class Overlap:
 
     @property
     def wanted(self) -> int:
-        """The generation to work towards."""
-        if self.live and self.terms.paused:
-            return self.live
-        following = max(self.declared, self.live + 1, self.previous + 1, self.spent + 1)
-        begun = max((number for number, child in self.credentials.items() if not child.deleting), default=0)
+        """The generation to work towards: the live one, or its successor."""
         if not self.live:
-            return max(following, begun)
-        if begun > max(self.live, self.spent):
-            given_up = self.failed(begun) and self.declared > begun
-            if not given_up:
-                return begun
-        # The previous generation stays while it is delivered, so waiting for its end would never deliver another.
-        undeliverable = self.delivered == self.previous and not self.has_secret(self.live)
-        cannot_wait = self.defect or undeliverable or self.spent > self.live
-        if cannot_wait or (self.due and not self.previous):
-            return following
+            return max(self._next_unused, self._newest_child)
+        if self.terms.paused:
+            return self.live
+        if self._successor_is_under_way:
+            return self._newest_child
+        if self._must_be_replaced_now:
+            return self._next_unused
+        if self.due and not self.previous:  # at most two generations are valid at a time
+            return self._next_unused
         return self.live
+
+    @property
+    def _next_unused(self) -> int:
+        return max(self.declared, self.live + 1, self.previous + 1, self.spent + 1)
+
+    @property
+    def _newest_child(self) -> int:
+        return max((number for number, child in self.credentials.items() if not child.deleting), default=0)
+
+    @property
+    def _successor_is_under_way(self) -> bool:
+        """True if a later generation exists. A failed one counts until the order declares a higher one."""
+        newest = self._newest_child
+        if newest <= max(self.live, self.spent):
+            return False
+        is_given_up = self.failed(newest) and self.declared > newest
+        return not is_given_up
+
+    @property
+    def _must_be_replaced_now(self) -> bool:
+        """True if the successor cannot wait for the end of a grace period."""
+        if self.defect or self.spent > self.live:
+            return True
+        # The previous generation stays while it is delivered, so waiting for its end would never deliver another.
+        return self.delivered == self.previous and not self.has_secret(self.live)
 
     def kept(self, wanted: int) -> set[int]:
         """The generations that stay: live, wanted, delivered, and the previous one during its grace period."""

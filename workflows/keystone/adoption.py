@@ -51,33 +51,70 @@ Ids = Mapping[Kind, str]
 
 
 def declared(wanted: Mapping[str, Any], live: Child | None, uid: str, *, adopt: bool) -> dict[str, Any]:
-    """The manifest for the child's current stage. Existing tags stay, and a disabled resource stays disabled.
+    """The manifest to write now, which depends on how far K-ORC has got.
 
     uid    the order's uid
     adopt  the order adopts an existing resource of the name
     """
-    resource, annotations = dict(wanted["spec"]["resource"]), {}
+    resource = dict(wanted["spec"]["resource"])
+    annotations = {}
+
     if live is not None and declares_disabled(live):
-        resource["enabled"] = False
-    if wanted["kind"] == KORC_SERVICE and (adopt or (live is not None and ADOPTS in live.metadata.annotations)):
+        resource["enabled"] = False  # an order never enables what an administrator has disabled
+
+    has_recorded_adopt = live is not None and ADOPTS in live.metadata.annotations
+    if wanted["kind"] == KORC_SERVICE and (adopt or has_recorded_adopt):
         annotations[ADOPTS] = "true" if adopt else "false"
+
     if wanted["kind"] == KORC_PROJECT:
-        if tags := _resource(live).get("tags") if live else [f"{_TAG}{uid}"]:
+        if tags := _project_tags(live, uid):
             resource["tags"] = tags
-    elif not adopt and (live is None or (is_nameless(live) and not live.status.id)):
-        resource["name"] = f"{INTERIM}{uid}"
-    elif not adopt and live is not None and is_interim(live) and not (live.status.id and korc.available(live)):
-        resource["name"] = name_of(live)
-        if is_nameless(live):
-            del resource["name"]
-    elif live is not None and (is_interim(live) or KEYSTONE_ID in live.metadata.annotations):
-        id_ = live.status.id or live.metadata.annotations.get(KEYSTONE_ID)
-        if id_:
-            annotations[KEYSTONE_ID] = id_
+    elif adopt or _may_have_real_name(live):
+        if keystone_id := _id_to_record(live):
+            annotations[KEYSTONE_ID] = keystone_id
+    elif interim_name := _interim_name(live, uid):
+        resource["name"] = interim_name
+    else:
+        del resource["name"]
+
     meta = wanted["metadata"]
     if annotations:
         meta = {**meta, "annotations": {**meta.get("annotations", {}), **annotations}}
     return {**wanted, "metadata": meta, "spec": {**wanted["spec"], "resource": resource}}
+
+
+def _project_tags(live: Child | None, uid: str) -> list[str]:
+    """A new Project gets the order's tag. An existing one keeps its tags."""
+    if live is None:
+        return [f"{_TAG}{uid}"]
+    return _resource(live).get("tags") or []
+
+
+def _may_have_real_name(live: Child | None) -> bool:
+    """True once K-ORC has made the resource. Before that, the real name could match a foreign resource."""
+    if live is None:
+        return False
+    if not is_interim(live):
+        return True
+    return bool(live.status.id) and korc.available(live)
+
+
+def _interim_name(live: Child | None, uid: str) -> str | None:
+    """The name until the resource exists. None for a nameless child that has a resource, which stays nameless."""
+    if live is not None and not is_nameless(live):
+        return name_of(live)
+    if live is not None and live.status.id:
+        return None
+    return f"{INTERIM}{uid}"
+
+
+def _id_to_record(live: Child | None) -> str:
+    """The write that gives the real name records the id, and later writes keep it."""
+    if live is None:
+        return ""
+    if not is_interim(live) and KEYSTONE_ID not in live.metadata.annotations:
+        return ""  # the child was named from the start
+    return live.status.id or live.metadata.annotations.get(KEYSTONE_ID, "")
 
 
 def declares_disabled(child: Child) -> bool:

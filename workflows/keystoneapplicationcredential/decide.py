@@ -21,7 +21,8 @@ from workflows.keystone import membership
 from workflows.keystone.membership import ROTATION_REFUSED
 from workflows.keystoneapplicationcredential import reasons
 from workflows.logins import clouds, passwords
-from workflows.logins.credentials import Reporting, generation_in
+from workflows.logins.condition import Reporting
+from workflows.logins.credentials import generation_in
 from workflows.logins.delivery import layout
 from workflows.logins.generations import Series
 from workflows.logins.login import Password

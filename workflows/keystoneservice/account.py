@@ -9,9 +9,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from workflows.api.child import Child
 from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_USER, SECRET
-from workflows.api.meta import Model
 from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import Removing
@@ -23,7 +21,7 @@ from workflows.keystoneservice import delivery, manifests, reasons, rotation, un
 from workflows.keystoneservice.blocks import held, left_out, replaced
 from workflows.keystoneservice.identity import bound_to, resource_of
 from workflows.keystoneservice.manifests import ServiceOrder
-from workflows.keystoneservice.preflight import decide_preflight
+from workflows.keystoneservice.password import Password, reported_password, wanted_password
 from workflows.keystoneservice.roles import decide_roles
 from workflows.logins import login, passwords
 from workflows.reconcile import unknown
@@ -45,19 +43,6 @@ _DELAYED = (
 )
 _RECREATE = "Take spec.account out of the order, wait until it reads AccountNotDeclared, and put it back."
 _UNCERTAIN = (Phase.REFUSED, Phase.COLLISION, Phase.PROBING)
-
-
-class Password(Model):
-    """The wanted password generation, and the value for the managed User's annotation (`mark`).
-
-    obstacle  why a scheduled rotation waits, while the account stays Ready
-    """
-
-    generation: int
-    mark: str
-    delayed: bool = False
-    preflight: Decision | None = None
-    obstacle: str = ""
 
 
 def names_admin(order: ServiceOrder, account: Account) -> bool:
@@ -83,28 +68,6 @@ def admin_refusal(order: ServiceOrder, account: Account, *, may_own: bool) -> De
     return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_COLLISION, message, requeue_after=None))
 
 
-def password(
-    user: Child | None, seen: Seen, order: ServiceOrder, *, held: bool = False, scheduled: bool = False
-) -> Password:
-    """The generation that the User refers to, or the next one if a rotation is due.
-
-    A rotation is due by schedule, if the annotation was emptied, or if the applied password is unusable.
-
-    No rotation is due before K-ORC has reported its first password, which it may only record, or while `held`, because
-    the new password could not be delivered.
-    """
-    if user is None:
-        return Password(generation=1, mark="1")
-    now = passwords.generation_of(user)
-    mark = user.metadata.annotations.get(passwords.GENERATION)
-    kept = Password(generation=now, mark=str(now) if mark is None else mark)
-    if held or not passwords.applied_password(user):
-        return kept
-    if mark == "" or scheduled or passwords.unusable(order.children, user, delivery.consumer(order.ref), seen):
-        return Password(generation=now + 1, mark=str(now + 1))
-    return kept
-
-
 def decide_account(
     order: ServiceOrder, account: Account | None, live: AccountStatus, seen: Seen, swept: Removing, was: str = ""
 ) -> Decision:
@@ -125,7 +88,7 @@ def decide_account(
     if domain.phase is Phase.REFUSED:
         # Project and user would be created in the foreign domain.
         return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message), do=swept.do)
-    wanted = _wanted_password(order, account, live, seen, sweeping=bool(swept.left))
+    wanted = wanted_password(order, account, live, seen, sweeping=bool(swept.left))
     states = _states(order, account, wanted, domain, seen)
     decision = (
         _blocked(order, states, wanted, seen.now)
@@ -141,9 +104,7 @@ def decide_account(
         do = (*do, *passwords.superseded(order.children, wanted.generation, seen))
     if states.applied.ready and states.user.ready:
         do += passwords.accepted(order.children, wanted.generation, delivery.consumer(order.ref), seen)
-    # A scheduled generation is reported only with the write to the User, because it is no longer due afterwards.
-    unscheduled = password(order.children.own(KORC_USER, "user", seen), seen, order)
-    reported = wanted if wanted.delayed or applies(states.user) else unscheduled
+    reported = reported_password(order, account, live, wanted, states.user, seen)
     return replace(decision, do=do, fields={"account": _status(order, account, reported, live, seen)})
 
 
@@ -175,28 +136,6 @@ def _states(order: ServiceOrder, account: Account, wanted: Password, domain: Chi
 def _decide_domain(order: ServiceOrder, account: Account, seen: Seen) -> ChildState:
     wanted = manifests.domain(order, account)
     return decide_child(wanted, order.marks, seen) if wanted else ChildState(phase=Phase.READY)
-
-
-def _wanted_password(
-    order: ServiceOrder, account: Account, live: AccountStatus, seen: Seen, *, sweeping: bool
-) -> Password:
-    """A rotation waits while the account is blocked, because the new password could not be delivered."""
-    user = order.children.own(KORC_USER, "user", seen)
-    wanted = password(user, seen, order, scheduled=bool(user and rotation.due(order, account, live, user, seen.now)))
-    if user is None or wanted.generation == passwords.generation_of(user):
-        return wanted
-    kept = password(user, seen, order, held=True).model_copy(update={"delayed": True})
-    if sweeping or blocking(decide_roles(order, account, seen)):
-        return kept
-    only_scheduled = password(user, seen, order).generation == kept.generation
-    for body in (delivery.source_secret(order), delivery.consumer(order.ref)):
-        if only_scheduled and account.delivers_password and (secret := seen.of(body)) and secret.immutable:
-            obstacle = (
-                f"The scheduled password rotation waits, because {mention(body)} is immutable. Delete that Secret."
-            )
-            return kept.model_copy(update={"obstacle": obstacle})
-    preflight = decide_preflight(order, user, kept.generation, seen)
-    return kept.model_copy(update={"preflight": preflight}) if preflight else wanted
 
 
 def _claims_after(project: ChildState, user: ChildState) -> ChildState:

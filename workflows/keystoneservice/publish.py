@@ -163,25 +163,39 @@ def _unless_declared(
     data  the fingerprints that a Secret must have; additional keys stay
     """
     live = seen.of(wanted)
-    if live is not None:
-        early = foreign_or_deleting(live, order.marks)
-        if early is not None and early.phase is Phase.REFUSED:
-            return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, early.message))
-        if early is not None:
-            return _wait(early.message)
-        # The reference operator omits the labels. Adding them causes a push and a fetch, so they are added with the
-        # next change that causes both anyway.
-        controlled = order.marks.controls(live.metadata)
-        inherited = Inherited(labels=Inherited.of(wanted["metadata"]).labels)
-        bare = inherited.onto({**wanted, "metadata": _without(wanted["metadata"], "labels")})
-        declared = as_declared(live, bare if controlled else wanted) and not outdated(live.metadata, wanted)
-        if declared and includes(live.data, data or {}):
-            return None
-        unlabelled = (
-            data is None and controlled and not live.metadata.labels.keys() & manifests.labels(order.ref).keys()
-        )
-        if unlabelled and as_declared(live, {**bare, "metadata": _without(bare["metadata"], "ownerReferences")}):
-            wanted = bare
+    if live is None:
+        return _written(wanted)
+    if obstacle := foreign_or_deleting(live, order.marks):
+        if obstacle.phase is Phase.REFUSED:
+            return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, obstacle.message))
+        return _wait(obstacle.message)
+
+    # CobaltCore marks its objects by an owner reference alone. Adding our labels causes a push and a fetch, so they
+    # are added with the next change that causes both anyway.
+    is_controlled = order.marks.controls(live.metadata)
+    unlabelled = _without_own_labels(wanted)
+    required = unlabelled if is_controlled else wanted
+    if as_declared(live, required) and not outdated(live.metadata, wanted) and includes(live.data, data or {}):
+        return None
+    if data is None and is_controlled and _lacks_only_owners(order, live, unlabelled):
+        return _written(unlabelled)
+    return _written(wanted)
+
+
+def _without_own_labels(wanted: Body) -> Body:
+    """The manifest with only the labels that it inherits from the order."""
+    inherited = Inherited(labels=Inherited.of(wanted["metadata"]).labels)
+    return inherited.onto({**wanted, "metadata": _without(wanted["metadata"], "labels")})
+
+
+def _lacks_only_owners(order: ServiceOrder, live: Child, unlabelled: Body) -> bool:
+    """True for an object without our labels whose next write would cause no push and no fetch."""
+    if live.metadata.labels.keys() & manifests.labels(order.ref).keys():
+        return False
+    return as_declared(live, {**unlabelled, "metadata": _without(unlabelled["metadata"], "ownerReferences")})
+
+
+def _written(wanted: Body) -> Decision:
     return replace(_wait(f"{mention(wanted)} has yet to be written."), do=(write(Act.APPLY, wanted),))
 
 

@@ -17,7 +17,7 @@ from workflows.declaration.steps import NextRotation
 from workflows.keystoneservice import delivery, manifests, reasons
 from workflows.keystoneservice.manifests import ServiceOrder
 from workflows.logins import passwords
-from workflows.logins.credentials import Reporting
+from workflows.logins.condition import Reporting
 from workflows.logins.generations import Series
 from workflows.reconcile.naming import keystone_name_key
 from workflows.reconcile.payloads import StepInput

@@ -94,15 +94,21 @@ def reserved(order: UserOrder) -> Verdict | None:
 
 def decide(order: UserOrder, delays: Delays, seen: Seen) -> Decision:
     """The order's condition, status and next writes."""
-    children, wanted, delay = order.children, order.lowest(seen), None
+    children = order.children
     live = children.own(KORC_USER, "user", seen)
-    if live is not None and order.due(seen) and (delay := delays(live, seen)) is None:
-        wanted += 1
+    wanted = order.lowest(seen)
+    delay = None
+    if live is not None and order.due(seen):
+        delay = delays(live, seen)
+        if delay is None:
+            wanted += 1
+
     user = provisioning.decide_probed(order.inputs.ref, _user(order, wanted), seen)
     applied = passwords.decide_applied(children, wanted, live, seen.now)
     secret = ChildState(phase=Phase.READY)
     if applies(user) or (live is not None and not applied.ready):
         secret = passwords.decide_secret(children, wanted, live, seen)
+
     do = secret.do
     if secret.ready or not applies(user):  # the User refers only to a password that exists
         do += user.do
@@ -112,6 +118,7 @@ def decide(order: UserOrder, delays: Delays, seen: Seen) -> Decision:
         do += passwords.superseded(children, wanted, seen)
     if applied.ready and user.ready:
         do += passwords.accepted(children, wanted, order.delivered, seen)
+
     status = _status(order, live, seen)
     if live is not None and passwords.keeps_refusing(children, live, seen) and not adoption.declares_disabled(live):
         decision = _refused(live, status)

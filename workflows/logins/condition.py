@@ -1,0 +1,154 @@
+"""The condition of an order's application credentials.
+
+It stays True during a rotation, because the live generation works. It turns False once the successor, or the revocation
+of a replaced generation, has failed for minutes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from workflows.api.kinds import KORC_APPLICATION_CREDENTIAL
+from workflows.children.removal import Removing
+from workflows.children.state import ChildState, Phase
+from workflows.keystone import korc
+from workflows.keystone.revocation import recorded_start, revocations
+from workflows.logins.generations import Generations
+from workflows.reconcile.decision import Decision
+from workflows.reconcile.observed import Seen
+from workflows.reconcile.times import nearest, rfc3339
+from workflows.reconcile.verdict import WAIT_SECONDS, Verdict
+
+
+@dataclass(frozen=True)
+class Reporting:
+    """The condition on which a kind reports its credentials, and its reason for each phase."""
+
+    type: str
+    reasons: Mapping[Phase, str]
+
+
+def blocker(generations: Generations, state: ChildState, removing: Removing) -> ChildState | None:
+    """What makes the condition False, if anything does. `state` is that of the wanted generation."""
+    live = generations.live
+    if not live or state.phase in (Phase.REFUSED, Phase.FAILED):
+        return state
+    if generations.defect:
+        message = f"Generation {live} {generations.defect}. {state.message}".strip()
+        return replace(state, phase=Phase.WAITING, message=message)
+    if removing.left and revocation_is_overdue(generations):
+        message = f"Generation {live} works, but a replaced one is not revoked. {pending(generations, removing)}"
+        return ChildState(phase=Phase.FAILED, message=message)
+
+    deadline = _rotation_deadline(generations)
+    if deadline is None or deadline > generations.seen.now:
+        return None
+    expires_at = generations.status.expires_at
+    expiry = f"until {rfc3339(expires_at)}" if expires_at else "meanwhile"
+    cause = state.message or pending(generations, removing)
+    message = f"The rotation has not succeeded for minutes. Generation {live} works {expiry}. {cause}"
+    return ChildState(phase=Phase.FAILED, message=message.strip())
+
+
+def working(generations: Generations, reporting: Reporting, message: str, waits_for: str) -> Decision:
+    """The True condition. `waits_for` describes unfinished work, for which the order is requeued."""
+    delete_at = generations.status.previous_delete_at
+    if generations.in_grace and delete_at:
+        message += f" Generation {generations.previous} is deleted at {rfc3339(delete_at)}."
+        if generations.live and generations.due:
+            message += " The next rotation waits until then. `c5c3-orders rotate --now` ends that wait."
+
+    dates = [generations.next_date, _revocation_deadline(generations)]
+    if waits_for and generations.live:
+        dates.append(_rotation_deadline(generations))
+    verdict = Verdict(
+        type=reporting.type,
+        status=True,
+        reason=reporting.reasons[Phase.READY],
+        message=f"{message} {waits_for}".strip(),
+        requeue_after=WAIT_SECONDS if waits_for else None,
+        until=nearest(generations.seen.now, *dates),
+    )
+    return Decision(verdict=verdict, stays=korc_is_busy(generations.seen))
+
+
+def summary(generations: Generations, access: ChildState) -> str:
+    """Names the live generation, and the obstacles to later ones."""
+    series = generations.terms
+    sentences = [f"Generation {generations.live} (id {generations.reported().id}) logs in as {series.holder}."]
+    if series.barred:
+        sentences.append(series.barred.message)
+    if access.phase is Phase.FAILED:
+        sentences.append(access.message)
+    sentences.append(leftovers_remark(generations, generations.leftovers_of(generations.live)))
+    return " ".join(sentences).strip()
+
+
+def leftovers_remark(generations: Generations, leftovers: str | None) -> str:
+    """Warns of credentials without a child. `leftovers` lists the known ones, and is None if there are none."""
+    if leftovers is None:
+        return ""
+    named = f", such as {leftovers}" if leftovers else ""
+    return (
+        f"After a restore or the loss of a child, Keystone may have credentials that no order revokes{named}. Check"
+        f" `openstack application credential list --user {generations.terms.scope[0]}`."
+    )
+
+
+def pending(generations: Generations, removing: Removing) -> str:
+    """Describes a wait that no date ends. Empty if there is none."""
+    if removing.left:
+        return f"The order waits for {removing.left[0]}."
+    if generations.previous and not generations.in_grace:
+        return f"Generation {generations.previous} is kept, because the delivered Secret still holds it."
+    if generations.live and generations.wanted != generations.live:
+        return f"Generation {generations.wanted} follows."
+    return ""
+
+
+def korc_is_busy(seen: Seen) -> bool:
+    """True if K-ORC is at work on any child. Secrets have no spec."""
+    return any(child.spec and not korc.idle(child) for child in seen.children.values())
+
+
+def revoking_since(generations: Generations) -> datetime | None:
+    """When the oldest revocation that has not ended began. That can be long after the end of a grace period."""
+    times = []
+    for revocation in revocations(generations.terms.children.marks, generations.seen):
+        if revocation.kind == KORC_APPLICATION_CREDENTIAL:
+            times.append(revocation.probe.metadata.creation_timestamp)
+    for child in generations.credentials.values():
+        times += [child.metadata.deletion_timestamp, recorded_start(child)]
+    return min(filter(None, times), default=None)
+
+
+def revocation_is_overdue(generations: Generations) -> bool:
+    deadline = _revocation_deadline(generations)
+    return deadline is not None and deadline <= generations.seen.now
+
+
+def _revocation_deadline(generations: Generations) -> datetime | None:
+    since = revoking_since(generations)
+    return since + korc.REFUSAL_PATIENCE if since else None
+
+
+def _rotation_deadline(generations: Generations) -> datetime | None:
+    """When a rotation counts as failed: Keystone keeps refusing it, or the delivered credential is about to expire."""
+    status = generations.status
+    is_rotating = generations.wanted != generations.live
+
+    successor = generations.credentials.get(generations.wanted) if is_rotating else None
+    if successor is not None and korc.http_status(korc.words(successor)) and successor.metadata.creation_timestamp:
+        return successor.metadata.creation_timestamp + korc.REFUSAL_PATIENCE
+
+    if status.expires_at is None:
+        return None
+    if generations.delivered != generations.live:
+        return None  # the wait for the delivery has a condition of its own
+    if generations.in_grace and not is_rotating:
+        return None  # the next rotation waits for the end of the grace period, which is no failure
+    last_chance = status.expires_at - generations.terms.schedule.grace_period
+    starts = (last_chance, generations.wanted_since, status.previous_delete_at, status.last_rotation)
+    return max(filter(None, starts)) + korc.REFUSAL_PATIENCE
