@@ -170,15 +170,15 @@ async def test_ready_orders_are_signalled_once_when_korc_begins_to_serve_region(
     server, _ = installation
     server.of("keystoneservices").objects = [ready(order("images", finalizers=["c5c3.io/keystoneservice-teardown"]))]
     server.of("regions").always = lambda: web.Response(status=404, text="404 page not found\n")
-    assert "images" in await start(*installation)
-    assert await start(*installation) == []
 
     def install() -> None:
         server.of("regions").always = None
 
     if watched:
         asyncio.get_running_loop().call_later(10, install)
+        assert (await start(*installation))[len(NAMES) + 1 :] == ["images"]
     else:
+        await start(*installation)
+        assert await start(*installation, seconds=5) == []
         install()
-    assert await start(*installation, seconds=130) == ["images"]
-    assert await start(*installation) == []
+        assert await start(*installation, seconds=5) == ["images"]
