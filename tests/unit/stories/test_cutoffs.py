@@ -212,8 +212,11 @@ async def test_a_user_whose_password_secret_is_lost_is_locked_out_and_restored(s
     await assert_restored(story, former)
 
 
+@pytest.mark.parametrize("regions", [False, True])
 @in_memory(Entries)
-async def test_endpoints_are_disabled_and_only_those_are_enabled_again(story):
+async def test_endpoints_are_disabled_and_only_those_are_enabled_again(story, regions):
+    if regions:
+        await story.korc_is_upgraded()
     await story.order(story.one, serviceType="workflow", endpoints=endpoints("public", "internal"))
     await story.turns(15)
 
@@ -226,6 +229,22 @@ async def test_endpoints_are_disabled_and_only_those_are_enabled_again(story):
     assert enabled() == {"public": False, "internal": False}
     await lockout.undo()
     assert enabled() == {"public": True, "internal": False}
+
+
+@pytest.mark.parametrize("turns", [1, 2, 3, 4, 5, 6])
+@in_memory(Entries)
+async def test_an_endpoint_is_disabled_at_any_point_of_its_move_to_the_region(story, turns):
+    await story.is_placed("one")
+    await story.turns(12)
+    await story.korc_is_upgraded()
+    story._seen.clear()
+    await story.turns(turns, 1)
+    lockout = LockedOut(story)
+    assert all_done(await lockout.take())
+    assert not any(row["enabled"] for row in story.rows("Endpoint"))
+    await lockout.undo()
+    assert ready(await story.find("one"))
+    assert [row["enabled"] for row in story.rows("Endpoint")] == [True]
 
 
 @in_memory(Vhosts)
