@@ -40,7 +40,9 @@ async def _make_plane(here: Stack) -> None:
 
 
 async def _order(here: Stack, tenants: list[large_cloud.Tenant]) -> None:
+    await stack.stop_part(here, "keystone")  # it has cached the list of role assignments
     await asyncio.to_thread(large_cloud.fill_keystone, here, tenants, in_groups=False)
+    await stack.start_part(here, "keystone")
     cluster = await connect_management(kube.kubeconfig(here, "management"))
     try:
         (plane,) = (await cluster.list(CONTROL_PLANE))["items"]
