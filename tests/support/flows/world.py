@@ -60,6 +60,13 @@ class FakeCluster:
         self.gets[kind.plural] = self.gets.get(kind.plural, 0) + 1
         return self.objects.get((kind.plural, namespace, name))
 
+    async def list(self, kind: Kind, namespace: str, *, labels: dict[str, str]) -> Object:
+        self._say("list", kind)
+        here = [
+            body for (plural, place, _), body in self.objects.items() if (plural, place) == (kind.plural, namespace)
+        ]
+        return {"items": [body for body in here if labels.items() <= (body["metadata"].get("labels") or {}).items()]}
+
     async def update(self, kind: Kind, body: Object) -> Object:
         live = self._check("update", kind, body["metadata"]["namespace"], body["metadata"]["name"], body)
         if live["metadata"].get("deletionTimestamp") and not body["metadata"].get("finalizers"):
