@@ -63,8 +63,7 @@ async def _audit(here: Stack, title: str, *, orders: int, findings: int) -> bool
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     own = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
     servers = ", ".join(f"{name} {usage.cpu(part):.0f} s" for part, name in _SERVERS.items())
-    memory = f"peak memory so far {after.ru_maxrss // 1024} MiB"
-    print(f"{title}: {seconds:.1f} s. Processor time: audit {own:.0f} s, {servers}; {memory}", flush=True)
+    print(f"{title}: {seconds:.1f} s. Processor time: audit {own:.0f} s, {servers}", flush=True)
     found = json.loads(output.stdout)
     as_expected = (found["orders"], len(found["findings"]), found["errors"]) == (orders, findings, [])
     if not as_expected:
