@@ -14,6 +14,7 @@ from temporalio.exceptions import ApplicationError
 from temporalio.testing import WorkflowEnvironment
 from temporalio.worker import Replayer
 
+from tests.support.flows.world import unchanged
 from tests.support.sandbox import sandbox
 from tests.support.telemetry import Told
 from tests.support.waiting import until
@@ -24,6 +25,7 @@ from worker.settings import WorkerSettings
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import Admitted, OrderSeen, Report, State, Wait
+from workflows.reconcile.question import Inspected, Inspecting
 from workflows.reconcile.verdict import Outcome, Verdict
 
 ORDER = OrderSeen(uid="u", generation=1, resource_version="1", plane_key="openstack/cp")
@@ -44,6 +46,10 @@ class Steps:
     @activity.defn(name="report")
     async def report(self, report: Report) -> bool:
         return True
+
+    @activity.defn(name="ask_keystone")
+    async def ask_keystone(self, request: Inspecting) -> Inspected:
+        return unchanged(request)
 
     @activity.defn(name="settle")
     async def settle(self, wait: Wait) -> None:
@@ -69,7 +75,8 @@ async def test_passes_are_measured_by_how_they_ended(temporal_env: WorkflowEnvir
         Admitted(state=State.GONE),
     ])  # fmt: skip
     settings = WorkerSettings.model_validate({"task_queue": queue})
-    async with assembly.build(client, settings, [KeystoneProject], [steps.admit, steps.report, steps.settle]):
+    activities = [steps.admit, steps.ask_keystone, steps.report, steps.settle]
+    async with assembly.build(client, settings, [KeystoneProject], activities):
         ref = OrderRef(kind="KeystoneProject", cluster="", namespace="team-a", name=queue)
         run = await client.start_workflow(KeystoneProject.run, id=ref.workflow_id, task_queue=queue)
 
