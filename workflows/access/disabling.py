@@ -12,6 +12,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from workflows.api.child import Child
+from workflows.api.lockout import Lockout
 from workflows.children.manifests import Manifests
 from workflows.children.progress import Progress, done, impossible, pending
 from workflows.children.state import ChildState, Phase
@@ -23,6 +24,8 @@ from workflows.reconcile.observed import Body, Seen, reference_to
 BEFORE = "c5c3.io/before-lockout"
 """Annotation of a User or Endpoint: a value of `Before`."""
 
+_READ_FOR = "c5c3.io/read-for-lockout"
+"""Annotation of a User or Endpoint: the time of the last request for which an import has read its resource."""
 _MISSED = "c5c3.io/missed-by-lockout"
 """Annotation of a User or Endpoint: one import has not found its resource."""
 
@@ -38,7 +41,7 @@ class Before(StrEnum):
     GONE = "gone"
 
 
-def decide_disabled(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
+def decide_disabled(what: str, child: Child, children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
     """Done once K-ORC has read the resource from Keystone as disabled."""
     if child.deleting:
         return pending(what, f"It is being deleted ({korc.quoted(child)}).")
@@ -48,12 +51,15 @@ def decide_disabled(what: str, child: Child, children: Manifests, seen: Seen) ->
     before = recorded(child)
     if before is Before.GONE:
         return done(what, "It is gone from Keystone.")
+    request = lockout.requested.isoformat()
     if before is not None and adoption.declares_disabled(child):
-        return _once_reported(what, child, children, seen, enabled=False)
-    if before is Before.ENABLED and not korc.up_to_date(child):
+        # A repeated command reads the resource again, because an administrator may have enabled it since.
+        if child.metadata.annotations.get(_READ_FOR) == request:
+            return _once_reported(what, child, children, seen, enabled=False)
+    elif before is Before.ENABLED and not korc.up_to_date(child):
         # An undo was interrupted. An import could still show the resource as the lockout has left it.
-        return pending(what, "It is disabled again.", _disable(child, before, children))
-    return _after_import(what, child, children, seen)
+        return pending(what, "It is disabled again.", [_disable(child, before, request, children)])
+    return _after_import(what, child, request, children, seen)
 
 
 def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
@@ -64,7 +70,9 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
     if korc.vanished(child):
         return _after_404(what, child, children, seen)
 
-    forget = [patch(reference_to(child), {"metadata": {"annotations": {BEFORE: None}}})] if before else []
+    forget = (
+        [patch(reference_to(child), {"metadata": {"annotations": {BEFORE: None, _READ_FOR: None}}})] if before else []
+    )
     if before is not Before.ENABLED:
         if adoption.declares_disabled(child):
             return impossible(what, "It stays disabled, because the lockout did not find it enabled.", forget)
@@ -102,10 +110,10 @@ def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Prog
     return Progress(progress.accesses, (*progress.do, *drop))
 
 
-def _after_import(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
+def _after_import(what: str, child: Child, request: str, children: Manifests, seen: Seen) -> Progress:
     """Reads the resource from Keystone, and then disables it."""
     if len(child.status.id) > answers.LONGEST_ID:  # K-ORC cannot import it, so its last report has to do
-        return pending(what, "It is about to be disabled.", _disable(child, _state_in(child), children))
+        return pending(what, "It is about to be disabled.", [_disable(child, _before(child, child), request, children)])
 
     body = _import_of(child, children)
     probe = seen.of(body)
@@ -119,10 +127,16 @@ def _after_import(what: str, child: Child, children: Manifests, seen: Seen) -> P
     age = seen.now - (probe.metadata.creation_timestamp or seen.now)
     if not korc.up_to_date(probe) and age < korc.JUST:
         return pending(what, "K-ORC is reading it from Keystone.")  # it reports the id first
-    before = _state_in(probe)
-    if before is not Before.DISABLED and adoption.declares_disabled(child):
+    if _state_in(probe) is not Before.DISABLED and adoption.declares_disabled(child):
         return _wake_to_disable(what, child, probe, children, seen)
-    return pending(what, "It is about to be disabled.", [*_disable(child, before, children), write(Act.DELETE, body)])
+    do = [_disable(child, _before(child, probe), request, children), write(Act.DELETE, body)]
+    return pending(what, "It is about to be disabled.", do)
+
+
+def _before(child: Child, reported: Child) -> Before:
+    """The state to record. The first record stands as long as the child is disabled."""
+    first = recorded(child) if adoption.declares_disabled(child) else None
+    return first or _state_in(reported)
 
 
 def _is_missing(probe: Child | None, body: Body, children: Manifests, seen: Seen) -> bool:
@@ -195,8 +209,8 @@ def _state_in(reported: Child) -> Before:
     return Before.ENABLED if reported.status.resource["enabled"] else Before.DISABLED
 
 
-def _disable(child: Child, before: Before, children: Manifests) -> list[Write]:
-    return [_write(child, children, enabled=False, annotations={BEFORE: before.value})]
+def _disable(child: Child, before: Before, request: str, children: Manifests) -> Write:
+    return _write(child, children, enabled=False, annotations={BEFORE: before.value, _READ_FOR: request})
 
 
 def _write(child: Child, children: Manifests, *, enabled: bool, annotations: Body | None = None) -> Write:

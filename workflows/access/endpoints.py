@@ -20,7 +20,7 @@ def decide_endpoints(children: Manifests, lockout: Lockout, seen: Seen) -> Progr
         resource = endpoint.spec["resource"]
         what = f"{resource['interface']} endpoint {resource['url']}"
         if not lockout.undo:
-            parts.append(disabling.decide_disabled(what, endpoint, children, seen))
+            parts.append(disabling.decide_disabled(what, endpoint, children, lockout, seen))
         elif not endpoint.deleting:
             parts.append(disabling.decide_enabled(what, endpoint, children, seen))
     return disabling.without_helpers(together(parts), children, seen)

@@ -38,7 +38,7 @@ def _decide(children: Manifests, lockout: Lockout, seen: Seen) -> Progress:
     if not lockout.undo:
         if _is_admin(user, children, seen):
             return impossible(what, "It is the plane's own admin, and the plane would be locked out with it.")
-        return disabling.decide_disabled(what, user, children, seen)
+        return disabling.decide_disabled(what, user, children, lockout, seen)
 
     if user.deleting:
         return Progress()

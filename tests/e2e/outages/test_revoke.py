@@ -28,6 +28,11 @@ async def test_every_credential_is_refused_and_the_undo_delivers_new_ones(real_s
         for order in tenant.orders:
             assert "AccessRevoked" in {each["reason"] for each in (await order.status())["conditions"]}
 
+        by_hand = {"user": {"enabled": True}}
+        await real_stack.keystone.request("PATCH", f"/users/{(await user.status())['userID']}", by_hand)
+        await tenant.revoke()
+        assert await tenant.accepted(before) == set()
+
         await tenant.revoke("--undo")
         assert await tenant.accepted(await tenant.delivered()) == set(before)
         assert await tenant.accepted(before) == set()

@@ -119,6 +119,17 @@ async def test_a_user_is_disabled_although_only_its_child_said_so(story):
 
 
 @story_test
+async def test_a_repeated_request_disables_a_user_that_was_enabled_by_hand(story):
+    lockout = LockedOut(story)
+    await lockout.take()
+    user_row(story).fields["enabled"] = True
+    assert all_done(await lockout.take())
+    assert not user_row(story).fields["enabled"]
+    assert all_done(await lockout.undo())
+    assert user_row(story).fields["enabled"]
+
+
+@story_test
 async def test_a_foreign_user_that_has_taken_the_name_is_left_alone(story):
     story.keystone.remove(story.keystone.id_of("User", "one-user"))
     story.keystone.add("User", "one-user")
