@@ -19,7 +19,7 @@ from activities.projection.errors import Moved
 from activities.step.errors import at_boundary
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, LEASE
-from workflows.api.lockout import INTACT, REPORT, Lockout, Phase, Report, shortened
+from workflows.api.lockout import INTACT, REPORT, UNREADY, Lockout, Phase, Report, shortened
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind, Registry
 from workflows.lockout import contract, decide
@@ -81,7 +81,8 @@ class Enforcer:
         intact = decide.intact(lockout, tenant)
         if lockout.report is None or intact != lockout.intact:
             # A pass can take long. The first report shows that a worker is at work, and wakes the orders.
-            await self._annotate(lockout, {INTACT: " ".join(sorted(intact)), REPORT: report.text})
+            recorded = {INTACT: " ".join(sorted(intact)), UNREADY: " ".join(sorted(decide.unready(lockout, tenant)))}
+            await self._annotate(lockout, {**recorded, REPORT: report.text})
         accesses = await self._passes.run(await self._with_other_names(lockout, tenant), planes)
         if lockout.undo:
             return decide.after_giving_back(report, accesses, tenant, datetime.now(UTC))

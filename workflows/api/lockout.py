@@ -26,6 +26,11 @@ REQUEST = "c5c3.io/lockout-request"
 REPORT = "c5c3.io/lockout-report"
 INTACT = "c5c3.io/lockout-intact"
 """The worker's record of the paused orders that had all they ordered. It outlasts the requests."""
+UNREADY = "c5c3.io/lockout-unready"
+"""Likewise, its record of the orders that were not Ready."""
+
+WHOLE_ORDER = "the order"
+"""`Access.what` of an entry on the order itself."""
 
 _REQUESTED = {"plane_namespace", "namespace", "cluster", "undo", "since", "requested"}
 _LISTED = 200
@@ -104,6 +109,7 @@ class Lockout(Model):
     requested        when the command ran last
     report           None until the worker has answered this request
     intact           the `version_of` each paused order that had all it ordered before the lockout
+    unready          uid and reason of each order that lacked something before; None until they are recorded
     """
 
     plane_namespace: str
@@ -117,6 +123,7 @@ class Lockout(Model):
     resource_version: str = ""
     report: Report | None = None
     intact: frozenset[str] = frozenset()
+    unready: frozenset[str] | None = None
 
     @classmethod
     def of(cls, lease: Mapping[str, Any]) -> Self | None:
@@ -135,6 +142,7 @@ class Lockout(Model):
             "resource_version": meta.get("resourceVersion", ""),
             "report": _answer(annotations.get(REPORT, ""), lockout.requested),
             "intact": frozenset(annotations.get(INTACT, "").split()),
+            "unready": frozenset(annotations[UNREADY].split()) if UNREADY in annotations else None,
         }
         return lockout.model_copy(update=read)
 

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from workflows.api.controlplane import PAUSED, ControlPlane
-from workflows.api.lockout import Access, Lockout, Phase, Report, version_of
+from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, Phase, Report, version_of
 from workflows.api.meta import Condition, Meta
 from workflows.declaration.kind import OrderKind
 from workflows.reconcile.conditions import READY
@@ -33,10 +33,11 @@ FIRST_PAUSE = 0.5
 
 _LONGEST_PAUSE = 60.0
 """No event shows that OpenBao or a database is back."""
+_SAME_FAULT_SECONDS = 15.0
+"""An order may pass its former reason on the way to Ready, as when it waits for its user."""
 _ALL_KINDS = "all kinds"
-_ORDER = "the order"
 _ORDERS = "the orders"
-_MOST_INTACT = 1000
+_MOST_RECORDED = 1000
 """Bounds the size of the Lease."""
 
 
@@ -83,6 +84,12 @@ class Order:
         )
 
     @property
+    def fault(self) -> str:
+        """Identifies the order, and the reason for which it is not complete."""
+        reason = next((each.reason for each in self.own_conditions if each.status != "True"), "")
+        return f"{self.meta.uid}/{reason}"
+
+    @property
     def cause(self) -> str:
         unmet = next((each for each in self.own_conditions if each.status != "True"), None)
         if unmet is None or self.refused:
@@ -110,7 +117,15 @@ def intact(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
     if lockout.undo:
         return lockout.intact
     found = sorted(each.version for each in tenant.orders if each.paused and each.complete)
-    return frozenset([*lockout.intact, *found][:_MOST_INTACT])
+    return frozenset([*lockout.intact, *found][:_MOST_RECORDED])
+
+
+def unready(lockout: Lockout, tenant: Tenant) -> frozenset[str]:
+    """The faults that orders had before the lockout, and that an undo does not wait for. The first pass sees them."""
+    if lockout.unready is not None:
+        return lockout.unready
+    faults = sorted(each.fault for each in tenant.orders if not (each.complete or each.refused))
+    return frozenset(faults[:_MOST_RECORDED])
 
 
 def after_taking(report: Report, accesses: Sequence[Access], tenant: Tenant, now: datetime) -> Report:
@@ -131,8 +146,8 @@ def after_giving_back(report: Report, accesses: Sequence[Access], tenant: Tenant
 
 def after_restoring(lockout: Lockout, report: Report, tenant: Tenant, now: datetime) -> Report:
     """Keeps the entries of the phase before, and adds one for each order."""
-    entries = [each for each in report.accesses if each.what not in (_ORDER, _ORDERS)]
-    orders = [_restored(lockout, order) for order in tenant.orders]
+    entries = [each for each in report.accesses if each.what not in (WHOLE_ORDER, _ORDERS)]
+    orders = [_restored(lockout, order, _age(report, now)) for order in tenant.orders]
     if tenant.unread:
         orders.append(_of_cluster(f"they replace their credentials once their cluster is reached: {tenant.unread}"))
     if _age(report, now) > RESTORED_SECONDS:
@@ -170,18 +185,20 @@ def _unrefused(tenant: Tenant, waited: float) -> list[Access]:
         return [entry.model_copy(update={"done": is_late})]
     message = f"it has not reported {ACCESS_REVOKED} yet, so one of its steps may still write"
     return [
-        Access(order=order.title, what=_ORDER, final=is_late, message=message)
+        Access(order=order.title, what=WHOLE_ORDER, final=is_late, message=message)
         for order in tenant.orders
         if not (order.refused or order.frozen_by)
     ]
 
 
-def _restored(lockout: Lockout, order: Order) -> Access:
-    entry = Access(order=order.title, what=_ORDER)
+def _restored(lockout: Lockout, order: Order, waited: float) -> Access:
+    entry = Access(order=order.title, what=WHOLE_ORDER)
     if order.complete:
         return entry.model_copy(update={"done": True})
     if obstacle := _obstacle(lockout, order):
         return entry.model_copy(update={"final": True, "message": obstacle})
+    if order.fault in (lockout.unready or ()) and waited > _SAME_FAULT_SECONDS:
+        return entry.model_copy(update={"done": True, "message": f"It was not Ready before either. {order.cause}"})
     return entry.model_copy(update={"message": order.cause})
 
 

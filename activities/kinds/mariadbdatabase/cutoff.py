@@ -24,7 +24,7 @@ _WHAT = "database users"
 
 @implements(kind.DROP_USERS)
 async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
-    """An undo finishes what was begun, but does not wait for a server that is down."""
+    """An undo finishes the work too, but does not wait for a server that is down."""
     ctx = DatabaseContext.of(shared)
     try:
         progress = await _drop_users(ctx)

@@ -68,7 +68,7 @@ groups:
 
       - alert: C5C3OrderStuck
         expr: >-
-          max by (kind, reason) (c5c3_oldest_unready_order_age_seconds{reason!~"(Project|Service|ServiceAccount|Database|Vhost)Collision|CatalogNotAllowed|MessagingNot.*|(No|Ambiguous)ControlPlane|MissingKeystoneService|KeystoneServiceNotFound|NoAccountDeclared|Namespace.*|ClusterNameTooLong|(ControlPlane|User|Project)NotFound|ControlPlaneMismatch|RoleNotAllowed|DuplicateRoleAssignment|NoRoleOnProject|WaitingForUser|DatabaseName.*|(Database|Keystone)NotPublished|DeliveryRefused|DynamicCredentialsUnavailable"})
+          max by (kind, reason) (c5c3_oldest_unready_order_age_seconds{reason!~"(Project|Service|ServiceAccount|Database|Vhost)Collision|CatalogNotAllowed|MessagingNot.*|(No|Ambiguous)ControlPlane|MissingKeystoneService|KeystoneServiceNotFound|NoAccountDeclared|Namespace.*|ClusterNameTooLong|(ControlPlane|User|Project)NotFound|ControlPlaneMismatch|(Role|Group)NotAllowed|GroupNameMismatch|AccessRevoked|DuplicateRoleAssignment|NoRoleOnProject|WaitingForUser|DatabaseName.*|(Database|Keystone)NotPublished|DeliveryRefused|DynamicCredentialsUnavailable"})
           > 1800
         for: 5m
         labels: {severity: warning}
@@ -100,7 +100,7 @@ groups:
       - alert: C5C3RotationFailing
         expr: >-
           sum by (kind) (c5c3_orders{reason=~"CredentialFailed|RotationRefused"}) > 0
-          or max by (kind) (c5c3_oldest_due_rotation_age_seconds{reason!~"AllReady|Paused|Namespace.*|RoleNotAllowed|NoRoleOnProject"}) > 300
+          or max by (kind) (c5c3_oldest_due_rotation_age_seconds{reason!~"AllReady|Paused|Namespace.*|RoleNotAllowed|AccessRevoked|NoRoleOnProject"}) > 300
         for: 5m
         labels: {severity: critical}
         annotations:

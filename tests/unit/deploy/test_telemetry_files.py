@@ -52,7 +52,7 @@ def test_the_reasons_that_raise_no_alarm_are_reasons() -> None:
         "DuplicateRoleAssignment", "NoRoleOnProject", "WaitingForUser", "KeystoneNotPublished",
         "CatalogNotAllowed", "VhostCollision", "MessagingNotDeclared", "MessagingNotManaged", "MessagingNotPublished",
         "NoControlPlane", "AmbiguousControlPlane", "MissingKeystoneService", "KeystoneServiceNotFound",
-        "NoAccountDeclared",
+        "NoAccountDeclared", "MessagingNotSupported", "GroupNotAllowed", "GroupNameMismatch", "AccessRevoked",
     }  # fmt: skip
 
 

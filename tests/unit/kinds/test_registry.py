@@ -67,6 +67,10 @@ def test_it_has_its_workflows_and_every_condition_gets_a_verdict(kind: OrderKind
             assert step.skipped or step.after.condition is step.condition
 
 
+def test_every_kind_that_delivers_a_secret_can_be_revoked() -> None:
+    assert [kind.name for kind in REGISTRY if kind.delivers and not kind.cutoffs] == []
+
+
 def test_every_function_implements_a_declaration_of_a_served_kind() -> None:
     declared = set()
     for kind in with_planes(()):

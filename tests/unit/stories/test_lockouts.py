@@ -120,6 +120,21 @@ async def test_an_undo_does_not_carry_out_an_edit_that_a_pause_holds_back(story,
 
 
 @story_test
+async def test_an_undo_does_not_wait_for_an_order_that_was_not_ready_before(story, capsys, monkeypatch):
+    story.keystone.add("User", "two-user")
+    await story.order(story.part("two", "user"))
+    await story.turns(5)
+    await revoked(story)
+    assert await undone(story) == {}
+    assert await logs_in(story, "credential")
+
+    monkeypatch.setenv("COLUMNS", "40")
+    assert await command(story, undo=True) == 0
+    printed = capsys.readouterr().out
+    assert "back       KeystoneUser two-user\n           It was not Ready before either. ServiceAccountColl" in printed
+
+
+@story_test
 async def test_a_frozen_namespace_is_found_by_its_children_and_named_by_the_undo(story):
     await story.admin.patch(
         CONTROL_PLANE, story.plane, "cp", {"spec": {"namespaceAssignments": [], "korc": {"serviceRegistrations": None}}}

@@ -159,13 +159,11 @@ def shown(out: Console, found: Resynced) -> None:
     described = found.found
     state = "Ready" if described.ready else "not Ready"
     out.print(f"{found.order} is {state if described.phase == 'serving' else 'being deleted'}")
-    table = show.grid("", "", last="", fold=True)
-    for each in described.verdicts:
-        table.add_row(*map(show.said, (each.type, str(each.status), f"{each.reason}: {each.message}")))
-    for left in described.left:
-        table.add_row(*map(show.said, ("waits for", "", left)))
+    lines = [f"{each.type}  {each.status}  {each.reason}: {each.message}" for each in described.verdicts]
+    lines += [f"waits for {left}" for left in described.left]
     if described.note:
-        table.add_row(*map(show.said, ("Ready", "False", described.note)))
-    show.put(out, table)
+        lines.append(f"Ready  False  {described.note}")
+    for line in lines:
+        out.print(show.said(line), soft_wrap=True)  # not wrapped, so that a command in a message can be copied
     if described.next_look_seconds is not None:
         out.print(f"it is checked again in {described.next_look_seconds:g} s, or when a dependency changes")

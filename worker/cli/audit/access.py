@@ -100,7 +100,7 @@ def _ordered_roles(
             continue  # the missing user or project is the finding
         if held.is_gone(grant.actor, grant.actor_id) or held.is_gone("role", grant.role_id):
             text = f"{_actor(grant, held)} or {_role_and_place(grant, held)} is not in Keystone"
-            remedy = "Delete the order, and create it again once both exist."
+            remedy = f"c5c3-orders resync {owned.ref.workflow_id} names which of them, and the next steps."
         else:
             text = f"{_actor(grant, held)} lacks {_role_and_place(grant, held)}"
             remedy = _command("add", grant)
@@ -126,7 +126,7 @@ def _ordered_credentials(children: Sequence[Owned], inventory: Inventory, held: 
         status = owned.order.status
         live = ((status.get("account") or {}).get("applicationCredential") or status).get("credentialID")
         if not exists and child.status.id == live:  # an earlier generation is not needed any more
-            remedy = f"c5c3-orders rotate {owned.ref.workflow_id}"
+            remedy = f"c5c3-orders rotate --now {owned.ref.workflow_id}"
             yield owned.finding(Problem.MISSING, f"{named} is not in Keystone", remedy, confirmable=True)
 
 

@@ -1,4 +1,4 @@
-"""Names the namespaces whose access is revoked. A lockout is intended, so only an unfinished one is a warning."""
+"""Names the namespaces whose access is revoked. Each is a warning, because its orders are not served."""
 
 from __future__ import annotations
 
@@ -26,4 +26,6 @@ def _check(lockout: Lockout) -> Check:
     left = [f"{each.order} ({each.what})" for each in lockout.report.accesses if not each.done]
     if problem := lockout.report.trouble or some(left):
         return warn(AREA, f"{subject}, and is not complete: {problem}", f"run it again for the details: {command}")
-    return ok(AREA, f"{subject} (phase {lockout.phase})")
+    if lockout.undo:
+        return ok(AREA, f"{subject}, and the access is being given back")
+    return warn(AREA, f"{subject}, and the access has ended", f"to give it back: {lockout.undo_command}")

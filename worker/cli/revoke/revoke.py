@@ -10,6 +10,8 @@ import sys
 import time
 from collections.abc import Sequence
 
+from rich.text import Text
+
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster
 from worker.cli import show
@@ -19,12 +21,13 @@ from worker.cli.plane.names import place
 from worker.cli.reach import Reach
 from worker.cli.revoke.plan import Plan, elsewhere, plans
 from workflows.api.kinds import LEASE
-from workflows.api.lockout import Access, Lockout, Phase
+from workflows.api.lockout import WHOLE_ORDER, Access, Lockout, Phase
 from workflows.api.meta import Model
 from workflows.declaration.kind import Registry
 
 _POLL_SECONDS = 0.5
 _SILENT_SECONDS = 15.0
+_STATE_WIDTH = 11
 _NO_WORKER = "no worker has answered. The request is recorded, and `c5c3-orders doctor` checks watcher and worker"
 
 
@@ -177,19 +180,25 @@ def _show(result: Revoked, lockouts: Sequence[Lockout], tenant: str, plane: str 
     if not lockouts:
         print(f"{tenant} is not revoked. If its Lease was deleted by hand, revoke it again and then undo that.")
         return
-    table = show.grid("STATE", "ORDER", "ACCESS", last="MESSAGE", fold=True)
     accesses = [access for outcome in result.lockouts for access in outcome.accesses]
     for access in sorted(accesses, key=lambda each: (not each.done, each.order, each.what)):
-        state = show.said(_state(access, undo=result.undo), "green" if access.done else "yellow")
-        table.add_row(state, *map(show.said, (access.order, access.what, access.message)))
-    if accesses:
-        show.put(show.console(), table)
+        _show_access(access, undo=result.undo)
     if omitted := sum(outcome.omitted for outcome in result.lockouts):
         print(f"and {omitted} more")
     for outcome in result.lockouts:
         if problem := outcome.trouble if outcome.answered else _NO_WORKER:
             complain(f"error: {outcome.plane_namespace}: {problem}")
     print(plain(_conclusion(result, lockouts, tenant, plane)))
+
+
+def _show_access(access: Access, *, undo: bool) -> None:
+    """Lines instead of a table, because a narrow terminal must not cut a warning or break a command."""
+    out = show.console()
+    state = (_state(access, undo=undo).ljust(_STATE_WIDTH), "green" if access.done else "yellow")
+    subject = access.order if access.what == WHOLE_ORDER else f"{access.order}: {access.what}"
+    out.print(Text.assemble(state, show.said(subject)), soft_wrap=True)
+    if access.message:
+        out.print(Text.assemble(" " * _STATE_WIDTH, show.said(access.message)), soft_wrap=True)
 
 
 def _state(access: Access, *, undo: bool) -> str:
