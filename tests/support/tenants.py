@@ -169,7 +169,8 @@ class Order:
     async def children(self, stem: str = "") -> set[str]:
         """The suffixes of the children that are not being deleted."""
         found = set()
-        for kind in {self[stem].kind} if stem else {each.resource for each in self.kind.children}:
+        installed = {each.resource for each in self.kind.children} - {kinds.KORC_REGION}
+        for kind in {self[stem].kind} if stem else installed:
             items = (await self.world.admin.list(kind, self.world.plane_ns, labels=labels(self.ref)))["items"]
             found |= {each["metadata"]["name"] for each in items if "deletionTimestamp" not in each["metadata"]}
         return {name.removeprefix(prefix(self.ref)) for name in found if name.startswith(self[stem].name)}

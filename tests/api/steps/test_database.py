@@ -54,9 +54,12 @@ async def ordering(world: World) -> Ordering:
 
 READS = (
     "mariadbdatabases", "controlplanes", "mariadbs", "databases", "certificates", "secretstores", "secrets",
-    "vaultdynamicsecrets", "externalsecrets", "secrets", "secrets",
+    "vaultdynamicsecrets", "externalsecrets", "secrets", "secrets", "leases",
 )  # fmt: skip
-"""The reads for a Ready order. The Secrets are the client certificate, the credential and the delivered one."""
+"""The reads for a Ready order. The Lease is that of a lockout.
+
+The Secrets are the client certificate, the credential and the delivered one.
+"""
 
 
 async def both(ordering: Ordering, ref: OrderRef) -> tuple[str, str]:

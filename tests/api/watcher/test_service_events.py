@@ -129,7 +129,7 @@ async def test_each_source_wakes_exactly_its_registrations(
         made.append(await services.make(undeclared_credential(mine, made)))
         await woken(signaller, mine)
         kinds = {child["kind"] for child in made}
-        assert kinds == {each.resource.kind for each in KIND.children}
+        assert kinds == {each.resource.kind for each in KIND.children} - {"Region"}, "K-ORC 2.6 lacks Region"
         first = {child["kind"]: child for child in reversed(made)}
         secrets = [child for child in made if child["kind"] == SECRET.kind]
         assert [child["metadata"]["namespace"] for child in secrets] == [PLANE_NAMESPACE, services.near]
