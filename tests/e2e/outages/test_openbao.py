@@ -158,7 +158,7 @@ async def test_ten_passes_and_a_restart_make_no_new_user_and_write_nothing(real_
     assert cut in (0, 1), "a ring may cut a look short while it logs in"
     assert told.count(LOGOUT) in (passes, passes + cut)
     reads = [one for one in asked if order.name in one.name or one.namespace == ground.namespace]
-    assert 0 <= len([one for one in reads if one.verb != "watch"]) - 11 * passes <= 11 * cut
+    assert 0 <= len([one for one in reads if one.verb != "watch"]) - 12 * passes <= 12 * cut
 
 
 @pytest.mark.row("M30")
