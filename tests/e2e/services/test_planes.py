@@ -12,8 +12,9 @@ import pytest
 from deploy.local import kube
 from deploy.local.parts import openbao
 from tests.support.stack.external import Failing, each_failure, nowhere
-from tests.support.stack.services import RESOURCES, Service, account, catalog, whole
+from tests.support.stack.services import Service, account, catalog, whole
 from tests.support.stack.stage import Object, Plane, Stage, condition, unique, until
+from tests.support.stack.tenants import CHILD_RESOURCES
 from workflows.api.tenant_store import tenant_store
 
 pytestmark = pytest.mark.timeout(900)
@@ -126,6 +127,16 @@ async def test_a_latch_of_any_kind_is_cleared(real_stack: Stage, register: Regis
         await real_stack.keystone.delete("domains", domain["id"])
 
 
+async def test_a_latch_of_a_groups_import_is_cleared(real_stack, tenants):
+    tenant = tenants()
+    people = tenant.for_group()
+    await tenant.ready(tenant.project, people)
+    group = await people.child("Group", "group")
+    await latch(real_stack, "Group", group)
+    await until(lambda: cleared(real_stack, "Group", group), bool)
+    await people.is_ready()
+
+
 async def latch(stage: Stage, kind: str, child: Object) -> None:
     """As K-ORC gives up on a create or update whose connection failed."""
     now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
@@ -133,14 +144,14 @@ async def latch(stage: Stage, kind: str, child: Object) -> None:
     failed |= {"observedGeneration": child["metadata"]["generation"], "lastTransitionTime": now}
     conditions = [{"type": kind_, "status": "False", **failed} for kind_ in ("Available", "Progressing")]
     meta = child["metadata"]
-    where = (RESOURCES[kind], meta["namespace"], meta["name"])
+    where = (CHILD_RESOURCES[kind], meta["namespace"], meta["name"])
     await kube.patch(stage.stack, "management", *where, {"status": {"conditions": conditions}}, "status")
 
 
 async def cleared(stage: Stage, name: str, child: Object) -> bool:
     """True if the latch is cleared and K-ORC has reconciled again."""
     meta = child["metadata"]
-    where = (RESOURCES[name.split("/")[0]], meta["namespace"], meta["name"])
+    where = (CHILD_RESOURCES[name.split("/")[0]], meta["namespace"], meta["name"])
     live = await kube.get(stage.stack, "management", *where)
     stamped = UNLATCHED_AT in ((live or {}).get("metadata", {}).get("annotations") or {})
     return stamped and condition(live, "Available").get("status") == "True"
