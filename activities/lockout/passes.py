@@ -81,7 +81,7 @@ class Passes:
 
     async def _list(self, kind: Kind, lockout: Lockout, labels: Mapping[str, str]) -> list[Object]:
         try:
-            # Only of a claim is the spec needed, for its holder.
+            # A claim has its holder in the spec. For a child, the labels are enough.
             listed = await self._management.list(
                 kind, lockout.plane_namespace, labels=labels, metadata_only=kind != LEASE
             )

@@ -87,7 +87,7 @@ def summary(generations: Generations, access: ChildState) -> str:
 
 
 def leftovers_remark(generations: Generations, leftovers: str | None) -> str:
-    """Warns of credentials without a child. `leftovers` lists the known ones, and is None if there are none."""
+    """Warns of credentials without a child. `leftovers` lists the known ones. None means no warning."""
     if leftovers is None:
         return ""
     named = f", such as {leftovers}" if leftovers else ""

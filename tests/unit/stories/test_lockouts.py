@@ -1,4 +1,4 @@
-"""The phases of a lockout, the gate, and the command. `test_cutoffs.py` has what is done to the children."""
+"""The phases of a lockout, the gate, and the command. `test_cutoffs.py` tests the writes to the children."""
 
 import asyncio
 import io

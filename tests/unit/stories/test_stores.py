@@ -11,7 +11,7 @@ from workflows.reconcile.order import OrderRef
 
 
 async def delete_store(story):
-    """Returns what is needed to create it again."""
+    """Returns the manifest with which the store can be created again."""
     story.backups.paced = True
     await story.backups.turn()
     store = await story.admin.get(SECRET_STORE, story.plane, TENANT_STORE)

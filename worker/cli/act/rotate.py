@@ -235,7 +235,7 @@ def _result(request: _Request) -> Rotation | Refreshed:
 
 
 def exit_code(found: Rotation | Refreshed) -> int:
-    """1 while consumers still have the old credential. The result is printed all the same, because it has the cause."""
+    """Returns 1 while consumers still have the old credential. The printed result names the cause."""
     return 1 if isinstance(found, Rotation) and not found.rotated.delivered else 0
 
 
