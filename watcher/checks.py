@@ -91,7 +91,7 @@ async def _pause_or_give_up(error: ClusterError, pause: float) -> None:
             "the management cluster does not know us (401): check the kubeconfig in C5C3_KUBECONFIG, or the pod's"
             " ServiceAccount"
         ) from None
-    if not error.passing:
+    if not error.transient:
         raise CannotStart(f"the management cluster cannot be used: {error}") from None
     _log.warning("waiting for the management cluster, retrying in %g s: %s", pause, error)
     await asyncio.sleep(pause)

@@ -30,7 +30,7 @@ from workflows.reconcile.naming import REFERENCE_LEASE, WATCHER_LEASE
 
 _log = logging.getLogger(__name__)
 
-_RENEWED_WITHIN = 10.0  # the reference renews every 2 s and gives up leading after 10
+_RENEWED_WITHIN = 10.0  # CobaltCore renews every 2 s and gives up leading after 10
 _POLL_SECONDS = 1.0
 
 
@@ -41,7 +41,7 @@ class CannotStart(Exception):
 async def check_cluster(
     cluster: Cluster, settings: WorkerSettings, registry: Registry, *, patience: float = 30.0
 ) -> None:
-    """Raises CannotStart unless the required kinds are readable and no reference operator conflicts."""
+    """Raises CannotStart unless the required kinds are readable and CobaltCore is not in the way."""
     await _answers(cluster, settings, patience)
     needed = tuple(dict.fromkeys((*registry.definitions(), CONTROL_PLANE, KORC_PROJECT)))
     if missing := await _unserved(cluster, needed, settings.operator_namespace):
@@ -71,7 +71,7 @@ async def _answers(cluster: Cluster, settings: WorkerSettings, patience: float) 
                 raise _forbidden(LEASE, error) from None
             if error.status == 401:
                 raise CannotStart(f"the management cluster rejects the login (401): check {where}") from None
-            if not error.passing or asyncio.get_running_loop().time() >= end:
+            if not error.transient or asyncio.get_running_loop().time() >= end:
                 raise CannotStart(f"the management cluster cannot be used: {error}; check {where}") from None
             _log.warning("waiting for the management cluster: %s", error)
         await asyncio.sleep(_POLL_SECONDS)
@@ -99,11 +99,11 @@ def _forbidden(kind: Kind, error: ClusterError) -> CannotStart:
 
 
 async def _check_alone(cluster: Cluster, namespace: str) -> None:
-    """Raises CannotStart if the reference operator is renewing its Lease."""
+    """Raises CannotStart if CobaltCore is renewing its Lease."""
     holder, renewed = await renewal(cluster, namespace, REFERENCE_LEASE)
     if renewed:
         raise CannotStart(
-            f"the reference operator is running: {holder} renews the Lease {namespace}/{REFERENCE_LEASE}, and two"
+            f"CobaltCore is running: {holder} renews the Lease {namespace}/{REFERENCE_LEASE}, and two"
             " writers would fight over every status. Scale it to zero, or set C5C3_SERVE_BESIDE_REFERENCE=true if it"
             " serves other kinds only"
         )
@@ -125,7 +125,7 @@ async def wait_for_end_of_run(cluster: Cluster, settings: WorkerSettings, waitin
             if named is None or not named.is_run:
                 return
         except ClusterError as error:
-            if not error.passing:
+            if not error.transient:
                 raise
             _log.warning("waiting for the management cluster: %s", error)
         else:

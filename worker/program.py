@@ -166,9 +166,9 @@ def _exit_after(seconds: float) -> None:
     timer.start()
 
 
-async def unless_stopped(stop: asyncio.Event, doing: Coroutine[Any, Any, T]) -> T:
-    """Returns the result of `doing`, or raises Stopped if `stop` is set first."""
-    task = asyncio.create_task(doing)
+async def unless_stopped(stop: asyncio.Event, work: Coroutine[Any, Any, T]) -> T:
+    """Returns the result of `work`, or raises Stopped if `stop` is set first."""
+    task = asyncio.create_task(work)
     stopped = asyncio.create_task(stop.wait())
     try:
         await asyncio.wait({task, stopped}, return_when=asyncio.FIRST_COMPLETED)

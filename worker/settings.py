@@ -119,7 +119,7 @@ class ConnectionSettings(BaseSettings):
         None, description="the namespaces whose External ControlPlanes are served, separated by commas"
     )
     serve_credential_rotations: bool | None = Field(
-        None, description="whether CredentialRotations are served; by default they are, except beside the reference"
+        None, description="whether CredentialRotations are served; by default they are, except beside CobaltCore"
     )
 
     @model_validator(mode="before")
@@ -182,10 +182,10 @@ class WorkerSettings(ConnectionSettings):
         "c5c3-system", description="the namespace that worker and watcher run in, with the watcher's Lease"
     )
     reference_namespace: str = Field(
-        "c5c3-system", description="the namespace in which the reference operator would hold its Lease"
+        "c5c3-system", description="the namespace in which CobaltCore would hold its Lease"
     )
     serve_beside_reference: bool = Field(
-        False, description="whether to start although the reference operator runs, because it serves other kinds"
+        False, description="whether to start although CobaltCore runs, because it serves other kinds"
     )
     backup: bool = Field(
         True, description="whether users' passwords and application credentials are copied to OpenBao before delivery"
@@ -233,14 +233,14 @@ class WorkerSettings(ConnectionSettings):
 
     @property
     def serves_rotations(self) -> bool:
-        """A build of the reference operator without the order kinds still has its reconciler for this kind."""
+        """A build of CobaltCore without the order kinds still has its reconciler for this kind."""
         return super().serves_rotations and (self.serve_credential_rotations or not self.serve_beside_reference)
 
     @model_validator(mode="after")
     def _one_operator_for_planes(self) -> Self:
         if self.serve_planes and self.serve_beside_reference:
             raise ValueError(
-                "C5C3_SERVE_PLANES and C5C3_SERVE_BESIDE_REFERENCE exclude each other, because the reference operator"
+                "C5C3_SERVE_PLANES and C5C3_SERVE_BESIDE_REFERENCE exclude each other, because CobaltCore"
                 " serves all ControlPlanes: unset one of them"
             )
         return self

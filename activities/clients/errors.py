@@ -11,7 +11,7 @@ from types import MappingProxyType
 from typing import Any
 
 # Transient statuses: the same request may succeed later. Callers decide what a 409 means.
-_PASSING = frozenset({408, 409, 410, 429, 500, 502, 503, 504})
+_TRANSIENT = frozenset({408, 409, 410, 429, 500, 502, 503, 504})
 # Statuses from an OpenBao node that is not active, or not yet.
 _STANDBY = frozenset({307, 308, 412, 472, 473})
 
@@ -32,15 +32,15 @@ class ClusterError(Failure):
     reason  the `reason` of the Kubernetes Status (`Forbidden`, `Conflict`, ...), or one of our own
     """
 
-    def __init__(self, doing: str, status: int, reason: str, message: str) -> None:
-        super().__init__(f"{doing}: {status or 'no answer'} {reason}" + (f": {message}" if message else ""))
+    def __init__(self, context: str, status: int, reason: str, message: str) -> None:
+        super().__init__(f"{context}: {status or 'no answer'} {reason}" + (f": {message}" if message else ""))
         self.status = status
         self.reason = reason
 
     @property
-    def passing(self) -> bool:
+    def transient(self) -> bool:
         """True if the error is transient."""
-        return self.status == 0 or self.status in _PASSING
+        return self.status == 0 or self.status in _TRANSIENT
 
     @property
     def absent(self) -> bool:
@@ -58,8 +58,8 @@ class Outage(ClusterError):
 class Overloaded(ClusterError):
     """The API server has requested a pause, which lasts for another `seconds`."""
 
-    def __init__(self, doing: str, seconds: float) -> None:
-        super().__init__(doing, 429, "TooManyRequests", "the API server has requested a pause (Retry-After)")
+    def __init__(self, context: str, seconds: float) -> None:
+        super().__init__(context, 429, "TooManyRequests", "the API server has requested a pause (Retry-After)")
         self.seconds = seconds
 
 
@@ -78,7 +78,7 @@ class OpenBaoError(Failure):
     sql        the database's error number if it rejected OpenBao's statement, otherwise 0
     untrusted  our client certificate and OpenBao's certificate have different authorities
     closed     OpenBao's database connection does not allow the roles of orders
-    passing    the error is transient
+    transient  the error is transient
     """
 
     def __init__(
@@ -89,14 +89,14 @@ class OpenBaoError(Failure):
         sql: int = 0,
         untrusted: bool = False,
         closed: bool = False,
-        passing: bool | None = None,
+        transient: bool | None = None,
     ) -> None:
         super().__init__(text)
         self.status = status
         self.sql = sql
         self.untrusted = untrusted
         self.closed = closed
-        self.passing = (status == 0 or status in _PASSING | _STANDBY) if passing is None else passing
+        self.transient = (status == 0 or status in _TRANSIENT | _STANDBY) if transient is None else transient
 
 
 class UsersStay(OpenBaoError):
@@ -104,7 +104,7 @@ class UsersStay(OpenBaoError):
 
 
 @contextmanager
-def doing(purpose: str) -> Iterator[None]:
+def error_context(purpose: str) -> Iterator[None]:
     """Puts the purpose, if any, before the text of a `ClusterError` raised in the block."""
     try:
         yield

@@ -61,7 +61,7 @@ async def unwritable(ctx: StepContext, delivery: backup.Delivery, seen: Seen) ->
         try:
             await cluster.patch(SECRET, live.metadata.namespace, live.metadata.name, change, dry_run=True)
         except ClusterError as error:
-            if error.passing:
+            if error.transient:
                 raise
             return f"A dry run for {mention(body)} has failed: {error}"
     return ""

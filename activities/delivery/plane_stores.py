@@ -19,7 +19,7 @@ from workflows.api.controlplane import ControlPlane, allowed_namespaces, narrowe
 from workflows.api.kinds import CONTROL_PLANE
 from workflows.api.tenant_store import MISSING_STORES
 from workflows.children.removal import Removing
-from workflows.children.state import as_declared, decide_declared, foreign_or_deleting, writes
+from workflows.children.state import as_declared, decide_declared, foreign_or_deleting, writes_of
 from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.decision import Act, Decision, Write, write
 from workflows.reconcile.observed import Body, Key, Seen, child_of
@@ -37,18 +37,18 @@ _MOST_NAMED = 3
 class Unwritten:
     """The stores that are still missing. They turn no condition False, because an order that needs one reports it.
 
-    do  a write for each namespace that was not visited, so that a read-only check finds a reconciliation due
+    writes  a write for each namespace that was not visited, so that a read-only check finds a reconciliation due
     """
 
     message: str = ""
     requeue_after: float | None = None
-    do: tuple[Write, ...] = ()
+    writes: tuple[Write, ...] = ()
 
     def added_to(self, decision: Decision) -> Decision:
         """The step's decision, with these writes and the earlier of both requeues."""
         delays = filter(None, (decision.verdict.requeue_after, self.requeue_after))
         verdict = decision.verdict.model_copy(update={"requeue_after": min(delays, default=None)})
-        return replace(decision, verdict=verdict, do=decision.do + self.do)
+        return replace(decision, verdict=verdict, writes=decision.writes + self.writes)
 
 
 async def with_allowed_namespaces(ctx: StepContext) -> ControlPlane:
@@ -63,7 +63,7 @@ async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> Unwritten:
     try:
         due = await _due(ctx, wanted)
     except ClusterError as error:
-        if error.passing:
+        if error.transient:
             raise
         return Unwritten(f"{MISSING_STORES} {error}.", REFRESH_SECONDS)
 
@@ -75,8 +75,8 @@ async def write_stores(ctx: StepContext, wanted: Sequence[Body]) -> Unwritten:
     if not (pending or errors):
         return Unwritten()
     requeue_after = WAIT_SECONDS if pending else REFRESH_SECONDS
-    do = tuple(write(Act.APPLY, bodies[0]) for bodies in pending.values())
-    return Unwritten(_message(len(pending), errors), requeue_after, do)
+    writes = tuple(write(Act.APPLY, bodies[0]) for bodies in pending.values())
+    return Unwritten(_message(len(pending), errors), requeue_after, writes)
 
 
 async def _due(ctx: StepContext, wanted: Sequence[Body]) -> list[Body]:
@@ -109,7 +109,7 @@ async def _visit(ctx: StepContext, guard: WriteGuard, pending: dict[str, list[Bo
             try:
                 await _write_store(ctx, pending.pop(namespace))
             except ClusterError as error:
-                if error.passing:
+                if error.transient:
                     raise
                 errors[namespace] = str(error)
 
@@ -126,7 +126,7 @@ async def _write_store(ctx: StepContext, bodies: Sequence[Body]) -> None:
 
 def _decide_store(ctx: StepContext, bodies: Sequence[Body], seen: Seen) -> Removing:
     """Objects of the bootstrap or of another plane are left as they are."""
-    return Removing(do=writes([decide_declared(body, ctx.marks, seen) for body in bodies]))
+    return Removing(writes=writes_of([decide_declared(body, ctx.marks, seen) for body in bodies]))
 
 
 def _message(pending: int, errors: dict[str, str]) -> str:

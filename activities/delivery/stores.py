@@ -95,11 +95,11 @@ async def _release(ctx: StepContext, namespace: str) -> None:
 
     def decide(seen: Seen) -> Removing:
         push = seen.of(body)
-        return Removing(do=release(push) if push and ctx.marks.own(push.metadata) else ())
+        return Removing(writes=release(push) if push and ctx.marks.own(push.metadata) else ())
 
     async with await ctx.projection() as projection:
         await projection.get(body)
-        if (await projection.drive(decide)).do:
+        if (await projection.drive(decide)).writes:
             ctx.retries.due = True
 
 

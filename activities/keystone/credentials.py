@@ -75,7 +75,7 @@ async def suspend(ctx: StepContext, refusal: Verdict) -> Decision:
         await projection.get(ctx.children.child(SECRET, LOGIN))
         if projection.seen.children:
             await projection.list(ctx.plane.namespace, (KORC_APPLICATION_CREDENTIAL, KORC_PROJECT))
-        return await projection.drive(lambda seen: Decision(verdict=refusal, do=withdraw(ctx.children, seen)))
+        return await projection.drive(lambda seen: Decision(verdict=refusal, writes=withdraw(ctx.children, seen)))
 
 
 async def retire(ctx: StepContext, series: Series, status: CredentialStatus, reporting: Reporting) -> Decision:

@@ -49,6 +49,6 @@ async def revoke_credentials(ctx: StepContext, lockout: Lockout) -> Progress:
         await credentials.read(ctx, projection)
         await projection.drive(partial(grants.decide_request, ctx.children))
         progress = await projection.drive(partial(grants.decide_credentials, ctx.children))
-        if not progress.stays:
+        if not progress.linger:
             await projection.drive(partial(grants.decide_secrets, ctx.children))
-    return Progress() if lockout.undo and not progress.stays else progress
+    return Progress() if lockout.undo and not progress.linger else progress

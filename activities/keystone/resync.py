@@ -26,7 +26,7 @@ async def ask_keystone(ctx: StepContext, request: Inspecting) -> Inspected:
         # The id is the same in each attempt, so a repeated activity goes on with its probes.
         question = inquiry.begun(activity.info().scheduled_time.isoformat(), projection.seen)
         reply = await projection.drive(partial(inquiry.reply, question)) if question.id else Reply()
-        if not reply.stays:
+        if not reply.linger:
             await projection.drive(partial(inquiry.closing, reply))
             if question.id:
                 question = decide.closed(question, reply, projection.seen.now)

@@ -74,7 +74,7 @@ async def probe_plane(ctx: StepContext) -> Decision:
         decision = await projection.drive(partial(decide.decide_plane, probing))
         if decision.verdict.status and probe.keystone_id(probing, projection.seen):
             cleanup = await projection.drive(partial(decide.decide_cleanup, probing))
-            return replace(decision, do=decision.do + cleanup.do)
+            return replace(decision, writes=decision.writes + cleanup.writes)
     return decision
 
 
@@ -181,7 +181,7 @@ async def _without_login(ctx: StepContext, fault: Verdict) -> Decision:
     children = ctx.children
     async with await ctx.projection() as projection:
         await projection.get(manifests.probe(children), manifests.search(children))
-        return await projection.drive(lambda seen: Decision(verdict=fault, do=probe.remove_probes(children, seen)))
+        return await projection.drive(lambda seen: Decision(verdict=fault, writes=probe.remove_probes(children, seen)))
 
 
 async def _probing(ctx: StepContext, source: logins.Source, values: logins.LoginValues, seen: Seen) -> Probing:

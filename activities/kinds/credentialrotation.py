@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import NamedTuple
 
-from activities.clients.errors import ClusterError, Conflict, doing
+from activities.clients.errors import ClusterError, Conflict, error_context
 from activities.step.context import StepContext
 from activities.step.functions import implements
 from workflows.api.child import Child
@@ -86,7 +86,7 @@ async def _admin_credential(ctx: StepContext) -> _Found | Verdict:
     try:
         listed = (await ctx.management.list(CONTROL_PLANE, namespace))["items"]
     except ClusterError as error:
-        if error.passing:
+        if error.transient:
             raise
         return refusal(reasons.PLANE_LIST_ERROR, str(error))
     plane = targets.only_plane(namespace, [ControlPlane.model_validate(each) for each in listed])
@@ -111,13 +111,13 @@ async def _account(ctx: StepContext, name: str) -> _Found | Verdict:
         message = "spec.keystoneService is missing. Delete this rotation and create it again with that field."
         return refusal(reasons.MISSING_SERVICE, message, final=True)
     ref = OrderRef(kind=KEYSTONE_SERVICE.kind, cluster="", namespace=ctx.inputs.ref.namespace, name=name)
-    with doing("fetching KeystoneService"):
+    with error_context("fetching KeystoneService"):
         service = await ctx.management.get(KEYSTONE_SERVICE, ref.namespace, name)
     if service is None:
         return refusal(reasons.SERVICE_NOT_FOUND, f"KeystoneService {ref.key} does not exist.")
     if not service["spec"].get("account"):
         return refusal(reasons.NO_ACCOUNT, f"KeystoneService {ref.key} declares no account.")
-    with doing("fetching ControlPlane"):
+    with error_context("fetching ControlPlane"):
         raw = await ctx.management.get(CONTROL_PLANE, *plane_of(service))
     services, plane_key = ctx.kinds.registry[ref.kind], "/".join(plane_of(service))
     order = OrderSeen(

@@ -67,7 +67,7 @@ async def spare_shared_role(ctx: StepContext) -> Removing:
         live = ctx.children.own(KORC_ROLE_ASSIGNMENT, "assignment", seen)
         if live is None or live.deleting or is_kept(live):
             return Removing()
-        return Removing(do=(detach(live),))
+        return Removing(writes=(detach(live),))
 
     async with await ctx.projection() as projection:
         await projection.get(body)

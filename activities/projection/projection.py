@@ -49,10 +49,10 @@ class Decided(Protocol):
     """The part of a decision that `Projection.drive` acts on."""
 
     @property
-    def do(self) -> tuple[Write, ...]: ...
+    def writes(self) -> tuple[Write, ...]: ...
 
     @property
-    def stays(self) -> bool: ...
+    def linger(self) -> bool: ...
 
 
 D = TypeVar("D", bound=Decided)
@@ -150,15 +150,15 @@ class Projection:
                     "write limit of the step reached, continuing later", extra={"order": self._ref.workflow_id}
                 )
                 return decision
-            if decision.do:
-                if rounds[-_MOST_ALIKE:] == [decision.do] * _MOST_ALIKE:
-                    self._raise_changed_back(decision.do)
-                rounds.append(decision.do)
-                await writer.perform(decision.do)
+            if decision.writes:
+                if rounds[-_MOST_ALIKE:] == [decision.writes] * _MOST_ALIKE:
+                    self._raise_changed_back(decision.writes)
+                rounds.append(decision.writes)
+                await writer.perform(decision.writes)
             elif (wake_ups := self._waker.examine(self.seen)) and self._guard.left > _LAST_WAKE_UP_SECONDS:
                 rounds.append(wake_ups)
                 await writer.perform(wake_ups)
-            elif not decision.stays:
+            elif not decision.linger:
                 if waited:
                     slots.completed(self._subscriptions.backend)
                 return decision
@@ -173,7 +173,7 @@ class Projection:
         if self._waker.examine(self.seen):
             self._waker.retries.due = True
         decision, cluster = decide(self.seen), self._reader.management
-        wanted = [write for write in decision.do if write.act is Act.CLAIM]
+        wanted = [write for write in decision.writes if write.act is Act.CLAIM]
         for write in wanted:
             holder = await claims.rival_of_all_spellings(cluster, write, self._ref.workflow_id)
             holder = holder or await claims.holder_of(cluster, write.namespace, write.name)

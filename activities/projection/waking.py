@@ -34,12 +34,12 @@ class Waker:
 
     def examine(self, seen: Seen) -> tuple[Write, ...]:
         """Records whether a child is failing, and returns the wake-ups that are due."""
-        do: list[Write] = []
+        writes: list[Write] = []
         for child in seen.children.values():
             controller = self._controllers.get(child.kind)
             if controller is None or not self._marks.own(child.metadata):
                 continue
             if controller.is_retried(child, seen.now):
                 self.retries.going_on = True
-            do += controller.wake(child, seen, removing=self._removing)
-        return tuple(do)
+            writes += controller.wake(child, seen, removing=self._removing)
+        return tuple(writes)

@@ -8,7 +8,7 @@ from itertools import groupby
 
 from temporalio.exceptions import ApplicationError
 
-from activities.clients.errors import ClusterError, Conflict, doing
+from activities.clients.errors import ClusterError, Conflict, error_context
 from activities.clients.kube.cluster import Cluster, Object
 from activities.projection import claims
 from activities.projection.guard import WriteGuard
@@ -53,7 +53,7 @@ class Writer:
                     await self._perform(write)
 
     async def _perform(self, write: Write) -> None:
-        with doing(write.doing):
+        with error_context(write.context):
             await self._guard.check()
             live = self._cache.children.get(write.key)
             match write.act:
@@ -130,7 +130,7 @@ class Writer:
         try:
             patched = await cluster.patch(*write.key, status, sub="status")
         except ClusterError as error:
-            if not error.passing and error.status != 404:
+            if not error.transient and error.status != 404:
                 raise ApplicationError(str(error), type=TRANSPORT_RETRY_FAILED, non_retryable=True) from None
             _log.info("a latched transport error is cleared later: %s", error, extra=more)
             await self._reader.get(write.key)

@@ -31,7 +31,7 @@ def with_status(**fields: Any) -> Iterator[None]:
 def another_attempt(error: ClusterError) -> bool:
     """True if the error is transient and this is not the activity's last attempt."""
     info = activity.info()
-    return error.passing and info.attempt < (info.retry_policy or RETRY).maximum_attempts
+    return error.transient and info.attempt < (info.retry_policy or RETRY).maximum_attempts
 
 
 @contextmanager
@@ -69,10 +69,10 @@ def at_boundary() -> Iterator[None]:
         delay = timedelta(seconds=error.seconds)
         raise ApplicationError(str(error), *_details(error), type=error.reason, next_retry_delay=delay) from None
     except ClusterError as error:
-        final = isinstance(error, Outage) or not error.passing
+        final = isinstance(error, Outage) or not error.transient
         raise ApplicationError(str(error), *_details(error), type=error.reason, non_retryable=final) from None
     except OpenBaoError as error:
-        raise ApplicationError(str(error), *_details(error), type=OPENBAO, non_retryable=not error.passing) from None
+        raise ApplicationError(str(error), *_details(error), type=OPENBAO, non_retryable=not error.transient) from None
 
 
 def _details(error: Failure) -> tuple[dict[str, Any], ...]:

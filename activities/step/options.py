@@ -13,7 +13,7 @@ class Options:
     """`worker.settings` describes them.
 
     backup               credentials are copied to OpenBao before they are delivered
-    reference_namespace  where the reference operator would hold its Lease
+    reference_namespace  where CobaltCore would hold its Lease
     openbao_url          the address in the stores of served planes; empty if they get no stores
     shared_types         the service types of which the catalog may have several
     vhost_limits         `spec.limits` of new Vhosts

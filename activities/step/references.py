@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from contextlib import suppress
 
-from activities.clients.errors import ClusterError, NotServed, doing
+from activities.clients.errors import ClusterError, NotServed, error_context
 from activities.clients.kube.cluster import Object
 from activities.step.context import StepContext
 from workflows.api.kinds import Kind
@@ -48,7 +48,7 @@ async def holds(ctx: StepContext, registry: Registry) -> tuple[Verdict, ...]:
 async def referring(ctx: StepContext, kind: Kind, names: Mapping[str, str]) -> list[Object]:
     """The orders beside this one whose references have these names. A cluster that does not serve the kind has none."""
     namespace, fields = ctx.inputs.ref.namespace, {f"spec.{field}.name": name for field, name in names.items()}
-    with suppress(NotServed), doing(f'listing {kind.kind}s in "{namespace}"'):
+    with suppress(NotServed), error_context(f'listing {kind.kind}s in "{namespace}"'):
         try:
             found = await ctx.home.list(kind, namespace, fields=fields)
         except ClusterError as error:
@@ -67,7 +67,7 @@ async def _targets(ctx: StepContext, reference: Reference) -> list[Object]:
     kind, namespace, key = reference.target, ctx.inputs.ref.namespace, reference.source_key(ctx.inputs.order.spec)
     if reference.target_fields:
         return await referring(ctx, kind, dict(zip(reference.target_fields, key, strict=True)))
-    with suppress(NotServed), doing(f"reading referenced {kind.kind} {namespace}/{key[0]}"):
+    with suppress(NotServed), error_context(f"reading referenced {kind.kind} {namespace}/{key[0]}"):
         # A reference is free text, and must not change the request's path.
         if _NAME.fullmatch(key[0]) and (found := await ctx.home.get(kind, namespace, key[0])):
             return [found]

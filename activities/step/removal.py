@@ -44,7 +44,7 @@ async def remove(ctx: StepContext, registry: Registry, functions: Functions) -> 
         removing = await run(stage)
         if removing.held:
             return Remains(held=removing.held)
-        if removing.left and (removing.do or ctx.retries.due) and ctx.guard is None:
+        if removing.left and (removing.writes or ctx.retries.due) and ctx.guard is None:
             return Remains(left=("a write is due",))
         if removing.left:
             return Remains(left=removing.left, retried=ctx.retries.going_on)

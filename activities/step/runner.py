@@ -72,7 +72,7 @@ class StepRunner:
             nonlocal due
             screen = Screen(ctx.kind.inspection, ctx.marks)
             decision = await self.functions[step](replace(ctx, inputs=inputs, screen=screen))
-            due = due or bool(decision.do)
+            due = due or bool(decision.writes)
             return screen.outcome(decision)
 
         outcome = await run_steps(ctx.kind, inputs, execute)

@@ -131,7 +131,7 @@ spec:
                 secret:
                   description: >-
                     What the delivered Secret holds beyond its usual keys. A change causes no rotation.
-                    The reference operator does not have this block.
+                    CobaltCore does not have this block.
                   type: object
                   properties:
                     cloudName:

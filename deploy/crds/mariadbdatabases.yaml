@@ -101,7 +101,7 @@ spec:
                 secret:
                   description: >-
                     What the delivered Secret holds beyond its usual keys.
-                    The reference operator does not have this block.
+                    CobaltCore does not have this block.
                   type: object
                   properties:
                     formats:

@@ -152,7 +152,7 @@ rules:
     resources: [vaultdynamicsecrets]
     verbs: [get, list, watch, create, patch, delete]
   # Claim, in the plane's namespace: one Lease per identity in Keystone, create only; get names the holder; teardown deletes all that carry the
-  # order's labels at once; patch takes them off the claim of a schema that stays. In our own namespace: the watcher's Lease, and at the worker's start the reference operator's
+  # order's labels at once; patch takes them off the claim of a schema that stays. In our own namespace: the watcher's Lease, and at the worker's start CobaltCore's
   # (c5c3.openstack.c5c3.io): while that is renewed, we do not run. Start of `run`: list finds another installation's Lease in any namespace.
   # Lockouts, beside the plane: admit reads the Lease, the watcher lists and watches them, patch writes the report, and delete ends an undo.
   - apiGroups: [coordination.k8s.io]

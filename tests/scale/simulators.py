@@ -70,7 +70,7 @@ class Simulators:
                         if event["type"] in ("ADDED", "MODIFIED") and _due(kind, event["object"]):
                             group.create_task(self._reconcile(kind, meta, locks[meta["uid"]]))
                 except ClusterError as error:  # the API server answers 429 until it has a cache for the kind
-                    if not error.passing:
+                    if not error.transient:
                         raise
                     await asyncio.sleep(_RETRY_SECONDS)
 
@@ -85,7 +85,7 @@ class Simulators:
                     with suppress(AssertionError):  # the manual controllers assert that the object still exists
                         await self._action(kind)(kind, live)
                 except ClusterError as error:
-                    if not error.passing and error.status != 404:
+                    if not error.transient and error.status != 404:
                         raise
                 await asyncio.sleep(self.delay)
 

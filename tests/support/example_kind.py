@@ -103,7 +103,10 @@ def decide(terms: Terms, status: CredentialStatus, seen: Seen) -> Decision:
         )
     fields = logins.reported().model_dump(mode="json", by_alias=True)
     return Decision(
-        verdict=verdict, do=(*state.do, *removing.do), fields=fields, stays=not state.ready or removing.stays
+        verdict=verdict,
+        writes=(*state.writes, *removing.writes),
+        fields=fields,
+        linger=not state.ready or removing.linger,
     )
 
 
@@ -112,7 +115,7 @@ def _generation(logins: Logins, number: int) -> ChildState:
     children = logins.terms.children
     secret = children.child(SECRET, f"{VALUE}{number}")
     if not logins.has_secret(number):
-        return ChildState(phase=Phase.WAITING, message="The password is made.", do=(write(Act.CREATE, secret),))
+        return ChildState(phase=Phase.WAITING, message="The password is made.", writes=(write(Act.CREATE, secret),))
     user = {**children.child(BROKER_USER, f"{CREDENTIAL}{number}"), "spec": {"secretName": secret["metadata"]["name"]}}
     state = decide_declared(user, children.marks, logins.seen)
     if state.ready and state.child and not is_true(state.child.status.conditions, "Ready"):

@@ -1,4 +1,4 @@
-"""Provisioned orders as the reference operator leaves them. No code of the product builds their children."""
+"""Provisioned orders as CobaltCore leaves them. No code of the product builds their children."""
 
 from __future__ import annotations
 

@@ -465,7 +465,7 @@ async def _emptied(cluster: Cluster, kind: Kind, namespace: str) -> None:
             await _empty(cluster, kind, namespace)
             return
         except ClusterError as error:
-            if not error.passing:
+            if not error.transient:
                 raise
             await asyncio.sleep(1)
     await _empty(cluster, kind, namespace)

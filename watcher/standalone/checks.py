@@ -57,7 +57,7 @@ async def _answers(cluster: Cluster, namespace: str) -> None:
                     f"this login lacks rights ({error}): use a cluster administrator's, or one with the roles of"
                     f" {FILES}/deploy/rbac"
                 ) from None
-            if not error.passing or asyncio.get_running_loop().time() >= end:
+            if not error.transient or asyncio.get_running_loop().time() >= end:
                 raise CannotStart(f"the cluster cannot be used ({error}): check --kubeconfig and --context") from None
             _log.warning("waiting for the cluster: %s", error)
         await asyncio.sleep(3)

@@ -45,7 +45,7 @@ class SoleLeader(Leader):
             self._renewed_at = time.monotonic()
             if await self._try():
                 break
-            if self._error and not self._error.passing:
+            if self._error and not self._error.transient:
                 raise CannotStart(
                     f"{self._where} cannot be taken ({self._error}): `run` needs get, create and update on leases in"
                     " that namespace, which must exist"

@@ -110,7 +110,7 @@ class _Run:
         await worker_checks.check_cluster(for_worker, settings, self._registry(planes=True))
 
         leader = await self._take_lease(for_lease)
-        if leader.has_waited:  # the reference operator may have started meanwhile
+        if leader.has_waited:  # CobaltCore may have started meanwhile
             await worker_checks.check_cluster(for_worker, settings, self._registry(planes=True))
 
         self._report_step("starting Temporal")

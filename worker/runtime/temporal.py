@@ -170,9 +170,9 @@ async def check_search_attributes(client: Client) -> None:
 
 
 @asynccontextmanager
-async def beside(doing: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
+async def beside(work: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
     """Runs the coroutine in the background until the block ends."""
-    task = asyncio.create_task(doing)
+    task = asyncio.create_task(work)
     try:
         yield
     finally:

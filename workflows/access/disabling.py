@@ -76,12 +76,12 @@ def decide_enabled(what: str, child: Child, children: Manifests, seen: Seen) -> 
     if before is not Before.ENABLED:
         if adoption.declares_disabled(child):
             return impossible(what, "It stays disabled, because the lockout did not find it enabled.", forget)
-        return done(what, do=forget)
+        return done(what, writes=forget)
 
     if adoption.declares_disabled(child):
         return pending(what, "It is about to be enabled.", [_write(child, children, enabled=True)])
     enabled = _once_reported(what, child, children, seen, enabled=True)
-    return enabled if enabled.stays else Progress(enabled.accesses, tuple(forget))
+    return enabled if enabled.linger else Progress(enabled.accesses, tuple(forget))
 
 
 def recorded(child: Child) -> Before | None:
@@ -99,7 +99,7 @@ def is_in_doubt(child: Child) -> bool:
 
 def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Progress:
     """Adds the deletion of this module's imports once nothing is pending."""
-    if progress.stays:
+    if progress.linger:
         return progress
     suffixes = (_HELPER + answers.PROBE, _HELPER + answers.ANSWER)
     drop = [
@@ -107,7 +107,7 @@ def without_helpers(progress: Progress, children: Manifests, seen: Seen) -> Prog
         for live in seen.children.values()
         if live.metadata.name.endswith(suffixes) and children.marks.own(live.metadata) and not live.deleting
     ]
-    return Progress(progress.accesses, (*progress.do, *drop))
+    return Progress(progress.accesses, (*progress.writes, *drop))
 
 
 def _after_import(what: str, child: Child, request: str, children: Manifests, seen: Seen) -> Progress:
@@ -121,7 +121,7 @@ def _after_import(what: str, child: Child, request: str, children: Manifests, se
         return _once_proved_gone(what, child, body, children, seen)
     answer = answers.decide_answer(body, "Keystone has not answered yet", children.marks, seen)
     if not answer.ready or answer.child is None:
-        return pending(what, answer.message, answer.do)
+        return pending(what, answer.message, answer.writes)
 
     probe = answer.child
     age = seen.now - (probe.metadata.creation_timestamp or seen.now)
@@ -129,8 +129,8 @@ def _after_import(what: str, child: Child, request: str, children: Manifests, se
         return pending(what, "K-ORC is reading it from Keystone.")  # it reports the id first
     if _state_in(probe) is not Before.DISABLED and adoption.declares_disabled(child):
         return _wake_to_disable(what, child, probe, children, seen)
-    do = [_disable(child, _before(child, probe), request, children), write(Act.DELETE, body)]
-    return pending(what, "It is about to be disabled.", do)
+    writes = [_disable(child, _before(child, probe), request, children), write(Act.DELETE, body)]
+    return pending(what, "It is about to be disabled.", writes)
 
 
 def _before(child: Child, reported: Child) -> Before:
@@ -157,7 +157,7 @@ def _once_proved_gone(what: str, child: Child, body: Body, children: Manifests, 
     proof = _proof_of(body, children)
     state = answers.decide_absent([body], proof, message, seen, empty=True)
     if not state.ready:
-        return pending(what, state.message, state.do)
+        return pending(what, state.message, state.writes)
     if _MISSED not in child.metadata.annotations:
         again = [write(Act.DELETE, body), write(Act.DELETE, proof), annotate(reference_to(child), _MISSED, "true")]
         return pending(what, message, again)
@@ -169,9 +169,9 @@ def _wake_to_disable(what: str, child: Child, probe: Child, children: Manifests,
     """The child is disabled already, and Keystone has the resource enabled. No change of the spec would wake K-ORC."""
     if not korc.idle(child):
         state = decide_child(reference_to(child), children.marks, seen)
-        return pending(what, f"K-ORC has yet to disable it ({korc.quoted(child)}).", state.do)
-    do = [unlatch(child, seen.now), write(Act.DELETE, reference_to(probe))]
-    return pending(what, "K-ORC is about to disable it.", do)
+        return pending(what, f"K-ORC has yet to disable it ({korc.quoted(child)}).", state.writes)
+    writes = [unlatch(child, seen.now), write(Act.DELETE, reference_to(probe))]
+    return pending(what, "K-ORC is about to disable it.", writes)
 
 
 def _once_reported(what: str, child: Child, children: Manifests, seen: Seen, *, enabled: bool) -> Progress:
@@ -184,7 +184,7 @@ def _once_reported(what: str, child: Child, children: Manifests, seen: Seen, *, 
     verb = "enable" if enabled else "disable"
     if _is_refused(child, state):
         return impossible(what, f"Keystone refuses to {verb} it ({korc.quoted(child)}).")
-    return pending(what, f"K-ORC has yet to {verb} it ({korc.quoted(child)}).", state.do)
+    return pending(what, f"K-ORC has yet to {verb} it ({korc.quoted(child)}).", state.writes)
 
 
 def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Progress:
@@ -194,7 +194,7 @@ def _after_404(what: str, child: Child, children: Manifests, seen: Seen) -> Prog
         return _once_proved_gone(what, child, body, children, seen)
     answer = answers.decide_answer(body, "Keystone has not answered yet", children.marks, seen)
     if not answer.ready:
-        return pending(what, answer.message, answer.do)
+        return pending(what, answer.message, answer.writes)
     return pending(what, "K-ORC reads it again.", [unlatch(child, seen.now), write(Act.DELETE, body)])
 
 

@@ -44,7 +44,7 @@ def decide_roles(children: Manifests, seen: Seen) -> Progress:
 
     removing = decide_removal((ASSIGNMENTS, *PROOFS), children.marks, children.plane, seen, keeps)
     if not (_role_names(seen) or removing.left):
-        return Progress(do=removing.do)
+        return Progress(writes=removing.writes)
     return of_removal(_roles(seen), removing)
 
 
@@ -68,7 +68,7 @@ def _role_names(seen: Seen) -> list[str]:
 def decide_request(children: Manifests, seen: Seen) -> Progress:
     """Precedes the credentials. With this record, the order does not take their deletion for a loss."""
     login = children.own(SECRET, revocation.LOGIN, seen)
-    return Progress(do=revoking_all(login, children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)))
+    return Progress(writes=revoking_all(login, children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen)))
 
 
 def decide_credentials(children: Manifests, seen: Seen) -> Progress:

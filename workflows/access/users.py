@@ -83,7 +83,7 @@ def _new_password(what: str, user: Child, children: Manifests, lockout: Lockout,
     number = max(made)
     if not passwords.applied_password(user):  # K-ORC would only record the new password
         state = decide_child(reference_to(user), children.marks, seen)
-        return pending(what, f"K-ORC has not reported its password yet ({korc.quoted(user)}).", state.do)
+        return pending(what, f"K-ORC has not reported its password yet ({korc.quoted(user)}).", state.writes)
     if current < number:
         change = {
             "metadata": {"annotations": {passwords.GENERATION: str(number)}},
@@ -92,7 +92,7 @@ def _new_password(what: str, user: Child, children: Manifests, lockout: Lockout,
         return pending(what, message, [patch(reference_to(user), change)])
     if not passwords.is_applied(children, user, current):
         state = decide_child(reference_to(user), children.marks, seen)
-        return pending(what, f"Keystone does not have its new password yet ({korc.quoted(user)}).", state.do)
+        return pending(what, f"Keystone does not have its new password yet ({korc.quoted(user)}).", state.writes)
     if superseded := passwords.superseded(children, current, seen):
         return pending(what, message, superseded)
     return None

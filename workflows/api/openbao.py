@@ -27,7 +27,7 @@ class Vault(Model):
 
 
 class Bao(Model):
-    """OpenBao's address and Kubernetes login mount. A store overrides the reference operator's defaults.
+    """OpenBao's address and Kubernetes login mount. A store overrides CobaltCore's defaults.
 
     auth_namespace  OpenBao's namespace for the login. None means `namespace`, and empty means the root namespace
     """

@@ -1,4 +1,4 @@
-"""`spec.secret`: what a delivered Secret holds beyond its usual keys. The reference operator does not have it."""
+"""`spec.secret`: what a delivered Secret holds beyond its usual keys. CobaltCore does not have it."""
 
 from __future__ import annotations
 

@@ -48,7 +48,7 @@ class Pending:
     needs  the names of the children that stay until it is done
     """
 
-    do: tuple[Write, ...] = ()
+    writes: tuple[Write, ...] = ()
     left: tuple[str, ...] = ()
     needs: frozenset[str] = frozenset()
 

@@ -15,26 +15,26 @@ class Progress:
     """How far a cutoff has come, and its next writes. The caller adds the order's name to each access."""
 
     accesses: tuple[Access, ...] = ()
-    do: tuple[Write, ...] = ()
+    writes: tuple[Write, ...] = ()
 
     @property
-    def stays(self) -> bool:
+    def linger(self) -> bool:
         """True if a controller may respond within seconds."""
         return any(access.pending for access in self.accesses)
 
 
-def done(what: str, remark: str = "", do: Sequence[Write] = ()) -> Progress:
-    return Progress((Access(order="", what=what, done=True, message=remark),), tuple(do))
+def done(what: str, remark: str = "", writes: Sequence[Write] = ()) -> Progress:
+    return Progress((Access(order="", what=what, done=True, message=remark),), tuple(writes))
 
 
-def pending(what: str, message: str, do: Sequence[Write] = ()) -> Progress:
+def pending(what: str, message: str, writes: Sequence[Write] = ()) -> Progress:
     sentence = f"{message.rstrip('.')}."  # the message may end with a quotation
-    return Progress((Access(order="", what=what, message=sentence),), tuple(do))
+    return Progress((Access(order="", what=what, message=sentence),), tuple(writes))
 
 
-def impossible(what: str, message: str, do: Sequence[Write] = ()) -> Progress:
+def impossible(what: str, message: str, writes: Sequence[Write] = ()) -> Progress:
     """Waiting does not help, so the access is only named."""
-    return Progress((Access(order="", what=what, final=True, message=message),), tuple(do))
+    return Progress((Access(order="", what=what, final=True, message=message),), tuple(writes))
 
 
 def of_removal(what: str, removing: Removing, remark: str = "") -> Progress:
@@ -42,10 +42,10 @@ def of_removal(what: str, removing: Removing, remark: str = "") -> Progress:
     if removing.held:
         return pending(what, removing.held[0].message)
     if removing.left:
-        return pending(what, f"Waiting for {removing.left[0]}", removing.do)
-    return done(what, remark, removing.do)
+        return pending(what, f"Waiting for {removing.left[0]}", removing.writes)
+    return done(what, remark, removing.writes)
 
 
 def together(parts: Sequence[Progress]) -> Progress:
     accesses = tuple(access for part in parts for access in part.accesses)
-    return Progress(accesses, tuple(write for part in parts for write in part.do))
+    return Progress(accesses, tuple(write for part in parts for write in part.writes))

@@ -27,13 +27,13 @@ SWEPT_WITH = "c5c3.io/swept-with"
 class Removing:
     """The next writes, and descriptions of the remaining children. The removal is complete when `left` is empty.
 
-    stays  a controller may finish within seconds, so a step that has just written waits for it
+    linger  a controller may finish within seconds, so a step that has just written waits for it
     held   verdicts that keep the later stages from starting
     """
 
-    do: tuple[Write, ...] = ()
+    writes: tuple[Write, ...] = ()
     left: tuple[str, ...] = ()
-    stays: bool = False
+    linger: bool = False
     held: tuple[Verdict, ...] = ()
 
 
@@ -51,31 +51,31 @@ def decide_removal(
         controllers.setdefault(children.resource, children.controller)
     leaving = _leaving(controllers, marks, seen, keeps)
     sweep = Sweep(leaving=leaving, marks=marks, plane=plane, seen=seen, keeps=keeps, since=since)
-    do: list[Write] = []
+    writes: list[Write] = []
     left: list[str] = []
     needed: set[str] = set()
     for controller in dict.fromkeys(controllers.values()):
         pending = controller.pending(sweep)
-        do += pending.do
+        writes += pending.writes
         left += pending.left
         needed |= pending.needs
     for child in leaving:
         controller = _controller_of(child, controllers)
         body = reference_to(child)
         if child.deleting:
-            do += controller.while_deleting(child, sweep)
+            writes += controller.while_deleting(child, sweep)
         elif child.metadata.name in needed:
             continue
         elif (state := controller.may_delete(child, sweep)).ready:
-            do.append(_delete(child, marks))
+            writes.append(_delete(child, marks))
         else:
             needed |= controller.needs(child)
-            do += [each for each in state.do if each not in do]  # children may wait for the same write
+            writes += [each for each in state.writes if each not in writes]  # children may wait for the same write
             left.append(f"{mention(body)} to be deleted: {state.message}")
             continue
         left.append(f"{mention(body)} to be gone ({controller.describe(child)})")
     can_finish = plane is not None or any(_controller_of(child, controllers).outlasts_plane for child in leaving)
-    return Removing(do=tuple(do), left=tuple(left), stays=bool(left) and can_finish)
+    return Removing(writes=tuple(writes), left=tuple(left), linger=bool(left) and can_finish)
 
 
 def _leaving(kinds: Iterable[Kind], marks: Marks, seen: Seen, keeps: Keeps) -> tuple[Child, ...]:

@@ -31,7 +31,7 @@ class ChildState:
 
     phase: Phase
     message: str = ""
-    do: tuple[Write, ...] = ()
+    writes: tuple[Write, ...] = ()
     child: Child | None = None
 
     @property
@@ -43,12 +43,12 @@ def decide_declared(wanted: Body, marks: Marks, seen: Seen) -> ChildState:
     """Checks that a child exists as declared. Its status is ignored."""
     child, apply = seen.of(wanted), (write(Act.APPLY, wanted),)
     if child is None:
-        return ChildState(phase=Phase.WAITING, message=f"{mention(wanted)} has yet to be created.", do=apply)
+        return ChildState(phase=Phase.WAITING, message=f"{mention(wanted)} has yet to be created.", writes=apply)
     if unwritable := foreign_or_deleting(child, marks):
         return unwritable
     if not as_declared(child, wanted):
         message = f"{mention(wanted)} has yet to be brought up to date."
-        return ChildState(phase=Phase.WAITING, message=message, do=apply, child=child)
+        return ChildState(phase=Phase.WAITING, message=message, writes=apply, child=child)
     return ChildState(phase=Phase.READY, child=child)
 
 
@@ -91,9 +91,9 @@ def blocking(states: Sequence[ChildState]) -> ChildState | None:
     return min(unready, key=lambda state: worst_first.index(state.phase), default=None)
 
 
-def writes(states: Sequence[ChildState]) -> tuple[Write, ...]:
-    return tuple(write for state in states for write in state.do)
+def writes_of(states: Sequence[ChildState]) -> tuple[Write, ...]:
+    return tuple(write for state in states for write in state.writes)
 
 
 def applies(state: ChildState) -> bool:
-    return any(write.act is Act.APPLY for write in state.do)
+    return any(write.act is Act.APPLY for write in state.writes)

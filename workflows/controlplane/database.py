@@ -76,9 +76,9 @@ def decide_certificate(plane: ControlPlane, seen: Seen) -> Decision:
 
     body = database_engine.certificate(plane.namespace)
     message = f"Secret {plane.namespace}/{CLIENT} has not been issued yet; see {mention(body)} and its ClusterIssuer."
-    waiting = Decision(verdict=not_ready(_TYPE, reasons.WAITING_FOR_CERTIFICATE, message), stays=True)
+    waiting = Decision(verdict=not_ready(_TYPE, reasons.WAITING_FOR_CERTIFICATE, message), linger=True)
     if seen.of(body) is None:
-        return replace(waiting, do=(write(Act.APPLY, body),))
+        return replace(waiting, writes=(write(Act.APPLY, body),))
     return waiting
 
 

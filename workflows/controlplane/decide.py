@@ -38,11 +38,11 @@ def decide_plane(probing: Probing, seen: Seen) -> Decision:
     """The condition, and the next writes."""
     children = probing.children
     if fault := logins.check_korcs_secrets(children, probing.for_korc, seen) or _check_domain(probing, seen):
-        return Decision(verdict=fault, do=probe.remove_probes(children, seen))
+        return Decision(verdict=fault, writes=probe.remove_probes(children, seen))
 
     # Also during an outage, because deletions need these Secrets.
-    if probing.is_recorded(seen) and (do := probing.korcs_writes(seen)):
-        return unanswered(probing, seen, "K-ORC's Secrets are about to be written.", *do)
+    if probing.is_recorded(seen) and (writes := probing.korcs_writes(seen)):
+        return unanswered(probing, seen, "K-ORC's Secrets are about to be written.", *writes)
 
     keystone_id = probe.keystone_id(probing, seen)
     if not keystone_id:
@@ -55,9 +55,9 @@ def decide_plane(probing: Probing, seen: Seen) -> Decision:
         return probe.until_next_probe(probing, manifests.search(children), seen, reasons.KEYSTONE_MISMATCH, message)
 
     if is_another or not probing.is_recorded(seen):
-        do = _forget_domain(probing, seen) if is_another else ()
+        writes = _forget_domain(probing, seen) if is_another else ()
         recording = _recording(probing, keystone_id, seen)
-        return unanswered(probing, seen, "The login is about to be recorded.", *do, recording)
+        return unanswered(probing, seen, "The login is about to be recorded.", *writes, recording)
 
     return _decide_domain(probing, seen)
 
@@ -65,19 +65,19 @@ def decide_plane(probing: Probing, seen: Seen) -> Decision:
 def decide_cleanup(probing: Probing, seen: Seen) -> Removing:
     """Removes the probes that have shown the login to work, and the Secrets of other logins."""
     children = probing.children
-    do = probe.remove_probes(children, seen)
+    writes = probe.remove_probes(children, seen)
 
     record = probing.record(seen)
     if record is None or seen.now - record.recorded_at < PATIENCE:
-        return Removing(do=do)  # a step of an order may still read the CA of the former login
+        return Removing(writes=writes)  # a step of an order may still read the CA of the former login
 
     prefix = manifests.probes_login(children, "")["metadata"]["name"]
     in_use = {prefix + probing.digest, prefix + record.digest, *logins.secret_names(probing.plane)}
     for secret in seen.of_kind(SECRET):
         meta = secret.metadata
         if meta.name.startswith(prefix) and meta.name not in in_use and children.marks.own(meta):
-            do += discard(secret, seen)
-    return Removing(do=do)
+            writes += discard(secret, seen)
+    return Removing(writes=writes)
 
 
 # -- the Keystone -----------------------------------------------------------------------------------------------------
@@ -169,14 +169,14 @@ def _decide_domain(probing: Probing, seen: Seen) -> Decision:
     if domain is None or children.marks.own(domain.metadata):
         state = decide_declared(body, children.marks, seen)
         if domain is None or not state.ready:
-            return _waiting(state.message, *state.do)
+            return _waiting(state.message, *state.writes)
     if korc.pending_external(domain):
         message = f"Keystone has no domain {probing.plane.admin_domain!r}; see spec.korc.adminCredential.domainName."
-        return _waiting(message, stays=False)
+        return _waiting(message, linger=False)
     if not korc.up_to_date(domain):
         return _waiting(f"{mention(body)} is not Available yet: {korc.words(domain)}")
     return Decision(verdict=working(probing, seen, until=seen.now + INTERVAL))
 
 
-def _waiting(message: str, *do: Write, stays: bool = True) -> Decision:
-    return Decision(verdict=not_ready(_TYPE, reasons.WAITING_FOR_KORC, message), do=do, stays=stays)
+def _waiting(message: str, *writes: Write, linger: bool = True) -> Decision:
+    return Decision(verdict=not_ready(_TYPE, reasons.WAITING_FOR_KORC, message), writes=writes, linger=linger)

@@ -1,4 +1,4 @@
-"""The objects of a served plane. They have the reference operator's names and labels, so that it can take over."""
+"""The objects of a served plane. They have CobaltCore's names and labels, so that it can take over."""
 
 from __future__ import annotations
 

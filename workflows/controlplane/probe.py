@@ -47,7 +47,7 @@ def decide_pending(probing: Probing, seen: Seen) -> Decision:
     """The condition and the next writes while no import has found an id."""
     children = probing.children
     if is_refused(probing, seen):
-        return Decision(verdict=_refused(probing), do=remove_probes(children, seen))
+        return Decision(verdict=_refused(probing), writes=remove_probes(children, seen))
     if waiting := _without_secret(probing, seen):
         return waiting
 
@@ -76,7 +76,7 @@ def until_next_probe(probing: Probing, since: Body, seen: Seen, reason: str, mes
     # The result is reported first. Otherwise the former condition would stand for the next probe too.
     is_reported = probing.before is not None and probing.before.reason == reason
     if is_reported and seen.now >= end:
-        return Decision(verdict=verdict, do=remove_probes(probing.children, seen))
+        return Decision(verdict=verdict, writes=remove_probes(probing.children, seen))
     return Decision(verdict=verdict)
 
 
@@ -87,7 +87,7 @@ def _end_of_patience(body: Body, seen: Seen) -> datetime:
 
 
 def remove_probes(children: Manifests, seen: Seen) -> tuple[Write, ...]:
-    return tuple(do for probe in _own_probes(children, seen) for do in discard(probe, seen))
+    return tuple(writes for probe in _own_probes(children, seen) for writes in discard(probe, seen))
 
 
 def _own_probes(children: Manifests, seen: Seen) -> list[Child]:
@@ -102,10 +102,10 @@ def _without_secret(probing: Probing, seen: Seen) -> Decision | None:
     live = seen.of(body)
     if live is not None and (obstacle := foreign_or_deleting(live, children.marks)):
         # The probes go too, because K-ORC holds the Secret for them.
-        do = (*remove_probes(children, seen), *discard(live, seen)) if children.marks.own(live.metadata) else ()
-        return unanswered(probing, seen, obstacle.message, *do)
-    if do := logins.outdated(children, (body,), probing.for_probe, seen):
-        return unanswered(probing, seen, f"{mention(body)} is about to be written.", *do)
+        writes = (*remove_probes(children, seen), *discard(live, seen)) if children.marks.own(live.metadata) else ()
+        return unanswered(probing, seen, obstacle.message, *writes)
+    if writes := logins.outdated(children, (body,), probing.for_probe, seen):
+        return unanswered(probing, seen, f"{mention(body)} is about to be written.", *writes)
     return None
 
 
@@ -116,8 +116,8 @@ def _without_result(probing: Probing, body: Body, seen: Seen) -> Decision | None
     if probe is None:
         return unanswered(probing, seen, f"{mention(body)} is about to be made.", write(Act.CREATE, body))
     if obstacle := foreign_or_deleting(probe, children.marks):
-        do = discard(probe, seen) if children.marks.own(probe.metadata) else ()
-        return unanswered(probing, seen, obstacle.message, *do)
+        writes = discard(probe, seen) if children.marks.own(probe.metadata) else ()
+        return unanswered(probing, seen, obstacle.message, *writes)
     if probe.metadata.annotations.get(LOGIN) != probing.digest:
         return unanswered(probing, seen, "The login has changed.", *remove_probes(children, seen))
 
@@ -125,7 +125,7 @@ def _without_result(probing: Probing, body: Body, seen: Seen) -> Decision | None
     if korc.login_refused(probe) and probing.has_password:
         refusal = manifests.refusal(children, probing.digest, words)
         recording = write(Act.APPLY, refusal, log="Keystone has refused the admin")
-        return Decision(verdict=_refused(probing), do=(recording,))
+        return Decision(verdict=_refused(probing), writes=(recording,))
     if korc.retries(probe):
         return _failing(probing, body, seen, *_cause(probing, probe))
     if korc.read_probe(probe) is korc.Probe.PENDING:

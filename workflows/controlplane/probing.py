@@ -80,7 +80,7 @@ def stands(probing: Probing, seen: Seen) -> bool:
     return True
 
 
-def unanswered(probing: Probing, seen: Seen, message: str, *do: Write) -> Decision:
+def unanswered(probing: Probing, seen: Seen, message: str, *writes: Write) -> Decision:
     """The result of the last probe stands until the next one has a result."""
     before = probing.before
     if stands(probing, seen):
@@ -89,7 +89,7 @@ def unanswered(probing: Probing, seen: Seen, message: str, *do: Write) -> Decisi
         verdict = not_ready(_TYPE, before.reason, before.message)
     else:
         verdict = not_ready(_TYPE, reasons.WAITING_FOR_KORC, message)
-    return Decision(verdict=verdict, do=do, stays=True)
+    return Decision(verdict=verdict, writes=writes, linger=True)
 
 
 def _is_lifted_refusal(probing: Probing, before: Condition) -> bool:

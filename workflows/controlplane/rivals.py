@@ -1,4 +1,4 @@
-"""Which planes are served: those with an External Keystone or with none, unless the reference operator has them."""
+"""Which planes are served: those with an External Keystone or with none, unless CobaltCore has them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from workflows.reconcile.verdict import Verdict, not_ready
 
 REFERENCE_FINALIZER = "c5c3.io/orc-teardown"
 _RENEWED_WITHIN = timedelta(minutes=1)
-"""The reference operator renews its Lease every two seconds. The rest allows for different clocks."""
+"""CobaltCore renews its Lease every two seconds. The rest allows for different clocks."""
 
 
 def is_servable(plane: Body) -> bool:
@@ -56,14 +56,14 @@ def duplicate_database(plane: ControlPlane, neighbours: Sequence[Body]) -> Verdi
 
 
 def reference_running(condition: str, lease: Body | None, now: datetime) -> Verdict | None:
-    """Refuses the plane while the reference operator renews this Lease."""
+    """Refuses the plane while CobaltCore renews this Lease."""
     spec = (lease or {}).get("spec") or {}
     if lease is None or not (spec.get("holderIdentity") and spec.get("renewTime")):
         return None
     if now - datetime.fromisoformat(spec["renewTime"]) > _RENEWED_WITHIN:
         return None
     message = (
-        f"The reference operator renews the Lease {lease['metadata']['namespace']}/{REFERENCE_LEASE}, and it serves all"
+        f"CobaltCore renews the Lease {lease['metadata']['namespace']}/{REFERENCE_LEASE}, and it serves all"
         " ControlPlanes, so nothing is written. Scale it to zero, or empty the chart's planes.serve."
     )
     return not_ready(condition, reasons.REFERENCE_RUNNING, message)

@@ -128,7 +128,7 @@ def _secret(delivery: Delivery, seen: Seen) -> Decision | None:
     if live is not None and not marks.delivered(live.metadata):
         message = describe_foreign(delivery.inputs.ref, live.metadata)
         return Decision(verdict=not_ready(DELIVERY_READY, DELIVERY_REFUSED, message, REFRESH_SECONDS))
-    # The reference operator spells its owner reference differently, which alone is no reason for a write.
+    # CobaltCore spells its owner reference differently, which alone is no reason for a write.
     ownerless = {**body, "metadata": {**body["metadata"], "ownerReferences": ()}}
     wanted = delivery.wanted
     if live is not None and includes(live.data, wanted) and applied_keys(live.metadata) <= wanted.keys():
@@ -140,7 +140,7 @@ def _secret(delivery: Delivery, seen: Seen) -> Decision | None:
     verdict = not_ready(
         DELIVERY_READY, delivery.layout.waiting, f"{mention(body)} does not hold the current credential yet."
     )
-    return Decision(verdict=verdict, do=(write(Act.APPLY, body, doing=f"delivering {mention(body)}"),))
+    return Decision(verdict=verdict, writes=(write(Act.APPLY, body, context=f"delivering {mention(body)}"),))
 
 
 def _delivered(delivery: Delivery) -> Decision:
@@ -155,8 +155,8 @@ def _delivered(delivery: Delivery) -> Decision:
 def _unless_ready(state: ChildState) -> Decision | None:
     if state.phase is Phase.REFUSED:
         return Decision(verdict=not_ready(DELIVERY_READY, DELIVERY_ERROR, state.message))
-    return None if state.ready else _unsynced(state.message, *state.do)
+    return None if state.ready else _unsynced(state.message, *state.writes)
 
 
-def _unsynced(message: str, *do: Write) -> Decision:
-    return Decision(verdict=not_ready(DELIVERY_READY, BACKUP_NOT_SYNCED, message), do=do, stays=True)
+def _unsynced(message: str, *writes: Write) -> Decision:
+    return Decision(verdict=not_ready(DELIVERY_READY, BACKUP_NOT_SYNCED, message), writes=writes, linger=True)

@@ -38,8 +38,8 @@ def decide_restored(push: Child) -> ChildState:
     """READY once the deletion of the PushSecret deletes its backup again."""
     message = "it has released a deleted store, and External Secrets has yet to take charge of its backup again"
     if is_released(push):
-        do = (patch(reference_to(push), {"spec": {"deletionPolicy": "Delete"}}),)
-        return ChildState(phase=Phase.WAITING, message=message, do=do)
+        writes = (patch(reference_to(push), {"spec": {"deletionPolicy": "Delete"}}),)
+        return ChildState(phase=Phase.WAITING, message=message, writes=writes)
     if RELEASED in push.metadata.annotations and _FINALIZER not in push.metadata.finalizers:
         return ChildState(phase=Phase.WAITING, message=message)
     return ChildState(phase=Phase.READY)

@@ -11,7 +11,7 @@ only the order's own resource:
 A nameless child was begun by an earlier release. K-ORC uses the object's name for it, which another order may have
 asked for. It gets the interim name while it has no id, and its real name only if no other child reports that id.
 
-Children of the first release, and of the reference operator, have neither tag nor annotation. They are compared with
+Children of the first release, and of CobaltCore, have neither tag nor annotation. They are compared with
 the id in the order's status, and a different id may be a foreign resource. An order with `adopt` accepts any resource
 of the name, so its children are named from the start.
 """

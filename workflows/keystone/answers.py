@@ -70,10 +70,10 @@ def decide_answer(probe: Body, message: str, marks: Marks, seen: Seen) -> ChildS
     live = found.child
     drop = (write(Act.DELETE, probe),)
     if not _resolved(live):
-        do = drop if is_given_up(live, seen.now) else ()
-        return ChildState(phase=Phase.WAITING, message=f"{message} ({korc.quoted(live)})", child=live, do=do)
+        writes = drop if is_given_up(live, seen.now) else ()
+        return ChildState(phase=Phase.WAITING, message=f"{message} ({korc.quoted(live)})", child=live, writes=writes)
     if seen.now - (_resolved_at(live) or seen.now) > TRUST:
-        return ChildState(phase=Phase.WAITING, message=message, do=drop)
+        return ChildState(phase=Phase.WAITING, message=message, writes=drop)
     return found
 
 
@@ -103,10 +103,10 @@ def decide_absent(searches: Sequence[Body], answer: Body, message: str, seen: Se
     return waiting(message, answered, *(write(Act.DELETE, search) for search in searches))
 
 
-def waiting(message: str, child: Child | None, *do: Write) -> ChildState:
+def waiting(message: str, child: Child | None, *writes: Write) -> ChildState:
     """A wait, with K-ORC's latest message on the child."""
     words = f"{message} ({korc.quoted(child)})" if child else message
-    return ChildState(phase=Phase.WAITING, message=words, do=do)
+    return ChildState(phase=Phase.WAITING, message=words, writes=writes)
 
 
 def is_given_up(probe: Child, now: datetime) -> bool:

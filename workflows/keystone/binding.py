@@ -46,5 +46,5 @@ def repeat_if_lost(state: ChildState, imported: Body, assigned: Body, marks: Mar
     if state.phase is not Phase.FAILED or not korc.vanished(state.child):
         return None
     first = imported if bound is None else assigned
-    do = () if bound is not None and bound.deleting else (write(Act.DELETE, first),)
-    return replace(state, message=f"{state.message} (the import is about to be repeated)", do=do)
+    writes = () if bound is not None and bound.deleting else (write(Act.DELETE, first),)
+    return replace(state, message=f"{state.message} (the import is about to be repeated)", writes=writes)

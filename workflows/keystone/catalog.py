@@ -23,7 +23,7 @@ from workflows.api.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
 from workflows.api.orders.keystoneservice import Endpoint
 from workflows.children.manifests import Manifests
 from workflows.children.removal import Removing
-from workflows.children.state import ChildState, Phase, blocking, writes
+from workflows.children.state import ChildState, Phase, blocking, writes_of
 from workflows.keystone import adoption, answers, endpoints, korc
 from workflows.keystone.child import blocked, decide_child, detach_without_login
 from workflows.keystone.manifests import imported, managed
@@ -180,16 +180,18 @@ def decide_condition(
     entry: Entry, states: Sequence[ChildState], swept: Removing, seen: Seen, type_: str, reasons: Mapping[Phase, str]
 ) -> Decision:
     """The condition and the next writes, from the states of the service and its endpoints and from their sweep."""
-    do = (*writes(states), *swept.do)
+    writes = (*writes_of(states), *swept.writes)
     if (blocker := blocking(states)) is not None:
-        return replace(blocked(type_, entry.children.plane, blocker, reasons), do=do)
+        return replace(blocked(type_, entry.children.plane, blocker, reasons), writes=writes)
     if swept.left:
         verdict = not_ready(type_, reasons[Phase.WAITING], f"Waiting for {'; '.join(swept.left)}.")
-        return Decision(verdict=verdict, do=do, stays=swept.stays)
+        return Decision(verdict=verdict, writes=writes, linger=swept.linger)
     count = f"{len(entry.endpoints)} endpoint{'' if len(entry.endpoints) == 1 else 's'}"
     where = "" if _plain_ids(entry, seen) else f" in region {entry.children.plane.region!r}"
     message = f"Service {entry.name!r} of type {entry.type!r} is in the catalog with {count}{where}."
-    return Decision(verdict=Verdict(type=type_, status=True, reason=reasons[Phase.READY], message=message), do=do)
+    return Decision(
+        verdict=Verdict(type=type_, status=True, reason=reasons[Phase.READY], message=message), writes=writes
+    )
 
 
 def describe_plain(entry: Entry, seen: Seen) -> str:
@@ -280,4 +282,4 @@ def _hand_over(entry: Entry, declared: Endpoint, seen: Seen) -> ChildState | Non
         return None
     message = f"{mention(entry.endpoint(declared))} leaves its endpoint to {successor.metadata.name}."
     # Without its login, the child cannot write an outdated URL or `enabled` when the patch wakes K-ORC.
-    return ChildState(phase=Phase.WAITING, message=message, do=(detach_without_login(plain, log=message),))
+    return ChildState(phase=Phase.WAITING, message=message, writes=(detach_without_login(plain, log=message),))

@@ -42,7 +42,7 @@ def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Bod
     joins  maps each field of `status.resource` that holds a Keystone id to the child whose id it must equal
     """
     state, joins = decide_spec(wanted, marks, seen), joins or {}
-    if state.child is None and state.do:
+    if state.child is None and state.writes:
         return _too_early(wanted, seen, joins) or state
     if not state.ready or state.child is None:
         return state
@@ -52,7 +52,7 @@ def decide_child(wanted: Body, marks: Marks, seen: Seen, joins: Mapping[str, Bod
         return retry_latched(state.child, seen)
     reported = state_of(state.child)
     if not reported.ready:
-        return replace(reported, do=waking.guarded_wake_up(state.child, seen))
+        return replace(reported, writes=waking.guarded_wake_up(state.child, seen))
     return _outlived(state.child, marks, seen, joins) or reported
 
 
@@ -74,9 +74,9 @@ def state_before_spec(child: Child, wanted: Body, marks: Marks, seen: Seen) -> C
             " Delete the KeystoneApplicationCredentials and KeystoneRoleAssignments that refer to this order, and"
             " create them again afterwards."
         )
-    do = [write(Act.DELETE, reference_to(holder)) for holder in _holders(child, marks, seen)]
-    do += switch_login(child, (wanted.get("spec") or {}).get("cloudCredentialsRef"))
-    return replace(state, message=message, do=tuple(do))
+    writes = [write(Act.DELETE, reference_to(holder)) for holder in _holders(child, marks, seen)]
+    writes += switch_login(child, (wanted.get("spec") or {}).get("cloudCredentialsRef"))
+    return replace(state, message=message, writes=tuple(writes))
 
 
 def awaits_deletion(wanted: Body, marks: Marks, seen: Seen) -> ChildState | None:
@@ -114,7 +114,7 @@ def overdue_refresh(child: Child, seen: Seen) -> ChildState | None:
     if not (korc.refresh_overdue(child, seen.now) and korc.unlatch_due(child, seen)):
         return None
     message = f"{mention(reference_to(child))} was updated, and K-ORC has yet to read it again."
-    return ChildState(phase=Phase.WAITING, message=message, do=(unlatch(child, seen.now),), child=child)
+    return ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
 
 
 def retry_latched(child: Child, seen: Seen) -> ChildState:
@@ -123,7 +123,7 @@ def retry_latched(child: Child, seen: Seen) -> ChildState:
     if not korc.unlatch_due(child, seen):
         return ChildState(phase=Phase.FAILED, message=f"{message} (tried again after a pause)", child=child)
     return ChildState(
-        phase=Phase.FAILED, message=f"{message} (tried again now)", do=(unlatch(child, seen.now),), child=child
+        phase=Phase.FAILED, message=f"{message} (tried again now)", writes=(unlatch(child, seen.now),), child=child
     )
 
 
@@ -147,7 +147,7 @@ def blocked(
     children = [each.child for each in waited_on or [blocker] if each.child is not None]
     classified = korc.classify_wait(plane, children) if waits or outage else None
     reason, message = classified or (reasons[blocker.phase], blocker.message)
-    return Decision(verdict=not_ready(type_, reason, message + note), stays=waits and classified is None)
+    return Decision(verdict=not_ready(type_, reason, message + note), linger=waits and classified is None)
 
 
 def unlatch(child: Child, now: datetime) -> Write:
@@ -245,5 +245,5 @@ def _outlived(child: Child, marks: Marks, seen: Seen, joins: Mapping[str, Body])
                 f"{mention(body)} refers to a {live.kind} that is gone from Keystone ({field} {former_id})."
                 f" {mention(other)} now has the id {live.status.id}, so it is deleted and created again."
             )
-            return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, body),), child=child)
+            return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, body),), child=child)
     return None

@@ -44,4 +44,4 @@ def decide_consumers(type_: str, secret: Body, marks: Marks, deleted: datetime, 
     verdict = Verdict(
         type=type_, status=False, reason=SECRET_IN_USE, message=message, requeue_after=FROZEN_SECONDS, until=until
     )
-    return Removing(do=() if live.deleting else (write(Act.DELETE, secret),), held=(verdict,))
+    return Removing(writes=() if live.deleting else (write(Act.DELETE, secret),), held=(verdict,))

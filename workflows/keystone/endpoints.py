@@ -32,9 +32,9 @@ def decide_endpoint(wanted: Body, children: Manifests, seen: Seen, joins: Mappin
     if adoption.declares_disabled(live):
         wanted = {**wanted, "spec": {**wanted["spec"], "resource": {**wanted["spec"]["resource"], "enabled": False}}}
     state = decide_child(wanted, children.marks, seen, joins)
-    if any(_wakes(each, live) for each in state.do):
+    if any(_wakes(each, live) for each in state.writes):
         return updates.once_found_by_id(probed, live, wanted, seen, state)
-    if state.do:
+    if state.writes:
         return state
     return (
         updates.if_vanished(probed, live, wanted, seen)
@@ -56,7 +56,7 @@ def once_found_in_place(wanted: Body, live: Child, children: Manifests, seen: Se
         f" goes on once an administrator has run: {region_command(children.plane.region, live.status.id)}"
     )
     again = (write(Act.DELETE, probed.probe),) if is_stale(probe, seen) else ()
-    return ChildState(phase=Phase.FAILED, message=message, do=again)
+    return ChildState(phase=Phase.FAILED, message=message, writes=again)
 
 
 def region_of(endpoint: Child) -> str:
@@ -92,7 +92,7 @@ def decide_unused(wanted: Sequence[Body], children: Manifests, seen: Seen) -> Ch
         if obstacle := foreign_or_deleting(live, children.marks):
             return obstacle
         if not as_declared(live, search) or is_spent(live):
-            return ChildState(phase=Phase.PROBING, message=f"{message}.", do=(write(Act.DELETE, search),))
+            return ChildState(phase=Phase.PROBING, message=f"{message}.", writes=(write(Act.DELETE, search),))
         if korc.read_probe(live) is not korc.Probe.RESOLVED:
             pending.append(search)
         elif not live.status.id or live.status.id not in own_ids:
@@ -119,7 +119,7 @@ def _if_reported_elsewhere(live: Child, wanted: Body, children: Manifests, seen:
     if not (korc.up_to_date(live) and _is_elsewhere(live, children)):
         return None
     message = f"The endpoint {live.status.id} is back in its region. K-ORC reads it again."
-    wake = ChildState(phase=Phase.WAITING, message=message, do=(unlatch(live, seen.now),), child=live)
+    wake = ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(live, seen.now),), child=live)
     return once_found_in_place(wanted, live, children, seen, wake)
 
 
@@ -168,4 +168,4 @@ def _collision(endpoint: Body, search: Body, found: Child, seen: Seen) -> ChildS
         f" create{which}. It is never taken over: declare another URL, or ask Keystone's administrator to delete it."
     )
     again = (write(Act.DELETE, search),) if is_stale(found, seen) else ()
-    return ChildState(phase=Phase.COLLISION, message=message, do=again)
+    return ChildState(phase=Phase.COLLISION, message=message, writes=again)

@@ -79,7 +79,7 @@ def check_name(
     made = answer.metadata.creation_timestamp
     if since is not None and made is not None and made < since:
         message = f"The probe for {probed.wording.named} is older than the last error of {mention(probed.child)}."
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, probed.probe),))
+        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, probed.probe),))
     known = adoption.known_id(child, seen.ids)
     if korc.read_probe(answer) is korc.Probe.ABSENT or (known and answer.status.id == known):
         return absent
@@ -93,16 +93,16 @@ def probe_result(probed: Probed, child: Child, seen: Seen) -> Child | ChildState
         return ChildState(phase=Phase.REFUSED, message=foreign_probe(probed))
     if probe is None:
         message = f"Checking whether {probed.wording.named} exists in Keystone."
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.CREATE, probed.probe),))
+        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.CREATE, probed.probe),))
     if not probe.deleting and not as_declared(probe, probed.probe):
         # A probe with another filter does not show which resource K-ORC would adopt or delete now.
         message = f"The probe for {probed.wording.named} is out of date."
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, probed.probe),))
+        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, probed.probe),))
     if probe.deleting or korc.read_probe(probe) is korc.Probe.PENDING:
         message = f"The check for {probed.wording.named} in Keystone has no result yet: {korc.words(probe)}"
         drop = (write(Act.DELETE, probed.probe),) if is_spent(probe) else ()
-        do = switch_login(probe, probed.probe["spec"]["cloudCredentialsRef"]) if probe.deleting else drop
-        return ChildState(phase=Phase.WAITING, message=message, child=probe, do=do)
+        writes = switch_login(probe, probed.probe["spec"]["cloudCredentialsRef"]) if probe.deleting else drop
+        return ChildState(phase=Phase.WAITING, message=message, child=probe, writes=writes)
     return probe
 
 
@@ -128,7 +128,7 @@ def collision(probed: Probed, probe: Child, seen: Seen) -> ChildState:
     return ChildState(
         phase=Phase.COLLISION,
         message=f"{exists} {probed.wording.remedy} {cause}",
-        do=(write(Act.DELETE, probed.probe),) if is_stale(probe, seen) else (),
+        writes=(write(Act.DELETE, probed.probe),) if is_stale(probe, seen) else (),
     )
 
 

@@ -95,14 +95,14 @@ def _shared(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
         return None
     if adoption.is_interim(child):
         message = f"{mention(probed.child)} has adopted the resource of another order. It is detached and made again."
-        return ChildState(phase=Phase.WAITING, message=message, do=(_abandon(probed, child),))
+        return ChildState(phase=Phase.WAITING, message=message, writes=(_abandon(probed, child),))
     message = (
         f"{probed.wording.subject} ({child.status.id}) was given to two orders, so the owners of both may have its"
         " password. Nothing is written for either. Delete both orders and create this one again; the last deletion"
         " removes the user."
     )
-    do = () if marked else (annotate(probed.child, adoption.SHARED, "true"),)
-    return ChildState(phase=Phase.COLLISION, message=message, do=do)
+    writes = () if marked else (annotate(probed.child, adoption.SHARED, "true"),)
+    return ChildState(phase=Phase.COLLISION, message=message, writes=writes)
 
 
 def _abandon(probed: Probed, child: Child) -> Write:
@@ -122,8 +122,8 @@ def _name_lost(probed: Probed, child: Child, seen: Seen) -> ChildState | None:
 def _outdated(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildState | None:
     if not as_declared(child, wanted):
         message = f"{mention(wanted)} has yet to be brought up to date."
-        do = (write(Act.APPLY, wanted, exact=probed.exact),)
-        update = ChildState(phase=Phase.WAITING, message=message, do=do, child=child)
+        writes = (write(Act.APPLY, wanted, exact=probed.exact),)
+        update = ChildState(phase=Phase.WAITING, message=message, writes=writes, child=child)
         # Only a change of the spec wakes K-ORC.
         return (
             update if includes(child.spec, wanted["spec"]) else _once_safe_to_wake(probed, child, wanted, seen, update)
@@ -137,13 +137,13 @@ def _stopped(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildSta
         return _once_safe_to_wake(probed, child, wanted, seen, stalled)
     if korc.transport_latched(child) or (probed.adopt and korc.conflicts(child) and not child.status.id):
         clear = retry_latched(child, seen)
-        return _once_safe_to_wake(probed, child, wanted, seen, clear) if clear.do else clear
+        return _once_safe_to_wake(probed, child, wanted, seen, clear) if clear.writes else clear
     if not child.status.id and korc.idle(child) and korc.terminal(child) is None:
         # The id was removed from the status, and an idle K-ORC would not search for it.
         message = f"{mention(wanted)} has lost the id of its resource. K-ORC searches for the resource again."
-        do = (unlatch(child, seen.now),)
+        writes = (unlatch(child, seen.now),)
         return _once_safe_to_wake(
-            probed, child, wanted, seen, ChildState(phase=Phase.WAITING, message=message, do=do, child=child)
+            probed, child, wanted, seen, ChildState(phase=Phase.WAITING, message=message, writes=writes, child=child)
         )
     return None
 
@@ -157,7 +157,7 @@ def _reported(probed: Probed, child: Child, wanted: Body, seen: Seen) -> ChildSt
     wake_up = waking.guarded_wake_up(child, seen)
     if state.ready or not wake_up:
         return updates.without_probe(probed, seen, state)
-    return _once_safe_to_wake(probed, child, wanted, seen, replace(state, do=wake_up))
+    return _once_safe_to_wake(probed, child, wanted, seen, replace(state, writes=wake_up))
 
 
 def _taken_over(probed: Probed, child: Child, seen: Seen) -> ChildState:
@@ -170,7 +170,7 @@ def _taken_over(probed: Probed, child: Child, seen: Seen) -> ChildState:
         phase=Phase.COLLISION,
         message=f"The order's {probed.wording.named} ({made}) is gone from Keystone."
         f" Another one has the name in {probed.wording.where}: {child.status.id}. {probed.wording.remedy}",
-        do=(_abandon(probed, child),),
+        writes=(_abandon(probed, child),),
     )
 
 
@@ -181,7 +181,7 @@ def _refused_name(probed: Probed, child: Child, seen: Seen) -> ChildState:
     """
     if probed.adopt and child.status.id:
         message = f"{mention(probed.child)} is created again, to adopt {probed.wording.named}."
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, probed.child),), child=child)
+        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, probed.child),), child=child)
     return _unless_taken(probed, child, seen, retry_latched(child, seen))
 
 
@@ -212,8 +212,8 @@ def _once_name_is_checked(probed: Probed, child: Child, wanted: Body, seen: Seen
 def _unless_taken(probed: Probed, child: Child, seen: Seen, free: ChildState) -> ChildState:
     """Returns `free` if the name is unused. Otherwise deletes the child, which never got the name."""
     state = check_name(probed, child, seen, free)
-    taken = state.phase is Phase.COLLISION and not state.do
-    return replace(state, do=(write(Act.DELETE, probed.child),)) if taken else state
+    taken = state.phase is Phase.COLLISION and not state.writes
+    return replace(state, writes=(write(Act.DELETE, probed.child),)) if taken else state
 
 
 def _before_creation(order: OrderRef, probed: Probed, wanted: Body, seen: Seen) -> ChildState:
@@ -222,7 +222,7 @@ def _before_creation(order: OrderRef, probed: Probed, wanted: Body, seen: Seen) 
         return _claimed(order, probed, wanted, seen, drop if probe is not None and not probe.deleting else ())
     if probe is None:
         message = f"Checking whether {probed.wording.named} exists already."
-        return ChildState(phase=Phase.PROBING, message=message, do=(write(Act.CREATE, probed.probe),))
+        return ChildState(phase=Phase.PROBING, message=message, writes=(write(Act.CREATE, probed.probe),))
     if not probed.marks.own(probe.metadata):
         return ChildState(phase=Phase.REFUSED, message=foreign_probe(probed))
     if probe.deleting:
@@ -231,15 +231,15 @@ def _before_creation(order: OrderRef, probed: Probed, wanted: Body, seen: Seen) 
             phase=Phase.PROBING,
             message=message,
             child=probe,
-            do=switch_login(probe, probed.probe["spec"]["cloudCredentialsRef"]),
+            writes=switch_login(probe, probed.probe["spec"]["cloudCredentialsRef"]),
         )
     if not as_declared(probe, probed.probe):
         message = f"The probe for {probed.wording.named} is out of date."
-        return ChildState(phase=Phase.PROBING, message=message, do=drop)
+        return ChildState(phase=Phase.PROBING, message=message, writes=drop)
     reading = korc.read_probe(probe)
     if reading is korc.Probe.PENDING:
         message = f"The check for an existing {probed.wording.named} has no result yet: {korc.words(probe)}"
-        return ChildState(phase=Phase.PROBING, message=message, child=probe, do=drop if is_spent(probe) else ())
+        return ChildState(phase=Phase.PROBING, message=message, child=probe, writes=drop if is_spent(probe) else ())
     if reading is korc.Probe.RESOLVED:
         return collision(probed, probe, seen)
     return _claimed(order, probed, wanted, seen, drop)
@@ -250,7 +250,7 @@ def _claimed(order: OrderRef, probed: Probed, wanted: Body, seen: Seen, drop: tu
     if unclaimed := _unclaimed(order, probed, seen):
         return unclaimed
     message = f"{probed.wording.subject} is about to be created."
-    return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, wanted), *drop))
+    return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.APPLY, wanted), *drop))
 
 
 def _unclaimed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | None:
@@ -262,7 +262,9 @@ def _unclaimed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | None
         claim = Write(
             act=Act.CLAIM, kind=LEASE, namespace=probed.child["metadata"]["namespace"], name=probed.claim, body=body
         )
-        return ChildState(phase=Phase.WAITING, message=f"{probed.wording.subject} is about to be claimed.", do=(claim,))
+        return ChildState(
+            phase=Phase.WAITING, message=f"{probed.wording.subject} is about to be claimed.", writes=(claim,)
+        )
     if holder != order.workflow_id:
         namespace = probed.child["metadata"]["namespace"]
         return ChildState(
@@ -276,7 +278,7 @@ def _unclaimed(order: OrderRef, probed: Probed, seen: Seen) -> ChildState | None
 def _rival(probed: Probed, seen: Seen) -> ChildState | None:
     """The collision with a foreign managed object for the same resource.
 
-    Nothing else detects it: an adoption has no probe, and an order taken over from the reference operator has no claim.
+    Nothing else detects it: an adoption has no probe, and an order taken over from CobaltCore has no claim.
     """
     kind, namespace = probed.child["kind"], probed.child["metadata"]["namespace"]
     for other in seen.of_kind(kind):

@@ -35,7 +35,7 @@ class _Korc(Controller):
         """The revocations that outlast their child, and the children that a search or a credential's deletion needs."""
         if sweep.plane is None:
             return Pending()
-        do: list[Write] = []
+        writes: list[Write] = []
         left: list[str] = []
         needs: set[str] = set()
         revocations = _revocations(sweep)
@@ -44,7 +44,7 @@ class _Korc(Controller):
             if sweep.seen.of(revoking.child()) is None:
                 gone = revocation.decide_gone(revoking, sweep.plane, sweep.seen)
                 # The other helpers follow the probe that records the revocation.
-                do += [write(Act.DELETE, revoking.child(answers.PROBE))] if gone.ready else gone.do
+                writes += [write(Act.DELETE, revoking.child(answers.PROBE))] if gone.ready else gone.writes
                 left.append(f"{mention(revoking.child())} to be revoked: {gone.message or 'Keystone has confirmed it'}")
         kinds = {child.kind for child in sweep.leaving} | {revoking.kind for revoking in revocations}
         for child in sweep.leaving:
@@ -56,7 +56,7 @@ class _Korc(Controller):
                 needs |= shared_service.probes_of(child)
         if proof := _proof(sweep, sweep.plane):
             needs.add(proof["metadata"]["name"])
-        return Pending(do=tuple(do), left=tuple(left), needs=frozenset(needs))
+        return Pending(writes=tuple(writes), left=tuple(left), needs=frozenset(needs))
 
     def may_delete(self, child: Child, sweep: Sweep) -> ChildState:
         """The first check that applies decides."""
@@ -71,14 +71,14 @@ class _Korc(Controller):
         return revocation.probes_of(child)
 
     def while_deleting(self, child: Child, sweep: Sweep) -> tuple[Write, ...]:
-        do: list[Write] = []
+        writes: list[Write] = []
         if _would_delete_foreign(child, sweep.seen):
-            do.append(detach(child))
+            writes.append(detach(child))
         if sweep.plane is not None:
-            do += _with_working_login(child, sweep, sweep.plane)
+            writes += _with_working_login(child, sweep, sweep.plane)
         if adoption.is_kept(child) or sweep.plane is None:
-            do += _without_restored_finalizers(child)
-        return tuple(do)
+            writes += _without_restored_finalizers(child)
+        return tuple(writes)
 
     def describe(self, child: Child) -> str:
         cause = inherited_role.CAUSE if inherited_role.blocks(child) else korc.quoted(child)
@@ -116,20 +116,20 @@ def _stands_for_foreign(child: Child, sweep: Sweep) -> ChildState | None:
     if not _would_delete_foreign(child, sweep.seen):
         return None
     message = f"It has adopted a foreign resource in Keystone, {child.status.id}, which is left alone."
-    return ChildState(phase=Phase.WAITING, message=message, do=(detach_without_login(child),))
+    return ChildState(phase=Phase.WAITING, message=message, writes=(detach_without_login(child),))
 
 
 def _finalizers_out_of_order(child: Child, sweep: Sweep) -> ChildState | None:
     """A restore leaves a child with finalizers that K-ORC cannot remove, or without K-ORC's own."""
-    if do := _without_restored_finalizers(child):
+    if writes := _without_restored_finalizers(child):
         message = "It was restored from a backup with K-ORC's finalizers, which K-ORC cannot remove."
-        return ChildState(phase=Phase.WAITING, message=message, do=do, child=child)
+        return ChildState(phase=Phase.WAITING, message=message, writes=writes, child=child)
     has_resource = bool(child.status.id) or korc.available(child)
     if sweep.plane is not None and has_resource and not korc.has_begun(child) and not adoption.is_kept(child):
         # K-ORC skips an object whose status is complete. Its first write after the wake-up restores the finalizer.
         wake = (unlatch(child, sweep.seen.now),) if find(child.status.conditions, "Progressing") else ()
         message = "It has lost K-ORC's finalizer, so its resource would stay. K-ORC has yet to set the finalizer again."
-        return ChildState(phase=Phase.WAITING, message=message, do=wake, child=child)
+        return ChildState(phase=Phase.WAITING, message=message, writes=wake, child=child)
     return None
 
 
@@ -141,12 +141,12 @@ def _may_find_foreign(child: Child, sweep: Sweep) -> ChildState | None:
         return None
     unknown = "It never got an id. A resource of its name in Keystone may be foreign, and is left alone."
     if sweep.plane is None:
-        return ChildState(phase=Phase.WAITING, message=unknown, do=(detach(child),))
+        return ChildState(phase=Phase.WAITING, message=unknown, writes=(detach(child),))
     if early := _before_keystone(child, sweep.seen):
         return early
     found = check_name(_probe_for(child, sweep.marks, sweep.plane), child, sweep.seen, _READY, sweep.since)
     if found.phase is Phase.COLLISION:
-        return ChildState(phase=Phase.WAITING, message=unknown, do=(detach_without_login(child),))
+        return ChildState(phase=Phase.WAITING, message=unknown, writes=(detach_without_login(child),))
     return None if found.ready else found
 
 
@@ -230,7 +230,9 @@ def _before_keystone(child: Child, seen: Seen) -> ChildState | None:
         return None
     progressing = find(child.status.conditions, "Progressing")
     if progressing is not None and progressing.message.startswith("Waiting for "):
-        return ChildState(phase=Phase.WAITING, message="It never reached Keystone.", do=(detach_without_login(child),))
+        return ChildState(
+            phase=Phase.WAITING, message="It never reached Keystone.", writes=(detach_without_login(child),)
+        )
     made = child.metadata.creation_timestamp
     if made is None or seen.now - made < CREATE_GRACE:
         message = f"It is being created at this moment: {korc.words(child)}"

@@ -88,26 +88,28 @@ def decide_revocation(child: Child, proved: ChildState, marks: Marks, plane: Con
         login = {**child.spec["cloudCredentialsRef"], "cloudName": plane.cloud_name}
         state = decide_answer(importing(probe, login, {"id": id_}), message, marks, seen)
         if state.child is not None and not state.ready and login_refused(state.child):
-            return replace(state, do=switch_login(child, plane.managed_cred_ref))
+            return replace(state, writes=switch_login(child, plane.managed_cred_ref))
         if state.child is not None and korc.read_probe(state.child) is korc.Probe.ABSENT:
             # Keystone answers 404 to a token for a deleted project. The admin's proof rules out a gateway.
             if proved.ready:
-                return replace(state, do=switch_login(child, plane.managed_cred_ref))
-            state = replace(state, do=(*state.do, *proved.do))
+                return replace(state, writes=switch_login(child, plane.managed_cred_ref))
+            state = replace(state, writes=(*state.writes, *proved.writes))
         return _with_start_recorded(state, child, seen.of(probe))
     recorded = decide_spec(importing(probe, plane.managed_cred_ref, {"id": id_}), marks, seen)
     if recorded.ready:
         return proved
-    return ChildState(phase=recorded.phase, message=f"{message}: {recorded.message}", do=(*recorded.do, *proved.do))
+    return ChildState(
+        phase=recorded.phase, message=f"{message}: {recorded.message}", writes=(*recorded.writes, *proved.writes)
+    )
 
 
 def _with_start_recorded(state: ChildState, child: Child, probe: Child | None) -> ChildState:
     """The probe's age is that of the revocation. So the child records the start before the probe is replaced."""
     started_at = probe.metadata.creation_timestamp if probe else None
-    is_replaced = any(each.act is Act.DELETE for each in state.do)
+    is_replaced = any(each.act is Act.DELETE for each in state.writes)
     if not is_replaced or started_at is None or _SINCE in child.metadata.annotations:
         return state
-    return replace(state, do=(annotate(reference_to(child), _SINCE, rfc3339(started_at)), *state.do))
+    return replace(state, writes=(annotate(reference_to(child), _SINCE, rfc3339(started_at)), *state.writes))
 
 
 def recorded_start(credential: Child) -> datetime | None:

@@ -61,9 +61,9 @@ def _without_plane(service: Child) -> ChildState:
     detached = _detached(service, "its endpoints cannot be examined without the ControlPlane")
     body = reference_to(service)
     login = patch(body, {"spec": {"cloudCredentialsRef": service.spec["cloudCredentialsRef"]}})
-    return replace(detached, do=(*detached.do, write(Act.DELETE, body), login))
+    return replace(detached, writes=(*detached.writes, write(Act.DELETE, body), login))
 
 
 def _detached(service: Child, cause: str) -> ChildState:
     message = f"service {adoption.name_of(service)!r} ({service.status.id}) stays in the catalog, because {cause}"
-    return ChildState(phase=Phase.WAITING, message=message, do=(detach_without_login(service, log=message),))
+    return ChildState(phase=Phase.WAITING, message=message, writes=(detach_without_login(service, log=message),))

@@ -28,8 +28,8 @@ def once_found_by_id(probed: Probed, child: Child, wanted: Body, seen: Seen, sta
     probe = probe_result(probed, child, seen)
     if isinstance(probe, ChildState):
         # Before a wake-up, K-ORC's error on the child remains the cause to report.
-        only_wakes = any(each.act is Act.WAKE for each in state.do)
-        return replace(state, do=probe.do) if only_wakes and probe.phase is Phase.WAITING else probe
+        only_wakes = any(each.act is Act.WAKE for each in state.writes)
+        return replace(state, writes=probe.writes) if only_wakes and probe.phase is Phase.WAITING else probe
     if probe.status.id != child.status.id:
         return _until_stale(probed, probe, seen, _not_found(probed, child))
     return as_imported(probed, child, wanted, probe, seen, state)
@@ -46,7 +46,7 @@ def as_imported(probed: Probed, child: Child, wanted: Body, probe: Child, seen: 
             return _read_again(probed)  # it has the value that the order itself has replaced
         return _until_stale(probed, probe, seen, _changed(probed, probe, field))
     state = _with_enabled(probed, child, wanted, probe, state)
-    if not state.do:
+    if not state.writes:
         return _until_stale(probed, probe, seen, state)
     imported_at = korc.latched_since(probe) or seen.now
     if is_stale(probe, seen) or seen.now - imported_at > answers.TRUST:
@@ -73,14 +73,14 @@ def if_vanished(probed: Probed, child: Child, wanted: Body, seen: Seen) -> Child
     if not korc.vanished(child):
         return None
     message = f"{probed.wording.subject} is in Keystone after all. K-ORC reads it again."
-    wake = ChildState(phase=Phase.WAITING, message=message, do=(unlatch(child, seen.now),), child=child)
+    wake = ChildState(phase=Phase.WAITING, message=message, writes=(unlatch(child, seen.now),), child=child)
     state = once_found_by_id(probed, child, wanted, seen, wake)
     probe = seen.of(probed.probe)
     if probe is not None and probe.status.id:
         return state
     # K-ORC's report stands until an import shows otherwise.
     reported = state_of(child)
-    return replace(reported, message=f"{reported.message}. {probed.wording.recreate}", do=state.do)
+    return replace(reported, message=f"{reported.message}. {probed.wording.recreate}", writes=state.writes)
 
 
 def without_probe(probed: Probed, seen: Seen, state: ChildState) -> ChildState:
@@ -88,7 +88,7 @@ def without_probe(probed: Probed, seen: Seen, state: ChildState) -> ChildState:
     probe = seen.of(probed.probe)
     if probe is None or probe.deleting or not probed.marks.own(probe.metadata):
         return state
-    return replace(state, do=(*state.do, *_drop(probed)))
+    return replace(state, writes=(*state.writes, *_drop(probed)))
 
 
 def _with_enabled(probed: Probed, child: Child, wanted: Body, probe: Child, state: ChildState) -> ChildState:
@@ -105,7 +105,7 @@ def _with_enabled(probed: Probed, child: Child, wanted: Body, probe: Child, stat
     body = {**wanted, "spec": {**wanted["spec"], "resource": resource}}
     message = f"{mention(wanted)} has yet to be brought up to date."
     return ChildState(
-        phase=Phase.WAITING, message=message, do=(write(Act.APPLY, body, exact=probed.exact),), child=child
+        phase=Phase.WAITING, message=message, writes=(write(Act.APPLY, body, exact=probed.exact),), child=child
     )
 
 
@@ -167,12 +167,12 @@ def _changed(probed: Probed, probe: Child, field: str) -> ChildState:
 
 def _until_stale(probed: Probed, probe: Child, seen: Seen, state: ChildState) -> ChildState:
     """Repeats the probe behind a state without writes, because K-ORC does not read a resolved import again."""
-    return replace(state, do=_drop(probed)) if is_stale(probe, seen) else state
+    return replace(state, writes=_drop(probed)) if is_stale(probe, seen) else state
 
 
 def _read_again(probed: Probed) -> ChildState:
     message = f"{probed.wording.subject} is read from Keystone again."
-    return ChildState(phase=Phase.WAITING, message=message, do=_drop(probed))
+    return ChildState(phase=Phase.WAITING, message=message, writes=_drop(probed))
 
 
 def _drop(probed: Probed) -> tuple[Write, ...]:

@@ -94,7 +94,7 @@ def decide(order: EntryOrder, seen: Seen) -> Decision:
     fields = _fields(entry, seen)
     if decision.verdict.status:
         fields["serviceName"] = entry.name
-    decision = replace(decision, do=(*decision.do, *_finished_probes(order, states, seen)), fields=fields)
+    decision = replace(decision, writes=(*decision.writes, *_finished_probes(order, states, seen)), fields=fields)
     remarks = unknown.describe(unknown.mentions(unserved)), catalog.describe_plain(entry, seen)
     return unknown.with_remarks(decision, *remarks)
 

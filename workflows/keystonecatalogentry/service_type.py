@@ -66,7 +66,7 @@ def decide_new(order: OrderRef, type_: ServiceType, seen: Seen) -> ChildState:
     if holder is None:
         body = {"metadata": {"labels": {CLAIMS: "servicetype"}}}
         claim = Write(act=Act.CLAIM, kind=LEASE, namespace=plane.namespace, name=type_.claim, body=body)
-        return ChildState(phase=Phase.WAITING, message="The service type is about to be claimed.", do=(claim,))
+        return ChildState(phase=Phase.WAITING, message="The service type is about to be claimed.", writes=(claim,))
     if holder != order.workflow_id:
         lease = f"Lease {plane.namespace}/{type_.claim}"
         message = f"Another order claims the service type {type_.declared!r} or an alias ({lease}). {_REMEDY}"
@@ -89,11 +89,11 @@ def decide_unused(type_: ServiceType, own_id: str, seen: Seen) -> ChildState:
         if not as_declared(live, searches[name]) or is_spent(live)
     ]
     if outdated:
-        return ChildState(phase=Phase.PROBING, message=f"{message}.", do=tuple(outdated))
+        return ChildState(phase=Phase.PROBING, message=f"{message}.", writes=tuple(outdated))
     for name, live in found.items():
         if korc.read_probe(live) is korc.Probe.RESOLVED and not (own_id and live.status.id == own_id):
             again = (write(Act.DELETE, searches[name]),) if is_stale(live, seen) else ()
-            return ChildState(phase=Phase.COLLISION, message=_taken(type_, name, live), do=again)
+            return ChildState(phase=Phase.COLLISION, message=_taken(type_, name, live), writes=again)
     pending = [
         live
         for name, live in found.items()

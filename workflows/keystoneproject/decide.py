@@ -38,11 +38,11 @@ def decide(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decis
         return Decision(verdict=_refusal(plane, name, made_it=live is not None))
     state = provisioning.decide_probed(order, _project(children, name), seen)
     if not state.ready or live is None:
-        return replace(blocked(reasons.PROJECT_READY, plane, state, _REASONS), do=state.do)
+        return replace(blocked(reasons.PROJECT_READY, plane, state, _REASONS), writes=state.writes)
     message = f"Project {name!r} exists in domain {plane.admin_domain!r}."
     verdict = Verdict(type=reasons.PROJECT_READY, status=True, reason=reasons.PROVISIONED, message=message)
     status = KeystoneProjectStatus(project_id=live.status.id, project_name=name, domain_name=plane.admin_domain)
-    return Decision(verdict=verdict, do=state.do, fields=status.model_dump(by_alias=True))
+    return Decision(verdict=verdict, writes=state.writes, fields=status.model_dump(by_alias=True))
 
 
 def _project(children: Manifests, name: str) -> probing.Probed:

@@ -13,7 +13,7 @@ from workflows.api.kinds import KORC_DOMAIN, KORC_GROUP, KORC_KEYSTONE_GROUP, KO
 from workflows.api.plane_spec import Group
 from workflows.children.manifests import Manifests
 from workflows.children.removal import decide_removal
-from workflows.children.state import Phase, blocking, writes
+from workflows.children.state import Phase, blocking, writes_of
 from workflows.keystone import binding, membership
 from workflows.keystone.answers import PROBE
 from workflows.keystone.child import blocked, decide_child
@@ -122,20 +122,22 @@ def decide(role: str, children: Manifests, member: Membership | GroupMembership,
             f" {'; '.join(removing.left)}."
         )
         verdict = not_ready(reasons.ASSIGNMENT_READY, reasons.WAITING, message)
-        return Decision(verdict=verdict, do=removing.do, fields=dict.fromkeys(joined), stays=True)
+        return Decision(verdict=verdict, writes=removing.writes, fields=dict.fromkeys(joined), linger=True)
     if group and not (found := decide_group(group, wanted, children, seen)).ready:
-        return replace(blocked(reasons.ASSIGNMENT_READY, children.plane, found, _GROUP_REASONS), do=found.do)
+        return replace(blocked(reasons.ASSIGNMENT_READY, children.plane, found, _GROUP_REASONS), writes=found.writes)
     assignment = decide_child(wanted, children.marks, seen, joined if seen.of(wanted) else None)
     states = binding.decide_binding(manifests.role(children, role), wanted, assignment, children.marks, seen)
-    probes = decide_removal(CHILDREN, children.marks, children.plane, seen, lambda name: not name.endswith(PROBE)).do
+    probes = decide_removal(
+        CHILDREN, children.marks, children.plane, seen, lambda name: not name.endswith(PROBE)
+    ).writes
     if blocker := blocking(states):
         decision = blocked(reasons.ASSIGNMENT_READY, children.plane, blocker, _REASONS)
-        return replace(decision, do=(*probes, *writes(states)))
+        return replace(decision, writes=(*probes, *writes_of(states)))
     bound = assignment.child.status.resource if assignment.child else {}
     message = f"Role {role!r} is assigned to {member}."
     assigned = Decision(
         verdict=Verdict(type=reasons.ASSIGNMENT_READY, status=True, reason=reasons.ASSIGNED, message=message),
-        do=probes,
+        writes=probes,
         fields={field: bound[field] for field in joined if bound.get(field)},
     )
     return unknown.with_remarks(assigned, unknown.describe(unknown.mentions(unserved)))

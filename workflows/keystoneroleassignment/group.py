@@ -49,7 +49,7 @@ def decide_group(group: Group, assignment: Body, children: Manifests, seen: Seen
     if is_gone and not korc.just_fetched(state.child, seen.now):
         # K-ORC would try the former id forever, also if the group is created again.
         message = f"The {group} was deleted in Keystone before it got the role. The search is repeated."
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.DELETE, imported),))
+        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.DELETE, imported),))
     return state
 
 
@@ -66,7 +66,7 @@ def imports_another(group: Group, children: Manifests, seen: Seen) -> bool:
 
 def _as_named(state: ChildState, name: str, described: str) -> ChildState:
     """Explains an import that has found nothing, and refuses one that has found another name."""
-    if state.child is None or state.do:
+    if state.child is None or state.writes:
         return state
     if korc.pending_external(state.child):
         # K-ORC takes a failed search for an empty one.

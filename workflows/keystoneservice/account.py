@@ -13,7 +13,7 @@ from workflows.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_USER, SECRET
 from workflows.api.orders.keystoneservice import Account, AccountStatus
 from workflows.api.rotation import CredentialStatus
 from workflows.children.removal import Removing
-from workflows.children.state import ChildState, Phase, applies, blocking, writes
+from workflows.children.state import ChildState, Phase, applies, blocking, writes_of
 from workflows.keystone import adoption, korc, probing, provisioning
 from workflows.keystone.child import blocked, decide_child
 from workflows.keystone.revocation import LOGIN
@@ -87,7 +87,9 @@ def decide_account(
     domain = _decide_domain(order, account, seen)
     if domain.phase is Phase.REFUSED:
         # Project and user would be created in the foreign domain.
-        return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message), do=swept.do)
+        return Decision(
+            verdict=not_ready(reasons.ACCOUNT_READY, reasons.ACCOUNT_ERROR, domain.message), writes=swept.writes
+        )
     wanted = wanted_password(order, account, live, seen, sweeping=bool(swept.left))
     states = _states(order, account, wanted, domain, seen)
     decision = (
@@ -96,16 +98,16 @@ def decide_account(
         or wanted.preflight
         or _provisioned(order, account, wanted.obstacle)
     )
-    do = (*writes([domain, states.secret, states.project, states.user, *states.roles]), *swept.do)
-    do += wanted.preflight.do if wanted.preflight else ()
+    writes = (*writes_of([domain, states.secret, states.project, states.user, *states.roles]), *swept.writes)
+    writes += wanted.preflight.writes if wanted.preflight else ()
     if not states.applied.ready:
-        do = (*login.withdraw(order.children, seen), *do)
+        writes = (*login.withdraw(order.children, seen), *writes)
     if states.applied.ready or seen.of(manifests.user_reference(order)) is None:
-        do = (*do, *passwords.superseded(order.children, wanted.generation, seen))
+        writes = (*writes, *passwords.superseded(order.children, wanted.generation, seen))
     if states.applied.ready and states.user.ready:
-        do += passwords.accepted(order.children, wanted.generation, delivery.consumer(order.ref), seen)
+        writes += passwords.accepted(order.children, wanted.generation, delivery.consumer(order.ref), seen)
     reported = reported_password(order, account, live, wanted, states.user, seen)
-    return replace(decision, do=do, fields={"account": _status(order, account, reported, live, seen)})
+    return replace(decision, writes=writes, fields={"account": _status(order, account, reported, live, seen)})
 
 
 class _States(NamedTuple):
@@ -141,13 +143,13 @@ def _decide_domain(order: ServiceOrder, account: Account, seen: Seen) -> ChildSt
 def _claims_after(project: ChildState, user: ChildState) -> ChildState:
     """The user is claimed after the project. Otherwise two orders that want both could each get one."""
     waits = _claims(user) and (_claims(project) or _uncertain([project]))
-    return replace(user, do=()) if waits else user
+    return replace(user, writes=()) if waits else user
 
 
 def _written_after(project: ChildState, secret: ChildState, user: ChildState) -> ChildState:
     """The User is written after its project has passed the probe and its password exists."""
     waits = applies(user) and (_uncertain([project]) or not secret.ready)
-    return replace(user, do=()) if waits else user
+    return replace(user, writes=()) if waits else user
 
 
 def _blocked(order: ServiceOrder, states: _States, wanted: Password, now: datetime) -> Decision | None:
@@ -189,11 +191,11 @@ def _created_after(other: ChildState, state: ChildState, body: Body, seen: Seen)
     if other.ready or seen.of(body) is not None or not applies(state):
         return state
     message = f"{mention(body)} has yet to be created: {other.message}"
-    return replace(state, do=(), message=message, child=other.child)
+    return replace(state, writes=(), message=message, child=other.child)
 
 
 def _claims(state: ChildState) -> bool:
-    return any(each.act is Act.CLAIM for each in state.do)
+    return any(each.act is Act.CLAIM for each in state.writes)
 
 
 def _uncertain(chain: list[ChildState]) -> bool:

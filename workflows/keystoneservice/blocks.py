@@ -16,7 +16,7 @@ def held(swept: Removing, type_: str, reason: str) -> Decision | None:
     if not swept.left:
         return None
     message = f"{len(swept.left)} children that are not declared any more are being removed: {swept.left[0]}"
-    return Decision(verdict=not_ready(type_, reason, message), do=swept.do, stays=swept.stays)
+    return Decision(verdict=not_ready(type_, reason, message), writes=swept.writes, linger=swept.linger)
 
 
 def replaced(swept: Removing, was: str, type_: str, reason: str, fields: dict[str, Any]) -> Decision:
@@ -25,7 +25,7 @@ def replaced(swept: Removing, was: str, type_: str, reason: str, fields: dict[st
         f"The order declared {was} before, which is removed first:"
         f" {'; '.join(swept.left) or 'its children are being read'}"
     )
-    return Decision(verdict=not_ready(type_, reason, message), do=swept.do, fields=fields, stays=swept.stays)
+    return Decision(verdict=not_ready(type_, reason, message), writes=swept.writes, fields=fields, linger=swept.linger)
 
 
 def left_out(block: str, sweeping: Decision | None) -> Decision:

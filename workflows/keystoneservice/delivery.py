@@ -63,7 +63,7 @@ def consumer(order: OrderRef) -> Body:
 
 
 def transfers(order: OrderRef) -> tuple[Body, Body]:
-    """References to PushSecret and ExternalSecret. Those of the reference operator do not carry the order's labels."""
+    """References to PushSecret and ExternalSecret. Those of CobaltCore do not carry the order's labels."""
     return (
         reference(PUSH_SECRET, order.namespace, backup_name(order)),
         reference(EXTERNAL_SECRET, order.namespace, consumer_name(order)),

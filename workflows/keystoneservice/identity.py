@@ -25,7 +25,7 @@ Claims = frozenset[str] | None
 """The `deciding_claims` that the order holds. None before they are read; every candidate counts as replaced then.
 
 A child is replaced only if the order holds the claim of the child's identity, which proves that the order created it
-under that name. Any other differing child is corrected in place. It was edited, or comes from the reference operator,
+under that name. Any other differing child is corrected in place. It was edited, or comes from CobaltCore,
 which makes no claims.
 """
 

@@ -55,13 +55,15 @@ def decide_preflight(order: ServiceOrder, user: Child, generation: int, seen: Se
         due = check.age >= _RETRY_SECONDS
         return _wait(fetch, ready_detail(external), *((*again, check.request) if due else ()))
     if check.pending:
-        return _wait(fetch, silent, stays=True)
+        return _wait(fetch, silent, linger=True)
     return None if check.passed else _wait(fetch, silent, check.request)
 
 
-def _wait(fetch: Body, detail: str, *do: Write, stays: bool = False) -> Decision:
+def _wait(fetch: Body, detail: str, *writes: Write, linger: bool = False) -> Decision:
     message = (
         f"The rotation waits until {mention(fetch)} has fetched from OpenBao again{detail}."
         " The old password stays valid until then."
     )
-    return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message), do=do, stays=stays)
+    return Decision(
+        verdict=not_ready(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message), writes=writes, linger=linger
+    )

@@ -77,7 +77,7 @@ def _push(order: ServiceOrder, content: Content, seen: Seen) -> Decision | None:
             f"{mention(push)} is deleted and created again, because its source Secret was missing for a"
             f" time{ready_detail(pushed)}"
         )
-        return replace(_wait(message), do=(write(Act.DELETE, push, exact=True),))
+        return replace(_wait(message), writes=(write(Act.DELETE, push, exact=True),))
     before = external.metadata.annotations.get(delivery.FORCE_SYNC, "") if external else ""
     if not _fresh(pushed, before, content.digest):
         return _wait(f"{mention(push)} has not brought the password to OpenBao yet{ready_detail(pushed)}")
@@ -113,7 +113,7 @@ def _fetch(order: ServiceOrder, content: Content, seen: Seen) -> Decision | None
         state += ", and is immutable, so delete it" if consumer and consumer.immutable else ""
         detail = ready_detail(seen.of(fetch))
         waiting = _wait(f"{mention(delivery.consumer(order.ref))} {state}: {mention(fetch)}{detail}")
-        return replace(waiting, do=_push_again(push, external, consumer, seen))
+        return replace(waiting, writes=_push_again(push, external, consumer, seen))
     return None
 
 
@@ -196,7 +196,7 @@ def _lacks_only_owners(order: ServiceOrder, live: Child, unlabelled: Body) -> bo
 
 
 def _written(wanted: Body) -> Decision:
-    return replace(_wait(f"{mention(wanted)} has yet to be written."), do=(write(Act.APPLY, wanted),))
+    return replace(_wait(f"{mention(wanted)} has yet to be written."), writes=(write(Act.APPLY, wanted),))
 
 
 def _without(metadata: Body, field: str) -> Body:
@@ -225,4 +225,4 @@ def _fresh(pushed: Child, before: str, digest: str) -> bool:
 
 
 def _wait(message: str) -> Decision:
-    return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message), stays=True)
+    return Decision(verdict=not_ready(reasons.ACCOUNT_READY, reasons.WAITING_FOR_ACCOUNT, message), linger=True)

@@ -63,6 +63,6 @@ def _respelled(role: str, assigned: Body, marks: Marks, seen: Seen) -> ChildStat
                 f"{KORC_ROLE_ASSIGNMENT} {namespace}/{other.metadata.name} binds it as {spelling!r} and is taken back"
                 " first."
             )
-            do = (write(Act.DELETE, assigned),) if seen.of(assigned) else ()
-            return ChildState(phase=Phase.WAITING, message=message, do=do, child=other)
+            writes = (write(Act.DELETE, assigned),) if seen.of(assigned) else ()
+            return ChildState(phase=Phase.WAITING, message=message, writes=writes, child=other)
     return None

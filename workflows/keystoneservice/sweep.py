@@ -40,7 +40,7 @@ _ACCESS = (replace(CREDENTIALS, optional=True), ASSIGNMENTS, ROLES)
 _IDENTITY = (USERS, PROJECTS, DOMAINS)
 ACCOUNT = (*_ACCESS, *_IDENTITY)
 DELIVERY = (
-    # By name, because the reference operator does not label these two.
+    # By name, because CobaltCore does not label these two.
     Children(PUSH_SECRET, Beside.ORDER, controller=PUSHES, name=backup_name, optional=True),
     Children(EXTERNAL_SECRET, Beside.ORDER, controller=EXTERNAL_SECRETS, name=consumer_name, optional=True),
     replace(SECRETS, beside=Beside.ORDER),

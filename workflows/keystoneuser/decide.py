@@ -109,15 +109,15 @@ def decide(order: UserOrder, delays: Delays, seen: Seen) -> Decision:
     if applies(user) or (live is not None and not applied.ready):
         secret = passwords.decide_secret(children, wanted, live, seen)
 
-    do = secret.do
+    writes = secret.writes
     if secret.ready or not applies(user):  # the User refers only to a password that exists
-        do += user.do
+        writes += user.writes
     if delay:
-        do += delay.do
+        writes += delay.writes
     if applied.ready or seen.of(children.child(KORC_USER, "user")) is None:
-        do += passwords.superseded(children, wanted, seen)
+        writes += passwords.superseded(children, wanted, seen)
     if applied.ready and user.ready:
-        do += passwords.accepted(children, wanted, order.delivered, seen)
+        writes += passwords.accepted(children, wanted, order.delivered, seen)
 
     status = _status(order, live, seen)
     if live is not None and passwords.keeps_refusing(children, live, seen) and not adoption.declares_disabled(live):
@@ -126,7 +126,7 @@ def decide(order: UserOrder, delays: Delays, seen: Seen) -> Decision:
         decision = blocked(reasons.USER_READY, children.plane, blocker, _REASONS)
     else:
         decision = _provisioned(order, status, live, delay, seen)
-    return replace(decision, do=do, fields=status.model_dump(mode="json", by_alias=True))
+    return replace(decision, writes=writes, fields=status.model_dump(mode="json", by_alias=True))
 
 
 def _user(order: UserOrder, generation: int) -> probing.Probed:
@@ -178,4 +178,4 @@ def _provisioned(
         requeue_after=delay.requeue_after if delay else None,
         until=nearest(seen.now, status.next_password_rotation, korc.password_expiry(live) if live else None),
     )
-    return Decision(verdict=verdict, stays=delay is not None and delay.stays)
+    return Decision(verdict=verdict, linger=delay is not None and delay.linger)

@@ -32,8 +32,8 @@ class Delay:
 
     until: str
     requeue_after: float = WAIT_SECONDS
-    do: tuple[Write, ...] = ()
-    stays: bool = False
+    writes: tuple[Write, ...] = ()
+    linger: bool = False
 
 
 def lowest(children: Manifests, spec: KeystoneUserSpec, status: KeystoneUserStatus, delivered: Body, seen: Seen) -> int:
@@ -90,8 +90,8 @@ def delay(
     check = preflight(delivery.push(), pushed, passwords.subject_of(user), seen.now)
     if check.passed:
         return None
-    do = () if check.pending else (check.request,)
-    return Delay(f"{mention(delivery.push())} has reached OpenBao again", do=do, stays=True)
+    writes = () if check.pending else (check.request,)
+    return Delay(f"{mention(delivery.push())} has reached OpenBao again", writes=writes, linger=True)
 
 
 def last_rotation(children: Manifests, status: KeystoneUserStatus, seen: Seen) -> datetime | None:

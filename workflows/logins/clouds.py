@@ -87,7 +87,7 @@ def login(cloud: Cloud, auth: Mapping[str, str]) -> dict[str, str]:
 
 
 def keeps_internal(cloud: Cloud, document: str, secret: str) -> Cloud:
-    """Earlier releases and the reference operator wrote `internal` for every reader. That stays until a rotation.
+    """Earlier releases and CobaltCore wrote `internal` for every reader. That stays until a rotation.
 
     document  the `clouds.yaml` that was delivered last
     secret    the password, or the secret of the application credential

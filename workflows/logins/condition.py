@@ -71,7 +71,7 @@ def working(generations: Generations, reporting: Reporting, message: str, waits_
         requeue_after=WAIT_SECONDS if waits_for else None,
         until=nearest(generations.seen.now, *dates),
     )
-    return Decision(verdict=verdict, stays=korc_is_busy(generations.seen))
+    return Decision(verdict=verdict, linger=korc_is_busy(generations.seen))
 
 
 def summary(generations: Generations, access: ChildState) -> str:

@@ -42,7 +42,7 @@ def decide_credentials(
     """The condition, the next writes, and the fields of `CredentialStatus`."""
     generations = Generations(series, status, seen).recovered()
     if series.barred and not generations.live:
-        return Decision(verdict=series.barred, do=withdraw(series.children, seen), fields=_fields(generations))
+        return Decision(verdict=series.barred, writes=withdraw(series.children, seen), fields=_fields(generations))
     access = _access(generations, login)
     if access.phase is Phase.REFUSED:
         decision = blocked(reporting.type, series.children.plane, access, reporting.reasons)
@@ -70,8 +70,8 @@ def decide_credentials(
 
     # After a refused login, the step waits for the imports that find the cause.
     finds_cause = access.phase is Phase.FAILED and condition.korc_is_busy(seen)
-    do = (*access.do, *state.do, *removing.do, *_roles_recorded(generations))
-    return replace(decision, do=do, fields=_fields(generations), stays=decision.stays or finds_cause)
+    writes = (*access.writes, *state.writes, *removing.writes, *_roles_recorded(generations))
+    return replace(decision, writes=writes, fields=_fields(generations), linger=decision.linger or finds_cause)
 
 
 def decide_retirement(series: Series, status: CredentialStatus, reporting: Reporting, seen: Seen) -> Decision:
@@ -87,7 +87,7 @@ def decide_retirement(series: Series, status: CredentialStatus, reporting: Repor
     else:
         decision = condition.working(generations, reporting, "The application credential is being retired.", pending)
     has_credentials = bool(generations.previous or removing.left)
-    return replace(decision, do=removing.do, fields=_fields(generations) if has_credentials else {})
+    return replace(decision, writes=removing.writes, fields=_fields(generations) if has_credentials else {})
 
 
 def decide_revocations(children: Manifests, login: Login | None, deleted: datetime | None, seen: Seen) -> Removing:
@@ -101,26 +101,26 @@ def decide_revocations(children: Manifests, login: Login | None, deleted: dateti
     if not removing.left:
         return removing
     if login is None or secret is None:
-        access = ChildState(phase=Phase.WAITING, do=withdraw(children, seen, revoking=True))
+        access = ChildState(phase=Phase.WAITING, writes=withdraw(children, seen, revoking=True))
     else:
         access = decide_login(login, seen, needed_since=deleted, revoking=True)
     if access.phase is Phase.FAILED:
         removing = replace(removing, left=(*removing.left, f"the user's login. {access.message}"))
-    if access.do or access.ready:
-        return replace(removing, do=(*access.do, *removing.do))
+    if access.writes or access.ready:
+        return replace(removing, writes=(*access.writes, *removing.writes))
     # K-ORC needs a login even to set its finalizer on a restored child.
     to_admin: list[Write] = []
     for child in children.generations(KORC_APPLICATION_CREDENTIAL, CREDENTIAL, seen).values():
         if not child.deleting:
             to_admin += switch_login(child, children.plane.managed_cred_ref)
-    return replace(removing, do=tuple(to_admin) or removing.do)
+    return replace(removing, writes=tuple(to_admin) or removing.writes)
 
 
 def _access(generations: Generations, login: Login) -> ChildState:
     """READY if K-ORC may make a credential with the user's login."""
     series = generations.terms
     if series.barred and generations.wanted != generations.live:
-        return ChildState(phase=Phase.WAITING, do=withdraw(series.children, generations.seen))
+        return ChildState(phase=Phase.WAITING, writes=withdraw(series.children, generations.seen))
     revoking = bool(_removal(generations, generations.wanted).left)
     needed_since = generations.wanted_since or condition.revoking_since(generations)
     return decide_login(login, generations.seen, needed_since=needed_since, revoking=revoking)
@@ -142,16 +142,16 @@ def _made(generations: Generations, number: int, access: ChildState) -> ChildSta
     if credential["metadata"]["name"] in (each.name for each in revocations(series.children.marks, generations.seen)):
         return ChildState(phase=Phase.WAITING, message=f"Generation {number} is made again once it is revoked.")
     if not generations.has_secret(number) and generations.seen.of(secret):
-        do = write(Act.DELETE, secret)
+        writes = write(Act.DELETE, secret)
     elif not generations.has_secret(number):
-        do = write(Act.CREATE, secret, log=condition.leftovers_remark(generations, generations.leftovers))
+        writes = write(Act.CREATE, secret, log=condition.leftovers_remark(generations, generations.leftovers))
     elif not access.ready:
         return _without_login(number, access)
     else:
         lost = generations.live and not generations.has_secret(generations.live)
         log = f"the secret of credential generation {generations.live} is lost; rotating" if lost else ""
-        do = write(Act.CREATE, credential, log=log)
-    return ChildState(phase=Phase.WAITING, message=f"Generation {number} is about to be made.", do=(do,))
+        writes = write(Act.CREATE, credential, log=log)
+    return ChildState(phase=Phase.WAITING, message=f"Generation {number} is about to be made.", writes=(writes,))
 
 
 def _begun(generations: Generations, number: int, access: ChildState) -> ChildState:
@@ -207,20 +207,20 @@ def _removal(generations: Generations, wanted: int) -> Removing:
             return bool(wanted) and is_probed(children.own(SECRET, LOGIN, generations.seen))
         if not (number := generation_in(suffix)):
             return suffix != LOGIN or bool(wanted or generations.credentials)
-        stays = number in kept or (suffix.startswith(VALUE) and number in generations.credentials)
-        return stays and not suffix.endswith("-probe")
+        linger = number in kept or (suffix.startswith(VALUE) and number in generations.credentials)
+        return linger and not suffix.endswith("-probe")
 
     removing = decide_removal(CHILDREN, children.marks, children.plane, generations.seen, keeps)
-    return replace(removing, do=tuple(_logged(generations, each) for each in removing.do))
+    return replace(removing, writes=tuple(_logged(generations, each) for each in removing.writes))
 
 
-def _logged(generations: Generations, do: Write) -> Write:
-    if (do.act, do.kind) != (Act.DELETE, KORC_APPLICATION_CREDENTIAL):
-        return do
-    if do.name == generations.terms.children.name(f"{CREDENTIAL}{generations.previous}"):
+def _logged(generations: Generations, writes: Write) -> Write:
+    if (writes.act, writes.kind) != (Act.DELETE, KORC_APPLICATION_CREDENTIAL):
+        return writes
+    if writes.name == generations.terms.children.name(f"{CREDENTIAL}{generations.previous}"):
         log = f"deleted superseded credential generation {generations.previous} (id {generations.status.previous_id})"
-        return replace(do, log=log)
-    return replace(do, log="removing a stray credential generation", doing="deleting stray credential generation")
+        return replace(writes, log=log)
+    return replace(writes, log="removing a stray credential generation", context="deleting stray credential generation")
 
 
 def _fields(generations: Generations) -> dict[str, object]:

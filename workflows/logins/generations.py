@@ -197,7 +197,7 @@ class Generations(Overlap):
         return has_past and korc.conflicts(self.credentials[number])
 
     def restored(self, number: int) -> bool:
-        """True if the child was made for an order with another uid. The reference operator does not record the uid."""
+        """True if the child was made for an order with another uid. CobaltCore does not record the uid."""
         child = self.credentials.get(number)
         made_for = _UID.search((child.spec.get("resource") or {}).get("description", "")) if child else None
         return made_for is not None and made_for[0] != self.seen.uid

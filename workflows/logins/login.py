@@ -19,7 +19,7 @@ from enum import Enum
 from workflows.api.child import Child
 from workflows.api.kinds import KORC_PROJECT, KORC_USER, SECRET, Kind
 from workflows.children.manifests import Manifests
-from workflows.children.state import ChildState, Phase, writes
+from workflows.children.state import ChildState, Phase, writes_of
 from workflows.keystone import answers, korc
 from workflows.keystone.child import unlatch
 from workflows.keystone.revocation import LOGIN
@@ -95,8 +95,8 @@ def decide_login(
         return _after_refusal(login, live, seen)
     has_waited = needed_since is not None and seen.now - needed_since >= TURN
     if login.password is Password.CHANGING or (login.password is Password.DUE and not has_waited):
-        do = (_emptied(login.secret),) if held and (users or revoking) else ()
-        return ChildState(phase=Phase.WAITING, message="The user's password is replaced first.", do=do)
+        writes = (_emptied(login.secret),) if held and (users or revoking) else ()
+        return ChildState(phase=Phase.WAITING, message="The user's password is replaced first.", writes=writes)
     if users and held != login.content[DOCUMENT]:
         return _after_former_login(login, users, seen, held=bool(held))
     return _written(login, live)
@@ -132,18 +132,20 @@ def _in_use_by(children: Manifests, seen: Seen) -> list[Child]:
 
 def _after_former_login(login: Login, users: Sequence[Child], seen: Seen, *, held: bool) -> ChildState:
     """Waits until K-ORC misses the former document. Otherwise its refusal could be taken for that of the new one."""
-    do = [_emptied(login.secret)] if held else [unlatch(child, seen.now) for child in users if korc.idle(child)]
-    return ChildState(phase=Phase.WAITING, message="K-ORC has yet to give up the user's former login.", do=tuple(do))
+    writes = [_emptied(login.secret)] if held else [unlatch(child, seen.now) for child in users if korc.idle(child)]
+    return ChildState(
+        phase=Phase.WAITING, message="K-ORC has yet to give up the user's former login.", writes=tuple(writes)
+    )
 
 
 def _written(login: Login, live: Child | None) -> ChildState:
     if live is None or not includes(live.data, login.content):
-        do = write(Act.APPLY, login.secret)
+        writes = write(Act.APPLY, login.secret)
     elif CACERT in live.data and CACERT not in login.content:
-        do = patch(login.secret, {"data": {CACERT: None}})
+        writes = patch(login.secret, {"data": {CACERT: None}})
     else:
         return ChildState(phase=Phase.READY)
-    return ChildState(phase=Phase.WAITING, message=f"{mention(login.secret)} has yet to be written.", do=(do,))
+    return ChildState(phase=Phase.WAITING, message=f"{mention(login.secret)} has yet to be written.", writes=(writes,))
 
 
 def _after_refusal(login: Login, live: Child, seen: Seen) -> ChildState:
@@ -156,7 +158,7 @@ def _after_refusal(login: Login, live: Child, seen: Seen) -> ChildState:
         "project": _imported(login, KORC_PROJECT, login.project_id, seen),
     }
     if not all(state.ready for state in imports.values()):
-        return _refused(login, cause, *writes(list(imports.values())))
+        return _refused(login, cause, *writes_of(list(imports.values())))
     disabled = next((noun for noun, state in imports.items() if _is_disabled(state.child)), "")
     if cause and not disabled:
         lifted = {"metadata": {"annotations": {REFUSED: None, CAUSE: None}}}
@@ -181,7 +183,7 @@ def _is_disabled(probe: Child | None) -> bool:
     return probe is not None and probe.status.resource.get("enabled") is not True
 
 
-def _refused(login: Login, cause: str, *do: Write) -> ChildState:
+def _refused(login: Login, cause: str, *writes: Write) -> ChildState:
     message = f"Keystone has refused the login of user {login.user_id} on project {login.project_id} with 401"
     if cause in ("", _PASSWORD):
         message += (
@@ -191,7 +193,7 @@ def _refused(login: Login, cause: str, *do: Write) -> ChildState:
         )
     else:
         message += f", because the {cause} is disabled. The order goes on once Keystone's administrator has enabled it."
-    return ChildState(phase=Phase.FAILED, message=message, do=do)
+    return ChildState(phase=Phase.FAILED, message=message, writes=writes)
 
 
 def _emptied(secret: Body, more: Body | None = None, log: str = "") -> Write:

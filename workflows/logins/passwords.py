@@ -125,17 +125,21 @@ def decide_secret(
     live = seen.of(body)
     if live is None:
         message = f"Generation {number} of the password is about to be made."
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.CREATE, body),))
+        return ChildState(phase=Phase.WAITING, message=message, writes=(write(Act.CREATE, body),))
     if not children.marks.own(live.metadata):
         return ChildState(phase=Phase.REFUSED, message=refusal(SECRET, live.metadata.namespace, live.metadata.name))
     if user is None and taken_over and MAYBE_RECORDED not in live.metadata.annotations and not live.deleting:
         # The Secret predates `adopt`, and K-ORC will only record its password.
         message = f"{mention(body)} is about to be written again, because the user is adopted."
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, body, exact=True),), child=live)
+        return ChildState(
+            phase=Phase.WAITING, message=message, writes=(write(Act.APPLY, body, exact=True),), child=live
+        )
     if not _filled(live) and not live.deleting:
         # A missing password cannot have been applied, so it is safe to fill in.
         message = f"{mention(body)} has no password in it; one is about to be made."
-        return ChildState(phase=Phase.WAITING, message=message, do=(write(Act.APPLY, body, exact=True),), child=live)
+        return ChildState(
+            phase=Phase.WAITING, message=message, writes=(write(Act.APPLY, body, exact=True),), child=live
+        )
     return ChildState(phase=Phase.READY)
 
 

@@ -140,7 +140,7 @@ def decide_delivery(order: DatabaseOrder, to: Address, state: DeliveryState) -> 
         return _refuse(reasons.REFUSED, describe_immutable(body))
     if live is None or not _as_wanted(live, state, body):
         decision = _wait(reasons.WAITING_FOR_CREDENTIALS, f"{mention(body)} does not hold the current credential yet.")
-        return replace(decision, do=(write(Act.APPLY, body),))
+        return replace(decision, writes=(write(Act.APPLY, body),))
     delivered = keys(state)
     status = MariaDBDatabaseStatus(
         host=to.host,

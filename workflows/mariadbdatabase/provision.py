@@ -138,9 +138,9 @@ def decide_credential(order: DatabaseOrder, seen: Seen, revoked: str = "") -> De
         if not found.ready or not _reported(body["kind"], found.child):
             overdue = _overdue(order, seen) if found.ready else None
             unready = overdue or _unready(order, body, reason, found)
-            return replace(unready, fields=fields, do=unready.do or requested)
+            return replace(unready, fields=fields, writes=unready.writes or requested)
     if (missing := _not_issued(order, seen) or _overdue(order, seen) or _revoked(order, seen, revoked)) is not None:
-        return replace(missing, fields=fields, do=missing.do or requested)
+        return replace(missing, fields=fields, writes=missing.writes or requested)
     message = f"Schema {order.schema_name!r} exists, and role {order.role_name} issues credentials for it."
     verdict = Verdict(
         type=reasons.DATABASE_READY,
@@ -149,7 +149,7 @@ def decide_credential(order: DatabaseOrder, seen: Seen, revoked: str = "") -> De
         message=message,
         until=_overdue_at(order, seen),
     )
-    return Decision(verdict=verdict, do=requested, fields={**fields, "databaseName": order.schema_name})
+    return Decision(verdict=verdict, writes=requested, fields={**fields, "databaseName": order.schema_name})
 
 
 def unrecorded(order: DatabaseOrder, seen: Seen) -> dict[str, str]:
@@ -196,7 +196,7 @@ def role_due(order: DatabaseOrder) -> Decision:
     """The result of a read-only check that cannot confirm that the role exists."""
     role = Write(act=Act.APPLY, kind=_ROLE, name=order.role_name)
     decision = _wait(reasons.WAITING_FOR_CREDENTIALS, f"OpenBao role {order.role_name} is yet to be written.")
-    return replace(decision, do=(role,))
+    return replace(decision, writes=(role,))
 
 
 # -- inner parts -------------------------------------------------------------------------------------------------------
@@ -210,28 +210,28 @@ def _claimed(order: DatabaseOrder, seen: Seen) -> Decision | None:
     body = {"metadata": {"labels": {SCHEMA_KEY: order.uid} if order.new else {}}}
     claim = Write(act=Act.CLAIM, kind=LEASE, namespace=order.plane.namespace, name=name, body=body)
     decision = _wait(reasons.WAITING_FOR_DATABASE, f"Schema {order.schema_name!r} is about to be claimed.")
-    return replace(decision, do=(claim,))
+    return replace(decision, writes=(claim,))
 
 
 def _client(order: DatabaseOrder, seen: Seen) -> Decision:
     """Ensures the client certificate that a plane's orders share, and their ServiceAccount until the first fetch."""
     namespace = order.plane.namespace
     account, certificate = manifests.service_account(namespace), database_engine.certificate(namespace)
-    do = []
+    writes = []
     if not fetched(order, seen) and seen.of(account) is None:
-        do.append(write(Act.APPLY, account))
+        writes.append(write(Act.APPLY, account))
     issued = seen.of(certificate)
     if issued is None or not includes(issued.spec, certificate["spec"]):
-        do.append(write(Act.APPLY, certificate))
+        writes.append(write(Act.APPLY, certificate))
     secret = seen.of(database_engine.client_secret(namespace))
     lacking = [each for each in CLIENT_KEYS if not (secret and secret.data.get(each))]
-    if lacking or do:
+    if lacking or writes:
         detail = _ready_detail(issued) if issued else ""
         message = f"Secret {namespace}/{CLIENT} has no {', '.join(lacking)} yet: {mention(certificate)}{detail}."
         if not lacking:
             message = f"{mention(certificate)} and its ServiceAccount are being brought up to date."
         decision = _wait(reasons.WAITING_FOR_CERTIFICATE, message)
-        return replace(decision, do=tuple(do), stays=True)
+        return replace(decision, writes=tuple(writes), linger=True)
     message = f"Schema {order.schema_name!r} can be this order's."
     return Decision(
         verdict=Verdict(type=reasons.DATABASE_READY, status=True, reason=reasons.PROVISIONED, message=message)
@@ -247,8 +247,8 @@ def _unready(order: DatabaseOrder, body: Body, reason: str, found: ChildState) -
     if found.phase is Phase.REFUSED and body["kind"] == DATABASE:
         return _refuse(reasons.COLLISION, found.message)
     if not found.ready:
-        stays = found.phase is Phase.WAITING
-        return replace(_wait(reason, found.message), do=found.do, stays=stays)
+        linger = found.phase is Phase.WAITING
+        return replace(_wait(reason, found.message), writes=found.writes, linger=linger)
     message = f"{mention(body)} is not Ready{_ready_detail(found.child)}"
     if body["kind"] == EXTERNAL_SECRET:
         meta = body["metadata"]
@@ -257,7 +257,7 @@ def _unready(order: DatabaseOrder, body: Body, reason: str, found: ChildState) -
             f" {meta['namespace']} describe externalsecret {meta['name']}); a database that was onboarded before there"
             f" were orders needs {ONBOARDING} once more"
         )
-    return replace(_wait(reason, f"{message}."), stays=True)
+    return replace(_wait(reason, f"{message}."), linger=True)
 
 
 def _not_issued(order: DatabaseOrder, seen: Seen) -> Decision | None:
@@ -266,7 +266,7 @@ def _not_issued(order: DatabaseOrder, seen: Seen) -> Decision | None:
     secret, where = seen.of(manifests.credentials(order)), mention(manifests.credentials(order))
     path = creds_path(order.role_name)
     state = "has no user name and password" if secret else "is yet to be written"
-    return replace(_wait(reasons.WAITING_FOR_CREDENTIALS, f"{where} {state} (from {path})."), stays=True)
+    return replace(_wait(reasons.WAITING_FOR_CREDENTIALS, f"{where} {state} (from {path})."), linger=True)
 
 
 def _requested(order: DatabaseOrder, seen: Seen) -> tuple[Write, ...]:
@@ -297,8 +297,8 @@ def _revoked(order: DatabaseOrder, seen: Seen, revoked: str) -> Decision | None:
     if user not in (revoked, marked):
         return None
     message = f"The delivered user was revoked or dropped on the MariaDB. {mention(body)} has yet to fetch a new one."
-    do = () if user == marked else (annotate(body, manifests.REVOKED, user),)
-    return replace(_wait(reasons.WAITING_FOR_CREDENTIALS, message), do=do, stays=True)
+    writes = () if user == marked else (annotate(body, manifests.REVOKED, user),)
+    return replace(_wait(reasons.WAITING_FOR_CREDENTIALS, message), writes=writes, linger=True)
 
 
 def _overdue_at(order: DatabaseOrder, seen: Seen) -> datetime | None:

@@ -3,7 +3,7 @@
 Children are deleted in the order of `CHILDREN`. A schema is dropped once, by the party that has checked its owner.
 mariadb-operator drops by name, possibly hours later, so the Database gets the policy `Skip` first. The product then
 drops the schema that has the order's key, and releases the claim with that key, so that it never drops again. Only a
-schema without a key, from the reference operator, is left to mariadb-operator.
+schema without a key, from CobaltCore, is left to mariadb-operator.
 """
 
 from __future__ import annotations
@@ -87,11 +87,11 @@ def decide_teardown(
     """The remaining ones of these children, and the writes that remove them. A Database's policy is set first."""
     removing = decide_removal(children, marks, plane, seen)
     fetching = (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET)
-    do = [write for write in removing.do if write.kind in fetching]
+    writes = [write for write in removing.writes if write.kind in fetching]
     for database in own_databases(marks, seen) if DATABASES in children else ():
-        do += _policy(spec, database, schema)
-    do += [write for write in removing.do if write.kind not in fetching]
-    return replace(removing, do=tuple(do))
+        writes += _policy(spec, database, schema)
+    writes += [write for write in removing.writes if write.kind not in fetching]
+    return replace(removing, writes=tuple(writes))
 
 
 def own_databases(marks: Marks, seen: Seen) -> list[Child]:

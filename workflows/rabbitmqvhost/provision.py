@@ -40,7 +40,7 @@ class _Stop:
 
     reason: str
     message: str
-    do: tuple[Write, ...] = ()
+    writes: tuple[Write, ...] = ()
 
     @property
     def is_final(self) -> bool:
@@ -58,23 +58,23 @@ def decide(terms: UserTerms, status: CredentialStatus, seen: Seen, *, retains: b
     users = Users(terms, status, seen).recovered()
     vhost = _vhost(terms, seen, retains=retains)
     if vhost is not None and (not users.live or vhost.reason in (reasons.ERROR, reasons.COLLISION)):
-        return _stopped(vhost, vhost.do, {})
+        return _stopped(vhost, vhost.writes, {})
     wanted, successor = users.wanted, None
     if wanted != users.live:
-        successor = _broker(terms) or (vhost and replace(vhost, do=())) or _generation(users, wanted)
+        successor = _broker(terms) or (vhost and replace(vhost, writes=())) or _generation(users, wanted)
         if successor is None:
             users = users.switched(wanted, seen.now).recovered()
     current = _current(users, successor)
-    kept = users.kept(wanted) | users.spared | {number for number, old in users.replaced.items() if old.stays}
+    kept = users.kept(wanted) | users.spared | {number for number, old in users.replaced.items() if old.keep}
     removing = Removing() if _broker(terms) else removal.decide_users(terms.topology, kept, terms.answers, seen)
     if not removing.left:
         users = users.with_revocation_confirmed()
     older = None if current else _older(users, kept)
     stops = [each for each in (vhost, successor, current, older) if each is not None]
-    do = [each for stop in stops for each in stop.do]
-    do += [each for old in users.replaced.values() for each in old.do]
-    do += removing.do
-    unique = tuple({(each.act, each.key): each for each in do}.values())
+    writes = [each for stop in stops for each in stop.writes]
+    writes += [each for old in users.replaced.values() for each in old.writes]
+    writes += removing.writes
+    unique = tuple({(each.act, each.key): each for each in writes}.values())
     fields = {
         "vhost": terms.topology.vhost_name,
         **as_fields(users.reported()),
@@ -83,13 +83,15 @@ def decide(terms: UserTerms, status: CredentialStatus, seen: Seen, *, retains: b
     if blocker := current or (successor if successor and successor.is_final else None):
         return _stopped(blocker, unique, fields)
     verdict = _working(users, successor, removing, repairs=older is not None)
-    return Decision(verdict=verdict, do=unique, fields=fields, stays=removing.stays or _awaits_operator(successor))
+    return Decision(
+        verdict=verdict, writes=unique, fields=fields, linger=removing.linger or _awaits_operator(successor)
+    )
 
 
-def _stopped(stop: _Stop, do: tuple[Write, ...], fields: dict[str, object]) -> Decision:
+def _stopped(stop: _Stop, writes: tuple[Write, ...], fields: dict[str, object]) -> Decision:
     requeue = REFRESH_SECONDS if stop.reason == reasons.ERROR else WAIT_SECONDS
     verdict = not_ready(reasons.VHOST_READY, stop.reason, stop.message, requeue)
-    return Decision(verdict=verdict, do=do, fields=fields, stays=_awaits_operator(stop))
+    return Decision(verdict=verdict, writes=writes, fields=fields, linger=_awaits_operator(stop))
 
 
 def _awaits_operator(stop: _Stop | None) -> bool:
@@ -100,7 +102,7 @@ def _of_child(state: ChildState, waiting: str) -> _Stop | None:
     if state.ready:
         return None
     reason = {Phase.REFUSED: reasons.ERROR, Phase.FAILED: reasons.FAILED}.get(state.phase, waiting)
-    return _Stop(reason, state.message, state.do)
+    return _Stop(reason, state.message, state.writes)
 
 
 def _broker(terms: UserTerms) -> _Stop | None:
@@ -121,10 +123,10 @@ def _vhost(terms: UserTerms, seen: Seen, *, retains: bool) -> _Stop | None:
             f" {made.vhost_name} --tags {TAG}"
         )
         return _Stop(reasons.COLLISION, message)
-    # The reference operator writes the order's policy at once, so a stored child may say delete.
+    # CobaltCore writes the order's policy at once, so a stored child may say delete.
     wanted = made.vhost(deletionPolicy="retain") if retains else made.vhost()
     state = decide_child(wanted, made.children.marks, seen, made.new_vhost(terms.limits))
-    if state.phase is Phase.WAITING and not state.do and (waiting := _broker(terms)):
+    if state.phase is Phase.WAITING and not state.writes and (waiting := _broker(terms)):
         return waiting
     return _of_child(state, reasons.WAITING_FOR_VHOST)
 
@@ -139,8 +141,8 @@ def _generation(users: Users, number: int) -> _Stop | None:
     if live is not None and (obstacle := foreign_or_deleting(live, marks)):
         return _of_child(obstacle, reasons.WAITING_FOR_USER)
     if not users.has_secret(number):
-        do = write(Act.DELETE, secret) if live else write(Act.CREATE, secret, log=_cause(users))
-        return _Stop(reasons.WAITING_FOR_USER, f"Generation {number} is about to be made.", (do,))
+        writes = write(Act.DELETE, secret) if live else write(Act.CREATE, secret, log=_cause(users))
+        return _Stop(reasons.WAITING_FOR_USER, f"Generation {number} is about to be made.", (writes,))
     user = made.user(number)
     new = {**user, "metadata": {**user["metadata"], "annotations": {MADE_FOR: seen.uid}}}
     return (
@@ -173,7 +175,7 @@ def _current(users: Users, successor: _Stop | None) -> _Stop | None:
         decide_child(body, made.children.marks, users.seen)
         for body in (made.user(users.live), made.permission(users.live))
     ]
-    edited = next((state for state in states if state.do), None)
+    edited = next((state for state in states if state.writes), None)
     return _of_child(edited, reasons.WAITING_FOR_USER) if edited else _login(users, users.live)
 
 
@@ -212,8 +214,8 @@ def _older(users: Users, kept: set[int]) -> _Stop | None:
         if number < users.live and not (answers.silence or users.ended(number)) and users.has_secret(number)
     ]
     bodies = [body for number in lost for body in (made.user(number), made.permission(number))]
-    do = tuple(each for body in bodies for each in _redeclare(body, users.seen))
-    return _Stop(reasons.LOGIN_REFUSED, "", do) if lost else None
+    writes = tuple(each for body in bodies for each in _redeclare(body, users.seen))
+    return _Stop(reasons.LOGIN_REFUSED, "", writes) if lost else None
 
 
 def _redeclare(body: Body, seen: Seen) -> tuple[Write, ...]:
@@ -231,7 +233,7 @@ def _connected(users: Users) -> list[str]:
     return [
         users.id_of(number)
         for number, old in sorted(users.replaced.items())
-        if old.stays and users.was_connected(number)
+        if old.keep and users.was_connected(number)
     ]
 
 
@@ -251,14 +253,14 @@ def _working(users: Users, successor: _Stop | None, removing: Removing, *, repai
             f" clients, or set spec.passwordGeneration to {users.live} to cut them off."
         )
     for number, old in sorted(users.replaced.items()):
-        if old.stays and not users.was_connected(number):
+        if old.keep and not users.was_connected(number):
             sentences.append(f"User {users.id_of(number)!r} ends once two checks have found no connection.")
     lost = _lost(users.seen.of(terms.topology.vhost()))
     if lost is not None and now < lost + _LOSS_REPORTED:
         sentences.append(f"The broker had lost the vhost. It was made again at {rfc3339(lost)}, without its messages.")
     if removing.left:
         sentences.append(f"Waiting for {'; '.join(removing.left)}.")
-    overdue = (users.previous and not users.in_grace) or any(not old.stays for old in users.replaced.values())
+    overdue = (users.previous and not users.in_grace) or any(not old.keep for old in users.replaced.values())
     # An older user without a grace period goes in the reconciliation after the delivery.
     overdue = overdue or users.delivered not in (0, users.live, users.previous)
     dates = (users.next_date, lost and lost + _LOSS_REPORTED, *(old.until for old in users.replaced.values()))

@@ -25,13 +25,13 @@ def decide_users(made: Topology, kept: Collection[int], answers: Answers, seen: 
     children = made.children
     users = children.generations(BROKER_USER, USER, seen)
     strays = children.generations(BROKER_USER, STRAY, seen)
-    do: list[Write] = []
+    writes: list[Write] = []
     left: list[str] = []
     leaving = [user for number, user in users.items() if number not in kept]
     for number in sorted(answers.permitted - {*users, *strays, *kept}):
         secret = made.secret(number, STRAY)
         body = made.user(number, STRAY) if seen.of(secret) else secret
-        do += [] if seen.of(body) else [write(Act.CREATE, body, log="removing a stray vhost user generation")]
+        writes += [] if seen.of(body) else [write(Act.CREATE, body, log="removing a stray vhost user generation")]
         left.append(f"user {made.user_name(number)!r} to be removed from the broker")
     for stray in strays.values():
         # The operator deletes a user only after it has declared it.
@@ -48,7 +48,9 @@ def decide_users(made: Topology, kept: Collection[int], answers: Answers, seen: 
     # A stray's Secret has the name of its User.
     declared = (topology.USERS, topology.PERMISSIONS, *(() if strays else (topology.SECRETS,)))
     removing = decide_removal(declared, children.marks, children.plane, seen, lambda name: name not in names)
-    return Removing(do=(*do, *removing.do), left=(*left, *removing.left), stays=bool(left) or removing.stays)
+    return Removing(
+        writes=(*writes, *removing.writes), left=(*left, *removing.left), linger=bool(left) or removing.linger
+    )
 
 
 def decide_vhost(made: Topology, answers: Answers | None, seen: Seen, *, drop: bool, served: bool) -> Removing:
@@ -64,15 +66,17 @@ def decide_vhost(made: Topology, answers: Answers | None, seen: Seen, *, drop: b
     if live is None:
         if drop and served and tagged and seen.of(made.vhost()) is None and BROKER_VHOST not in seen.unserved:
             left = f"vhost {made.vhost_name!r} to be removed from the broker"
-            return Removing(do=(write(Act.CREATE, made.new_vhost({}, "delete")),), left=(left,), stays=True)
+            return Removing(writes=(write(Act.CREATE, made.new_vhost({}, "delete")),), left=(left,), linger=True)
         return Removing()
     if change := _change(live, drop=drop, needs_tag=exists and not tagged):
-        return Removing(do=(patch(reference_to(live), {"spec": change}),), left=("the vhost's policy to be written",))
+        return Removing(
+            writes=(patch(reference_to(live), {"spec": change}),), left=("the vhost's policy to be written",)
+        )
     state = decide_child(made.vhost(), made.children.marks, seen)
     # A child that the operator has not declared has no finalizer yet, and a tag has to reach the broker first.
     undeclared = not live.metadata.finalizers if drop else not (tagged or state.ready)
     if exists and undeclared and not live.deleting:
-        return Removing(left=(f"{mention(made.vhost())} to be declared: {state.message}",), stays=True)
+        return Removing(left=(f"{mention(made.vhost())} to be declared: {state.message}",), linger=True)
     removing = decide_removal((topology.VHOSTS,), made.children.marks, made.children.plane, seen)
     if drop and live.deleting and answers is not None and answers.protected:
         protected = (

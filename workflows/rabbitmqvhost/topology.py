@@ -104,8 +104,8 @@ def cluster_of(child: Child) -> str:
 def decide_child(wanted: Body, marks: Marks, seen: Seen, new: Body | None = None) -> ChildState:
     """`new` is the manifest of a missing child, if it has fields that a stored one need not have."""
     state = decide_declared(wanted, marks, seen)
-    if state.child is None and state.do:
-        return replace(state, do=(write(Act.CREATE, new or wanted),))
+    if state.child is None and state.writes:
+        return replace(state, writes=(write(Act.CREATE, new or wanted),))
     return state_of(state.child) if state.ready and state.child else state
 
 

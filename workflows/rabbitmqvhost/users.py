@@ -48,9 +48,9 @@ class UserTerms(Terms):
 class Replaced:
     """The decision on a user whose grace period is over. `until` is the time of the next check."""
 
-    stays: bool
+    keep: bool
     until: datetime | None = None
-    do: tuple[Write, ...] = ()
+    writes: tuple[Write, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -166,16 +166,16 @@ class Users(Overlap):
         answers, now, permission = self.terms.answers, self.seen.now, self.permissions.get(number)
         cut_off = number < self.declared <= self.live and not self.in_grace
         if cut_off or number <= self.revoked or permission is None or permission.deleting:
-            return Replaced(stays=False)
+            return Replaced(keep=False)
         if number in answers.connected:
             is_marked = permission.metadata.annotations.get(UNUSED_SINCE) == ""
-            do = () if is_marked else (annotate(reference_to(permission), UNUSED_SINCE, ""),)
-            return Replaced(stays=True, until=now + RECHECK, do=do)
+            writes = () if is_marked else (annotate(reference_to(permission), UNUSED_SINCE, ""),)
+            return Replaced(keep=True, until=now + RECHECK, writes=writes)
         whole = self.terms.bus.whole_since
         if answers.silence or whole is None:
-            return Replaced(stays=True, until=now + RECHECK)
+            return Replaced(keep=True, until=now + RECHECK)
         if now < whole + _RECONNECT:
-            return Replaced(stays=True, until=whole + _RECONNECT)
+            return Replaced(keep=True, until=whole + _RECONNECT)
         return self._unused(number, permission, whole)
 
     def _unused(self, number: int, permission: Child, whole: datetime) -> Replaced:
@@ -189,11 +189,13 @@ class Users(Overlap):
             pause = min(RECHECK, self.terms.schedule.grace_period)  # a short grace period asks for a quick end
             # A user that was replaced by hand, or has come out of a backup, may have leaked.
             if not pause or number < self.declared or number <= self.spent:
-                return Replaced(stays=False)
+                return Replaced(keep=False)
 
         first_check = parsed(permission.metadata.annotations.get(key, ""))
         if first_check is None or first_check < whole:
-            return Replaced(stays=True, until=now + pause, do=(annotate(reference_to(permission), key, rfc3339(now)),))
+            return Replaced(
+                keep=True, until=now + pause, writes=(annotate(reference_to(permission), key, rfc3339(now)),)
+            )
         if now < first_check + pause:
-            return Replaced(stays=True, until=first_check + pause)
-        return Replaced(stays=False)
+            return Replaced(keep=True, until=first_check + pause)
+        return Replaced(keep=False)

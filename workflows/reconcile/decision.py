@@ -30,7 +30,7 @@ class Write:
 
     exact  the write is refused if the object has changed since it was read
     log    a line to log after the write
-    doing  introduces the error if the write fails
+    context  introduces the error if the write fails
     """
 
     act: Act
@@ -40,7 +40,7 @@ class Write:
     body: dict[str, Any] = field(default_factory=dict)
     exact: bool = False
     log: str = ""
-    doing: str = ""
+    context: str = ""
 
     @property
     def key(self) -> Key:
@@ -51,25 +51,25 @@ class Write:
 class Decision:
     """A verdict and the next writes. The step decides again after these writes.
 
-    do      the writes in order; those with the same act and kind may run side by side
+    writes  the writes in order; those with the same act and kind may run side by side
     fields  the status fields to set
-    stays   a controller may respond within seconds, so a step that has just written waits for it
+    linger  a controller may respond within seconds, so a step that has just written waits for it
     """
 
     verdict: Verdict
-    do: tuple[Write, ...] = ()
+    writes: tuple[Write, ...] = ()
     fields: dict[str, Any] = field(default_factory=dict)
-    stays: bool = False
+    linger: bool = False
 
     @property
     def outcome(self) -> Outcome:
         return Outcome(verdicts=(self.verdict,), fields=self.fields)
 
 
-def write(act: Act, wanted: Body, *, exact: bool = False, log: str = "", doing: str = "") -> Write:
+def write(act: Act, wanted: Body, *, exact: bool = False, log: str = "", context: str = "") -> Write:
     kind, namespace, name = Key.of(wanted)
     return Write(
-        act=act, kind=kind, namespace=namespace, name=name, body=dict(wanted), exact=exact, log=log, doing=doing
+        act=act, kind=kind, namespace=namespace, name=name, body=dict(wanted), exact=exact, log=log, context=context
     )
 
 

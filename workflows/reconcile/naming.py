@@ -15,7 +15,7 @@ WATCHER_LEASE = "c5c3-orders-watcher"
 """The Lease for the watchers' leader election, in their namespace."""
 
 REFERENCE_LEASE = "c5c3.openstack.c5c3.io"
-"""The reference operator's leader election Lease."""
+"""CobaltCore's leader election Lease."""
 
 
 def child_prefix(order: OrderRef, segment: str) -> str:

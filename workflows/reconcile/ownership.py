@@ -42,7 +42,7 @@ class Marks:
     def _orphaned(self, meta: Meta) -> bool:
         """True if the garbage collector has removed the order's reference and left the namespace as the only owner.
 
-        Children from the reference operator have no labels that could identify them then.
+        Children from CobaltCore have no labels that could identify them then.
         """
         bare = not any(key.startswith("c5c3.io/") for key in meta.labels)
         return bare and not _controlled(meta) and any(each.get("kind") == "Namespace" for each in meta.owner_references)

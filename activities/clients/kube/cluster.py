@@ -31,7 +31,7 @@ from workflows.reconcile import naming
 Object = dict[str, Any]
 
 FIELD_MANAGER = naming.FIELD_MANAGER
-"""The field manager of every apply. It is the reference operator's, so that orders can move between the two."""
+"""The field manager of every apply. It is CobaltCore's, so that orders can move between the two."""
 
 _APPLY = "application/apply-patch+yaml; charset=utf-8"
 """With the parameter, the `kubernetes` package sends the bytes as they are. Its own JSON is not always valid YAML."""
@@ -234,9 +234,9 @@ class Cluster:
             query["labelSelector"] = selector(labels)
         if name:
             query["fieldSelector"] = f"metadata.name={name}"
-        doing = f"watching {kind.plural}{self.connection.where}"
+        context = f"watching {kind.plural}{self.connection.where}"
         accept = _METADATA.format("PartialObjectMetadata") if metadata_only else _WHOLE
-        request = Request("GET", kind, f"{kind.path(namespace)}?{urlencode(query)}", doing, {"Accept": accept})
+        request = Request("GET", kind, f"{kind.path(namespace)}?{urlencode(query)}", context, {"Accept": accept})
         async with aclosing(self.connection.stream(request, silence)) as events:
             async for event in events:
                 yield event
@@ -257,13 +257,13 @@ class Cluster:
     ) -> Object:
         made = ((body or {}).get("metadata") or {}).get("name") if method == "POST" else None
         target = "/".join(part for part in (namespace, name or made, sub) if part)
-        doing = f"{_VERBS[method]} {kind.kind} {target}".rstrip() + self.connection.where
+        context = f"{_VERBS[method]} {kind.kind} {target}".rstrip() + self.connection.where
         attributes = {"k8s.cluster": self.name or "management", "k8s.kind": kind.kind, "k8s.object": target}
         path = path or kind.path(namespace, name, sub)
         if query:
             path += f"?{urlencode(query)}"
         headers = {"Accept": accept, "Content-Type": content_type or "application/json"}
-        request = Request(method, kind, path, doing, headers, _yaml(body) if content_type == _APPLY else body)
+        request = Request(method, kind, path, context, headers, _yaml(body) if content_type == _APPLY else body)
         with _span(f"{method} {kind.plural}", attributes) as span:
             return await self.connection.call(request, span)
 

@@ -35,12 +35,12 @@ _NO_ANSWER = (TimeoutError, aiohttp.ClientError, OSError)
 
 @dataclass(frozen=True)
 class Request:
-    """One request. `doing` introduces its errors."""
+    """One request. `context` introduces its errors."""
 
     method: str
     kind: Kind
     path: str
-    doing: str
+    context: str
     headers: Mapping[str, str]
     body: object = None
 
@@ -82,32 +82,32 @@ class Connection:
 
     async def call(self, request: Request, span: trace.Span) -> dict[str, Any]:
         """The response's object. Raises `ClusterError`."""
-        doing = request.doing
-        self._refuse_while_silent(doing)
-        busy = ClusterError(doing, 0, "NoAnswer", "the cluster is slow, and other orders already wait for it")
+        context = request.context
+        self._refuse_while_silent(context)
+        busy = ClusterError(context, 0, "NoAnswer", "the cluster is slow, and other orders already wait for it")
         try:
             # Pauses count towards the time limit, which bounds how late a write can reach the server.
             async with slots.using(self._name, busy), asyncio.timeout(REQUEST_SECONDS) as limit:
                 status, data = await self._exchange(request, limit)
         except (*_NO_ANSWER, ValueError) as error:
-            raise ClusterError(doing, 0, type(error).__name__, self._record_silence(error)) from None
+            raise ClusterError(context, 0, type(error).__name__, self._record_silence(error)) from None
         self._silence = _Silence()
         span.set_attribute("http.response.status_code", status)
         self.refused = f"the API server{self.where} does not accept our login" if status == 401 else ""
         if status >= 400:
-            raise responses.refusal(doing, status, data)
+            raise responses.refusal(context, status, data)
         if (result := responses.parsed(data)) is None:
-            raise responses.unreadable(doing, status)
+            raise responses.unreadable(context, status)
         return result
 
     async def stream(self, request: Request, silence: float) -> AsyncGenerator[dict[str, Any]]:
         """The events of a watch. Raises `ClusterError`, also after `silence` seconds without data."""
-        kind, doing = request.kind, request.doing
-        await self._pauses.wait(kind, doing, time.monotonic())
+        kind, context = request.kind, request.context
+        await self._pauses.wait(kind, context, time.monotonic())
         try:
             async with await self._send(request, silence=silence) as response:
                 if response.status >= 400:
-                    refusal = responses.refusal(doing, response.status, await response.read())
+                    refusal = responses.refusal(context, response.status, await response.read())
                     self._pauses.record(kind, refusal, response.headers.get("Retry-After", ""))
                     raise refusal
                 async for line in responses.lines(response.content):
@@ -115,21 +115,21 @@ class Connection:
                     if event["type"] == "ERROR":
                         status = event["object"]
                         code, reason = int(status.get("code") or 500), status.get("reason") or ""
-                        refusal = ClusterError(doing, code, reason, status.get("message") or "")
+                        refusal = ClusterError(context, code, reason, status.get("message") or "")
                         self._pauses.record(kind, refusal, str((status.get("details") or {}).get("retryAfterSeconds")))
                         raise refusal
                     yield event
         except aiohttp.SocketTimeoutError:
-            raise ClusterError(doing, 0, SILENT, f"nothing was received for {silence:g} s") from None
+            raise ClusterError(context, 0, SILENT, f"nothing was received for {silence:g} s") from None
         except _NO_ANSWER as error:
-            raise ClusterError(doing, 0, type(error).__name__, self.transport.explain(error)) from None
+            raise ClusterError(context, 0, type(error).__name__, self.transport.explain(error)) from None
 
     async def _exchange(self, request: Request, limit: asyncio.Timeout) -> tuple[int, bytes]:
         """Status and body. The request is repeated if the server has refused it and requested a short pause."""
         began = time.monotonic()
         while True:
             async with self._room:
-                await self._pauses.wait(request.kind, request.doing, began)
+                await self._pauses.wait(request.kind, request.context, began)
                 async with await self._send(request, limit=limit) as response:
                     status = response.status
                     data = await response.read()
@@ -187,7 +187,7 @@ class Connection:
             self.refused = f"requests to the API server{self.where} fail: {cause}"
         return cause
 
-    def _refuse_while_silent(self, doing: str) -> None:
+    def _refuse_while_silent(self, context: str) -> None:
         """Fails at once while a target cluster is down, except for one trial request every `SILENT_SECONDS`.
 
         Otherwise the steps that wait for the cluster would occupy all slots of the worker.
@@ -197,5 +197,5 @@ class Connection:
         now = time.monotonic()
         if now < self._silence.trial_at:
             error = Outage if now - self._silence.since > SILENT_SECONDS else ClusterError
-            raise error(doing, 0, "NoAnswer", "the cluster has not answered lately; it is asked every few seconds")
+            raise error(context, 0, "NoAnswer", "the cluster has not answered lately; it is asked every few seconds")
         self._silence.trial_at = now + SILENT_SECONDS

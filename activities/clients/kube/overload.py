@@ -31,18 +31,18 @@ class Pauses:
     def record(self, kind: Kind, error: ClusterError, retry_after: str) -> bool:
         """Starts the pause that came with the error, in seconds or as a date. False without a pause."""
         seconds = _seconds(retry_after)
-        if not (seconds > 0 and error.passing):
+        if not (seconds > 0 and error.transient):
             return False
         scope = None if error.status in (429, 503) and _CACHE_NOT_READY not in str(error) else kind
         self._until[scope] = max(self._until.get(scope, 0.0), time.monotonic() + min(seconds, _LONGEST_SECONDS))
         return True
 
-    async def wait(self, kind: Kind, doing: str, began: float) -> None:
+    async def wait(self, kind: Kind, context: str, began: float) -> None:
         """Returns when a request may be sent. Raises `Overloaded` if that is too long after `began`."""
         while (until := max(self._until.get(None, 0.0), self._until.get(kind, 0.0))) > (now := time.monotonic()):
             seconds = (until - now) * random.uniform(1, 1.1)  # so that the requests do not all return at once
             if until > began + PATIENCE_SECONDS:
-                raise Overloaded(doing, seconds)
+                raise Overloaded(context, seconds)
             await asyncio.sleep(seconds)
 
 

@@ -33,24 +33,24 @@ def parsed(data: bytes) -> dict[str, Any] | None:
     return found if isinstance(found, dict) else None
 
 
-def unreadable(doing: str, status: int) -> ClusterError:
-    return ClusterError(doing, status, "Unreadable", "the response is not that of a Kubernetes API server")
+def unreadable(context: str, status: int) -> ClusterError:
+    return ClusterError(context, status, "Unreadable", "the response is not that of a Kubernetes API server")
 
 
-def refusal(doing: str, status: int, data: bytes) -> ClusterError:
+def refusal(context: str, status: int, data: bytes) -> ClusterError:
     """The server's refusal as an error; the only text taken from it is the Status' message."""
     body = parsed(data)
     if body is None or body.get("kind") != "Status":
         if status == 404:
-            return NotServed(doing, status, "NotServed", "the API server does not serve this kind; is its CRD there?")
+            return NotServed(context, status, "NotServed", "the API server does not serve this kind; is its CRD there?")
         if status == 429:
-            return ClusterError(doing, status, "TooManyRequests", "")
-        return unreadable(doing, status)
+            return ClusterError(context, status, "TooManyRequests", "")
+        return unreadable(context, status)
     reason, message = body.get("reason") or "", body.get("message") or ""
     details = body.get("details") or {}
     if status == 404 and not details.get("name"):
-        return NotServed(doing, status, "NotServed", message)
+        return NotServed(context, status, "NotServed", message)
     if any(cause.get("field") == "metadata.uid" for cause in details.get("causes") or []):
         # If the object was re-created, the server rejects the apply as a change of uid, possibly among other causes.
-        return Conflict(doing, 409, "Conflict", "another object has the name")
-    return (Conflict if status == 409 else ClusterError)(doing, status, reason, message)
+        return Conflict(context, 409, "Conflict", "another object has the name")
+    return (Conflict if status == 409 else ClusterError)(context, status, reason, message)

@@ -70,7 +70,7 @@ class OpenBaoConnection:
 
     def __init__(self, bao: Bao, context: ssl.SSLContext, jwt: str, seconds: float, until: float) -> None:
         if not bao.server.startswith("https://"):
-            raise OpenBaoError(f"the store's OpenBao server {bao.server!r} is not https://", passing=False)
+            raise OpenBaoError(f"the store's OpenBao server {bao.server!r} is not https://", transient=False)
         self._session = _Session()
         self._session.trust_env = False
         self._session.adapters.clear()
@@ -96,10 +96,10 @@ class OpenBaoConnection:
             if error.status != 403:
                 raise
             role = f"OpenBao's role {ROLE} must accept the worker's token{_claims(self._jwt)}. "
-            raise OpenBaoError(f"{role}{_NO_REVIEW}{error}", error.status, passing=True) from None
+            raise OpenBaoError(f"{role}{_NO_REVIEW}{error}", error.status, transient=True) from None
         token = (answer.get("auth") or {}).get("client_token")
         if not isinstance(token, str) or not token:
-            raise OpenBaoError(f"OpenBao answered POST auth/{mount}/login without a token", passing=False)
+            raise OpenBaoError(f"OpenBao answered POST auth/{mount}/login without a token", transient=False)
         self._adapter.token = token
 
     def ask(
@@ -202,7 +202,9 @@ def tls(pair: Mapping[str, bytes]) -> ssl.SSLContext:
     """A context for TLS 1.2 or newer that trusts only `ca.crt` and presents the client certificate."""
     lacking = [key for key in ("ca.crt", "tls.crt", "tls.key") if not pair.get(key)]
     if lacking:
-        raise OpenBaoError(f"the client certificate for OpenBao is incomplete: no {', '.join(lacking)}", passing=False)
+        raise OpenBaoError(
+            f"the client certificate for OpenBao is incomplete: no {', '.join(lacking)}", transient=False
+        )
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # a company's issuer is an intermediate, without its root
@@ -212,7 +214,7 @@ def tls(pair: Mapping[str, bytes]) -> ssl.SSLContext:
             context.load_cert_chain(file)
     except (ssl.SSLError, ValueError) as error:
         reason = getattr(error, "reason", None) or type(error).__name__
-        raise OpenBaoError(f"the client certificate for OpenBao cannot be used: {reason}", passing=False) from None
+        raise OpenBaoError(f"the client certificate for OpenBao cannot be used: {reason}", transient=False) from None
     return context
 
 
@@ -220,7 +222,9 @@ def _pem(pair: Mapping[str, bytes], key: str) -> bytes:
     try:
         return saved.pem(pair[key])
     except saved.Unreadable as error:
-        raise OpenBaoError(f"the client certificate for OpenBao cannot be used: {key} {error}", passing=False) from None
+        raise OpenBaoError(
+            f"the client certificate for OpenBao cannot be used: {key} {error}", transient=False
+        ) from None
 
 
 def _claims(jwt: str) -> str:

@@ -64,7 +64,7 @@ class OpenBao:
             text = f"the ServiceAccount token {self._token_file} {cause}"
             if isinstance(error, FileNotFoundError):
                 text += ". Outside a pod, set C5C3_SERVICE_ACCOUNT_TOKEN_FILE to a token of the product's account"
-            raise OpenBaoError(text, passing=False) from None
+            raise OpenBaoError(text, transient=False) from None
         connection = OpenBaoConnection(bao, tls(pair), jwt, self._seconds, until)
         try:
             connection.login(bao.mount)
@@ -107,7 +107,7 @@ class Session:
         except OpenBaoError as error:
             if error.status != 400:
                 raise
-            raise UsersStay(str(error), error.status, passing=True) from None
+            raise UsersStay(str(error), error.status, transient=True) from None
 
     async def delete_role(self, name: str) -> None:
         """Deletes the role if it exists."""

@@ -15,7 +15,7 @@ class OtherProvider(OpenBaoError):
 
 
 async def bao_of(management: Cluster, ref: Mapping[str, str], namespace: str) -> Bao:
-    """OpenBao's address from the plane's store, or the reference operator's default if the store is missing."""
+    """OpenBao's address from the plane's store, or CobaltCore's default if the store is missing."""
     return await stored_bao(management, ref, namespace) or Bao()
 
 
@@ -33,6 +33,6 @@ async def stored_bao(management: Cluster, ref: Mapping[str, str], namespace: str
         raise OtherProvider(
             f"{ref['kind']} {name} has spec.provider.{min(provider)}, but databases take OpenBao's address from"
             " spec.provider.vault: set spec.secretStoreRef of the ControlPlane to a store with that provider",
-            passing=False,
+            transient=False,
         )
     return Bao.of(Vault.model_validate(provider.get("vault") or {}))

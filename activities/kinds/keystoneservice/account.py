@@ -101,7 +101,7 @@ async def _sweep_despite(ctx: ServiceContext, refused: Decision) -> Decision:
         try:
             found = await ctx.read(projection, ACCOUNT)
             return await projection.drive(
-                lambda seen: replace(refused, do=ctx.decide_sweep(sweep.OF_DECLARED_ACCOUNT, found, seen).do)
+                lambda seen: replace(refused, writes=ctx.decide_sweep(sweep.OF_DECLARED_ACCOUNT, found, seen).writes)
             )
         except ClusterError as error:  # report the refusal; a later reconciliation sweeps
             _log.info("not swept yet: %s", error, extra=ctx.log)

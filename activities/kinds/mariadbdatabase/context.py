@@ -41,7 +41,7 @@ _NEW = timedelta(minutes=10)
 """Minimum age of a client certificate before it is reissued. Orders share it, so one reissue is enough."""
 
 _LAST_RESORT = {"kind": "ClusterSecretStore", "name": "openbao-cluster-store"}
-"""The store that the reference operator uses when the plane is gone."""
+"""The store that CobaltCore uses when the plane is gone."""
 
 
 @dataclass(frozen=True)

@@ -33,7 +33,7 @@ async def drop_users(shared: StepContext, lockout: Lockout) -> Progress:
             message = f"They may not have been dropped; end them with `c5c3-orders rotate --now`. OpenBao: {error}"
             return impossible(_WHAT, message)
         return pending(_WHAT, f"OpenBao cannot drop them: {error}")
-    return Progress() if lockout.undo and not progress.stays else progress
+    return Progress() if lockout.undo and not progress.linger else progress
 
 
 async def _drop_users(ctx: DatabaseContext) -> Progress:

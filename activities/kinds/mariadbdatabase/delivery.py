@@ -44,7 +44,7 @@ async def deliver_database(shared: StepContext) -> Decision:
     except (Unregistered, BadKubeconfig) as error:
         return unavailable(reasons.DELIVERY_READY, ctx.plane, error)
     decision = delivery.decide_delivery(ctx.order, to, state)
-    if not decision.do or ctx.guard is None:
+    if not decision.writes or ctx.guard is None:
         return decision
     return delivery.decide_delivery(ctx.order, to, await _write(ctx, ctx.guard, state, data))
 

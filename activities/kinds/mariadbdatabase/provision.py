@@ -191,7 +191,7 @@ async def _write_role(ctx: DatabaseContext, bao: Session, stored: Role | None) -
         await bao.write_role(order.role_name, order.role)
         if not same_role(await bao.read_role(order.role_name) or {}, order.role):
             text = f"OpenBao stores database role {order.role_name} otherwise than it was written"
-            raise OpenBaoError(f"{text}: remove what changes it there", passing=False)
+            raise OpenBaoError(f"{text}: remove what changes it there", transient=False)
     _log.info("role written", extra={**ctx.log, "role": order.role_name, "repaired": stored is not None})
     return None
 
@@ -208,7 +208,7 @@ async def _revoke_all(ctx: DatabaseContext, bao: Session, user: bytes) -> None:
             f"the user {user.decode(errors='replace')} still has access, because OpenBao has no lease for it: ask the"
             " database's administrator to drop it"
         )
-        raise OpenBaoError(text, passing=False)
+        raise OpenBaoError(text, transient=False)
     _log.info("all credentials revoked", extra={**ctx.log, "role": ctx.order.role_name})
 
 

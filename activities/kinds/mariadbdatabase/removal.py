@@ -92,7 +92,7 @@ async def _remove(ctx: DatabaseContext, guard: WriteGuard) -> Removing:
             _log.warning("the deletion waits: %s", error, extra=ctx.log)
             return Removing(left=(_to_be_withdrawn(ctx),))
         await _if_served(ctx, projection.follow(DATABASE, ctx.plane.keystone_namespace))
-        if _decided(ctx, projection.seen).do:  # log once; later reconciliations only wait
+        if _decided(ctx, projection.seen).writes:  # log once; later reconciliations only wait
             _log_withdrawal(ctx, bao, withdrawn=withdrawn)
         order = ctx.order
         created = bool(ctx.inputs.order.status.get("databaseName") or projection.seen.of(manifests.database(order)))
@@ -193,7 +193,7 @@ async def withdraw(ctx: DatabaseContext, bao: Bao | None, guard: WriteGuard, sec
         raise
     except OpenBaoError as error:
         text = f'removing OpenBao database role "{role}": {error}'
-        raise OpenBaoError(text, error.status, passing=error.passing) from None
+        raise OpenBaoError(text, error.status, transient=error.transient) from None
     return True
 
 
@@ -324,7 +324,7 @@ async def _sweep(ctx: DatabaseContext, children: Children, schema: Schema, *, wa
 
     def decide(seen: Seen) -> Removing:
         removing = _decided(ctx, seen, (children,), schema=schema)
-        return replace(removing, stays=waits and bool(removing.left))
+        return replace(removing, linger=waits and bool(removing.left))
 
     async with ctx.projection_over({SECRET: ctx.home}) as projection:
         if children is DELIVERED_SECRET:
@@ -338,19 +338,19 @@ async def _drop_claims(ctx: DatabaseContext, guard: WriteGuard, claim: str, sche
     """Releases the schema's name, unless the order's schema is retained.
 
     A retained schema stays claimed, so that a re-created order gets it back, but the claim loses its child labels. An
-    order taken over from the reference operator creates that claim now.
+    order taken over from CobaltCore creates that claim now.
     """
     await guard.check()
     cluster, order, namespace = ctx.management, ctx.inputs.ref, ctx.inputs.order.plane_namespace
     labels = manifests.marks(order, "").labels
     if claim:
-        stays = schema is Schema.KEPT
-        if stays:
+        kept = schema is Schema.KEPT
+        if kept:
             holder = await claims.claim(cluster, namespace, claim, order.workflow_id, labels)
         else:
             holder = await claims.holder_of(cluster, namespace, claim)
         if holder == order.workflow_id:
-            await claims.relabel(cluster, namespace, claim, dict.fromkeys(labels) if stays else labels)
+            await claims.relabel(cluster, namespace, claim, dict.fromkeys(labels) if kept else labels)
     await claims.drop(cluster, namespace, labels)
 
 

@@ -22,7 +22,7 @@ async def cut_off_users(ctx: StepContext, lockout: Lockout) -> Progress:
 
     def record_request(seen: Seen) -> Progress:
         vhost = ctx.children.own(BROKER_VHOST, "vhost", seen)
-        return Progress(do=revoking_all(vhost, ctx.children.generations(BROKER_USER, topology.USER, seen)))
+        return Progress(writes=revoking_all(vhost, ctx.children.generations(BROKER_USER, topology.USER, seen)))
 
     async with await children.projection_of(ctx) as projection:
         made = await children.read(ctx, projection)

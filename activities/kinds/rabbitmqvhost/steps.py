@@ -118,7 +118,7 @@ async def _leave(ctx: StepContext, projection: Projection, former: Missing) -> D
     declared = (topology.PERMISSIONS, topology.USERS, topology.VHOSTS)
     removing = await projection.drive(lambda seen: decide_removal(declared, ctx.marks, ctx.plane, seen))
     message = f"{former.message} The vhost is made again on {bus.cluster_name(ctx.plane)}, without its messages."
-    return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_VHOST, message), do=removing.do)
+    return Decision(verdict=not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_VHOST, message), writes=removing.writes)
 
 
 async def _topology(ctx: StepContext) -> Topology:

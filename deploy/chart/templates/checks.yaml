@@ -7,7 +7,7 @@
 {{- fail "worker.versioning.deploymentName and worker.versioning.buildId belong together: set both or neither." }}
 {{- end }}
 {{- if and $v.planes.serve $v.worker.settings.serveBesideReference }}
-{{- fail "planes.serve and worker.settings.serveBesideReference exclude each other, because the reference operator serves all ControlPlanes." }}
+{{- fail "planes.serve and worker.settings.serveBesideReference exclude each other, because CobaltCore serves all ControlPlanes." }}
 {{- end }}
 {{- if and $v.planes.openBaoURL (not $v.planes.serve) }}
 {{- fail "planes.openBaoURL is only for served planes: set planes.serve too." }}

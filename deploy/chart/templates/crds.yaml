@@ -1,5 +1,5 @@
 {{- /* The kinds of orders and their admission policy, a part of their rules. They are templates, because Helm never upgrades the files in crds/. */}}
-{{- /* The folder upstream has ControlPlane, which belongs to the reference operator unless planes are served. */}}
+{{- /* The folder upstream has ControlPlane, which belongs to CobaltCore unless planes are served. */}}
 {{- if .Values.crds.install }}
 {{- $root := . }}
 {{- range $path, $_ := .Files.Glob (ternary "files/crds/*.yaml" "files/crds/**.yaml" (empty .Values.planes.serve)) }}

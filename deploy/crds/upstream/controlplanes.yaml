@@ -1,4 +1,4 @@
-# The part of the reference operator's ControlPlane that this product reads. The chart installs it with planes.serve. Where the reference
+# The part of CobaltCore's ControlPlane that this product reads. The chart installs it with planes.serve. Where CobaltCore
 # operator runs, its own CRD rules. Whatever is not listed here is kept as it is, so that a full ControlPlane is admitted and read back unharmed.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition

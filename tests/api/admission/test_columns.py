@@ -1,4 +1,4 @@
-"""What `kubectl get` shows of each kind: the API server's own Table, against the columns of the reference."""
+"""What `kubectl get` shows of each kind: the API server's own Table, against the columns of CobaltCore."""
 
 from __future__ import annotations
 

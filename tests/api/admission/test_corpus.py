@@ -63,7 +63,7 @@ def test_corpus(api: Api, namespace: str, case: Case) -> None:
 
 
 def test_a_full_plane_is_read_back_unharmed(api: Api, namespace: str) -> None:
-    """Fields outside the subset must survive, because orders may run beside the reference operator's planes."""
+    """Fields outside the subset must survive, because orders may run beside CobaltCore's planes."""
     unknown: Object = {"a": [1, {"b": None, "c": "x"}], "d": {"e": 1.5}}
     spec: Object = {
         "openStackRelease": "2025.2",

@@ -449,7 +449,7 @@ async def test_a_database_without_claim_and_schema_still_has_its_name(ordering: 
     first, namespace = await ordering.ready(), ordering.world.plane_ns
     await ordering.admin.delete_all(LEASE, namespace, manifests.marks(first, "").labels)
     ordering.mariadb.schemas.clear()
-    if not labelled:  # as the reference operator and earlier releases create it
+    if not labelled:  # as CobaltCore and earlier releases create it
         bare: dict[str, Any] = {"metadata": {"labels": {manifests.SCHEMA_HASH: None}}}
         await ordering.admin.patch(DATABASE, namespace, f"{manifests.prefix(first)}database", bare)
     before, second = await ordering.database(first), await ordering.order("other", databaseName="reports")
@@ -689,7 +689,7 @@ async def test_a_client_certificate_of_a_former_authority_is_issued_anew_once(
             else:
                 await ordering.world.torn_down(ref)
 
-    ordering.openbao.refuse["login"] = OpenBaoError("not of ours", untrusted=True, passing=False)
+    ordering.openbao.refuse["login"] = OpenBaoError("not of ours", untrusted=True, transient=False)
     if step == "removal":
         await ordering.delete(ref)
     before = await certificate()
@@ -789,7 +789,7 @@ async def test_a_deletion_waits_for_the_server_and_names_the_way_out(ordering: O
     ref = await ordering.ready(deletionPolicy="Delete")
     before = await ordering.children()
     await ordering.delete(ref)
-    ordering.openbao.refuse["revoke"] = UsersStay("connection refused", 400, passing=True)
+    ordering.openbao.refuse["revoke"] = UsersStay("connection refused", 400, transient=True)
     (left,) = (await ordering.world.torn_down(ref)).left
     role = manifests.role_name(ref, ordering.world.plane_ns)
     assert f"bao lease revoke -force -prefix database/mariadb/creds/{role}" in left

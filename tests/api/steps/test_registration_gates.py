@@ -57,7 +57,7 @@ async def test_a_vanished_order_ends_quietly_and_no_other_error_reads_so(registe
         for step in (orders.admit, orders.examine):
             with pytest.raises(ApplicationError) as caught:
                 await run(step, ref)
-            assert caught.value.non_retryable is (not error.passing)
+            assert caught.value.non_retryable is (not error.transient)
 
 
 @pytest.mark.row("S02", "S03", "S04")

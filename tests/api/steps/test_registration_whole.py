@@ -196,7 +196,7 @@ async def test_a_claim_outlives_the_name_of_the_planes_domain(registered: Regist
 
 @pytest.mark.row("A24")
 async def test_adopt_does_not_take_over_what_another_order_keeps_without_a_claim(registered: Registered) -> None:
-    """An order migrated from the reference operator has no claim."""
+    """An order migrated from CobaltCore has no claim."""
     await registered.plane()
     first = await registered.ready()
     for lease in await registered.leases():
@@ -510,7 +510,7 @@ def eight_hex(text: str) -> str:
 
 
 class Reference:
-    """A registration as the reference operator leaves it, built without the product's code."""
+    """A registration as CobaltCore leaves it, built without the product's code."""
 
     def __init__(self, registered: Registered, uid: str) -> None:
         self.r, self.ns, self.plane = registered, registered.world.order_ns, registered.world.plane_ns
@@ -588,7 +588,7 @@ class Reference:
         return {"metadata": {"name": name, "namespace": namespace, "labels": self.labels, **owners}, "data": encoded}
 
     async def lay_down(self) -> None:
-        """Creates all objects as they are once the reference operator reports Ready."""
+        """Creates all objects as they are once CobaltCore reports Ready."""
         admin = self.r.admin
         await admin.create(SECRET, self.secret(f"{self.p}password-v1", self.plane, {"password": self.password}))
         await admin.create(SECRET, self.secret(f"{self.p}source", self.ns, self.source()))
@@ -598,7 +598,7 @@ class Reference:
             meta = {"name": child, "namespace": self.plane, "labels": self.labels, "annotations": mark}
             await admin.apply(KINDS[kind], {"metadata": meta, "spec": spec}, force=True)
         await self.r.korc.turn()
-        # The reference leaves its labels off these two.
+        # CobaltCore leaves its labels off these two.
         mark = {"c5c3.io/keystoneservice-push-hash": self.digest}
         await admin.apply(PUSH_SECRET, self.delivery(f"{self.p}backup", self.push(), mark), force=True)
         pushed = await self.r.eso.push(f"{self.p}backup")
@@ -622,7 +622,7 @@ async def a_registration_of_the_reference(registered: Registered) -> tuple[Order
     now = "2026-01-01T00:00:00Z"
     said = [("CatalogReady", "CatalogRegistered"), ("AccountReady", "AccountProvisioned"), ("Ready", "AllReady")]
     conditions = [
-        {"type": type_, "status": "True", "reason": reason, "message": "by the reference", "observedGeneration": 1,
+        {"type": type_, "status": "True", "reason": reason, "message": "by CobaltCore", "observedGeneration": 1,
          "lastTransitionTime": now}
         for type_, reason in said
     ]  # fmt: skip
@@ -694,7 +694,7 @@ async def test_a_registration_of_the_reference_is_carried_on_with_no_write_but_t
 async def test_and_back_what_we_leave_is_what_the_reference_would_write(registered: Registered) -> None:
     """Names and fields match, except for the project's tag and the ids recorded on User and Service.
 
-    The reference operator's applies remove those, and K-ORC tracks the resources by id. The reference operator ignores
+    CobaltCore's applies remove those, and K-ORC tracks the resources by id. CobaltCore ignores
     our Leases.
     """
     await registered.plane()

@@ -168,7 +168,7 @@ async def of_nobody(services: Services, signaller: Mine, mine: OrderRef, made: l
 
 
 async def by_owner(services: Services, signaller: Mine, mine: OrderRef, order: Object) -> None:
-    """The reference operator leaves the labels off its delivery objects."""
+    """CobaltCore leaves the labels off its delivery objects."""
     for body in services.children(order):
         if body["kind"] in (PUSH_SECRET, EXTERNAL_SECRET):
             meta = {**body["metadata"], "name": f"{body['metadata']['name']}-x", "labels": {}}

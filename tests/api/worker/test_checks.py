@@ -48,7 +48,7 @@ async def lease(api_stack: Stack, monkeypatch: pytest.MonkeyPatch) -> AsyncItera
 
 
 class Lease:
-    """The reference operator's Lease, as its leader writes it."""
+    """CobaltCore's Lease, as its leader writes it."""
 
     def __init__(self, stack: Stack) -> None:
         self._stack = stack
@@ -89,7 +89,7 @@ async def test_refuses_while_the_reference_operator_renews_its_lease(api_stack: 
         async with cluster_of(operator) as cluster:
             await check_cluster(cluster, WorkerSettings(serve_beside_reference=True), REGISTRY)
     assert said.startswith(
-        "the reference operator is running: c5c3-operator-0_1 renews the Lease c5c3-system/c5c3.openstack.c5c3.io"
+        "CobaltCore is running: c5c3-operator-0_1 renews the Lease c5c3-system/c5c3.openstack.c5c3.io"
     )
     assert "C5C3_SERVE_BESIDE_REFERENCE=true" in said
 

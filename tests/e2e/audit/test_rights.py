@@ -142,11 +142,11 @@ def test_no_request_of_the_programs_was_refused(asked: dict[str, list[Request]],
 # -- OpenBao ---------------------------------------------------------------------------------------------------------
 
 OURS = {"c5c3-operator": "", "order-db-dynamic": "", "eso-tenant": "/service-accounts/"}
-"""Policies that orders need, and which of their paths; the others are the reference's, for its own services."""
+"""Policies that orders need, and which of their paths; the others are CobaltCore's, for its own services."""
 NEVER_LOGGED = {
     # Asked for beside update, on the paths that OpenBao protects itself.
     ("c5c3-operator", "sudo"),
-    # A new secret in kv-v2 is an update to OpenBao 2.7; the reference's policy is for other versions as well.
+    # A new secret in kv-v2 is an update to OpenBao 2.7; CobaltCore's policy is for other versions as well.
     ("eso-tenant", "create data"),
 }
 

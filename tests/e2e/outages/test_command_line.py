@@ -80,7 +80,7 @@ async def objects(stage: Stage, *made: Object, cluster: str = "management") -> A
 
 @asynccontextmanager
 async def a_reference_operator(stage: Stage) -> AsyncIterator[None]:
-    """Renews the Lease as a running reference operator would."""
+    """Renews the Lease as a running CobaltCore would."""
     meta = {"name": "c5c3.openstack.c5c3.io", "namespace": "c5c3-system"}
     body = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta}
 
@@ -232,7 +232,7 @@ async def test_each_of_many_troubles_at_once_is_found_with_a_remedy(
     for area, words, remedy in (
         ("rights", ("may not list certificates.cert-manager.io",), "deploy/rbac/management.yaml"),
         ("management", ("Endpoint (openstack.k-orc.cloud/v1alpha1) is not served",), "install K-ORC"),
-        ("management", ("reference operator go-1 is running",), "scale it to zero"),
+        ("management", ("CobaltCore's operator go-1 is running",), "scale it to zero"),
         ("management", ("somebody-else holds the Lease", "did not renew it"), "watcher"),
         ("temporal", ("poll", "c5c3-orders"), "c5c3-orders worker"),  # it may have left the list of pollers
         ("temporal", (f"KeystoneProject {served.namespace}/{served.name}", "has no run"), "watcher"),

@@ -1,4 +1,4 @@
-"""An order that the reference operator served is carried on as it is."""
+"""An order that CobaltCore served is carried on as it is."""
 
 from __future__ import annotations
 
@@ -48,10 +48,10 @@ async def test_an_order_of_the_reference_operator_is_carried_on_without_a_write(
                 {
                     "type": "ProjectReady",
                     "reason": "ProjectProvisioned",
-                    "message": "as the reference says it",
+                    "message": "as CobaltCore wrote it",
                     **words,
                 },
-                {"type": "Ready", "reason": "AllReady", "message": "as the reference says it", **words},
+                {"type": "Ready", "reason": "AllReady", "message": "as CobaltCore wrote it", **words},
             ],
             "observedGeneration": 1,
             "projectID": row["id"],

@@ -215,4 +215,4 @@ async def test_a_server_that_is_away_does_not_tell_whose_a_schema_is(bank: Bank,
     steps.database_tenant(Tenant("openstack", "away", "127.0.0.1:1"), "x")
     with pytest.raises(OpenBaoError, match="connection refused") as caught:
         await session.run(NAME, claiming("reports", "u1", "away"))
-    assert caught.value.passing
+    assert caught.value.transient

@@ -30,7 +30,7 @@ async def test_a_stack_that_is_well_is_said_to_be(real_stack: Stage) -> None:
         assert found(said, "workers poll")["text"].count("worker@") <= 1, "stopped workers are not listed"
         assert (said.code, said.json["healthy"]) == (0, True)
         for words in (("search attributes",), ("workers poll", "and answer"), ("kinds are served at the versions",),
-                      ("renews the Lease", "watcher"), ("no reference operator",), ("edge-1 answers",),
+                      ("renews the Lease", "watcher"), ("CobaltCore is not running",), ("edge-1 answers",),
                       ("ServiceAccount c5c3-system/c5c3-operator has all",), ("edge-1's registration has all",),
                       ("no child and no claim is left",), ("OpenBao at",)):  # fmt: skip
             assert [each for each in said.json["checks"] if all(word in each["text"] for word in words)], words

@@ -1,4 +1,4 @@
-# The subset in deploy/crds/upstream. The reference operator checks some of these rules in a webhook; here all are CEL.
+# The subset in deploy/crds/upstream. CobaltCore checks some of these rules in a webhook; here all are CEL.
 plural: controlplanes
 base:
   apiVersion: c5c3.io/v1alpha1

@@ -1,5 +1,5 @@
-# Limits are bytes in the reference and code points in a CRD. For metadata.name, which is ASCII, that is the same; for projectName the
-# reference's bound is a CRD bound too, so multi-byte names count by character in both.
+# Limits are bytes in CobaltCore and code points in a CRD. For metadata.name, which is ASCII, that is the same; for projectName
+# CobaltCore's bound is a CRD bound too, so multi-byte names count by character in both.
 plural: keystoneprojects
 base: &base
   apiVersion: c5c3.io/v1alpha1

@@ -1,4 +1,4 @@
-# Numbered cases come from the reference operator's corpus. Its webhook rules are CEL here, so fields and messages are
+# Numbered cases come from CobaltCore's corpus. Its webhook rules are CEL here, so fields and messages are
 # the schema's. A policy freezes controlPlaneRef.namespace, and its refusal names no field.
 plural: keystoneservices
 base: &base
@@ -67,7 +67,7 @@ create:
   - {case: a URL of a query without a host, set: {spec.catalog.endpoints.0.url: "https://?a=b"}, refused: url must be an absolute http or https URL with a host, field: "spec.catalog.endpoints[0].url"}
   - {case: a URL whose port is none, set: {spec.catalog.endpoints.0.url: "https://a:port/"}, refused: url must be an absolute http or https URL with a host, field: "spec.catalog.endpoints[0].url"}
   - {case: a URL with a template of Keystone's, set: {spec.catalog.endpoints.0.url: "https://volume.example.com/v3/$(project_id)s"}, admitted: true}
-  # Python's own spelling of the template is a broken escape to a URL parser, in the reference as here.
+  # Python's own spelling of the template is a broken escape to a URL parser, in CobaltCore as here.
   - {case: a URL with a broken escape, set: {spec.catalog.endpoints.0.url: "https://volume.example.com/v3/%(project_id)s"}, refused: "write a placeholder as $(project_id)s", field: "spec.catalog.endpoints[0].url"}
   - {case: a URL with an escape, set: {spec.catalog.endpoints.0.url: "https://a/my%20volumes"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}
   - {case: a URL with an escape that Keystone garbles, set: {spec.catalog.endpoints.0.url: "https://a/my%20service"}, refused: a placeholder that Keystone cannot expand, field: "spec.catalog.endpoints[0].url"}

@@ -310,7 +310,7 @@ class FakeProject(Dictated):
 
     async def check(self, inputs: StepInput) -> CheckResult:
         decision = raised(self._world.find)
-        return self.looked(decision.outcome, due=bool(decision.do))
+        return self.looked(decision.outcome, due=bool(decision.writes))
 
 
 def raised(finding: Finding | Exception) -> Finding:

@@ -62,7 +62,7 @@ async def patiently(ask: Callable[[], Awaitable[T]]) -> T:
         try:
             return await ask()
         except ClusterError as error:
-            if not error.passing or isinstance(error, Conflict):
+            if not error.transient or isinstance(error, Conflict):
                 raise
             await asyncio.sleep(0.5)
     return await ask()

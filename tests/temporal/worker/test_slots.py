@@ -85,7 +85,7 @@ async def test_a_silent_cluster_occupies_only_its_share(temporal_env: WorkflowEn
 
         async with crowd(temporal_env, two_requests, ORDERS - SHARE) as results:
             assert server.asked == 2 * SHARE
-            assert all(isinstance(each, ClusterError) and each.passing for each in results)
+            assert all(isinstance(each, ClusterError) and each.transient for each in results)
         await cluster.close()
 
 
@@ -106,7 +106,7 @@ async def test_openbao_turns_orders_away_only_while_it_is_slow(
 
         async with crowd(temporal_env, log_in, ORDERS - SHARE if delay else ORDERS) as results:
             assert server.calls.count(f"POST {LOGIN}") == (SHARE if delay else ORDERS)
-            assert {isinstance(each, OpenBaoError) and each.passing for each in results} == {bool(delay)}
+            assert {isinstance(each, OpenBaoError) and each.transient for each in results} == {bool(delay)}
             server.delay = 0
 
 

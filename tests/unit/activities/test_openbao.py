@@ -180,7 +180,7 @@ async def test_whose_a_schema_is_comes_back_as_the_servers_error(
 
 @pytest.mark.row("M09")
 @pytest.mark.parametrize(
-    ("status", "words", "said", "passing"),
+    ("status", "words", "said", "transient"),
     [
         (500, "dial tcp 10.0.0.1:3306: connect: connection refused", "connection refused", True),
         (500, "Error 1290 (HY000): The MariaDB server is running with the --read-only option", "read-only", True),
@@ -189,7 +189,7 @@ async def test_whose_a_schema_is_comes_back_as_the_servers_error(
     ],
 )
 async def test_any_other_answer_does_not_tell_whose_a_schema_is(
-    server: ScriptedOpenBao, client: OpenBao, status: int, words: str, said: str, passing: bool
+    server: ScriptedOpenBao, client: OpenBao, status: int, words: str, said: str, transient: bool
 ) -> None:
     for method in ("POST", "DELETE"):
         server.says(f"{method} {ROLE}", 204, b"")
@@ -197,7 +197,7 @@ async def test_any_other_answer_does_not_tell_whose_a_schema_is(
     async with client.session(server.bao, server.pair, soon()) as session:
         with pytest.raises(OpenBaoError, match=said) as caught:
             await session.run(NAME, claiming("a", "key", "openstack"))
-    assert caught.value.passing == passing
+    assert caught.value.transient == transient
     assert server.calls[-2] == f"DELETE {ROLE}"
 
 
@@ -208,7 +208,7 @@ async def test_users_that_cannot_be_dropped_now_may_be_later(server: ScriptedOpe
     async with client.session(server.bao, server.pair, soon()) as session:
         with pytest.raises(UsersStay, match="connection refused") as caught:
             await session.revoke(NAME)
-    assert caught.value.passing
+    assert caught.value.transient
 
 
 @pytest.mark.row("B02")
@@ -216,13 +216,13 @@ async def test_a_404_of_a_path_that_nobody_serves_is_an_error(server: ScriptedOp
     server.says(f"GET {ROLE}", 404, {"errors": ["no handler for route 'database/mariadb/roles/x'"]})
     error = await refusal(client, server)
     assert error.status == 404
-    assert not error.passing
+    assert not error.transient
     assert "no handler for route" in str(error)
 
 
 @pytest.mark.row("B02")
 @pytest.mark.parametrize(
-    ("status", "body", "words", "passing"),
+    ("status", "body", "words", "transient"),
     [
         (500, {"errors": ["one", "1 error occurred:\n\t* two\n"]}, "one; 1 error occurred: * two", True),
         (503, {"errors": ["Vault is sealed"]}, "Vault is sealed", True),
@@ -236,12 +236,12 @@ async def test_a_404_of_a_path_that_nobody_serves_is_an_error(server: ScriptedOp
     ],
 )
 async def test_an_error_says_status_method_path_and_what_openbao_said(
-    server: ScriptedOpenBao, client: OpenBao, status: int, body: Any, words: str, passing: bool
+    server: ScriptedOpenBao, client: OpenBao, status: int, body: Any, words: str, transient: bool
 ) -> None:
     server.says(f"GET {ROLE}", status, body)
     error = await refusal(client, server)
     assert str(error) == f"OpenBao answered {status} to GET database/mariadb/roles/{NAME}: {words}"
-    assert (error.status, error.passing) == (status, passing)
+    assert (error.status, error.transient) == (status, transient)
     assert server.calls[-1] == f"POST {REVOKE_SELF}", "the token is given back after a failure"
 
 
@@ -264,11 +264,11 @@ async def test_a_standby_sends_us_to_the_active_node_and_we_go(
         active.says(f"GET {ROLE}", status, location=f"{server.bao.server}{ROLE}")
         server.says(f"GET {ROLE}", status, location=f"{active.bao.server}{ROLE}")
         error = await refusal(client, server)
-        assert (error.status, error.passing) == (status, True)
+        assert (error.status, error.transient) == (status, True)
         assert active.calls.count(f"GET {ROLE}") == 1
     for elsewhere in (f"http://127.0.0.1:{server.port}{ROLE}", "ftp://x", "https://[", "//", ""):
         server.says(f"GET {ROLE}", status, location=elsewhere)
-        assert (await refusal(client, server)).passing
+        assert (await refusal(client, server)).transient
     other = authority(tmp_path / "other", "ca")
     with serving(tmp_path / "other") as stranger:
         assert stranger.ca == other
@@ -293,7 +293,7 @@ async def test_a_redirect_that_would_turn_a_write_into_a_read_is_not_followed(
 async def test_a_403_names_the_scripts_and_an_echo_of_ours_is_cut_out(server: ScriptedOpenBao, client: OpenBao) -> None:
     server.says(f"POST {LOGIN}", 403, {"errors": [f"permission denied for {JWT}"]})
     error = await refusal(client, server)
-    assert error.passing, "OpenBao answers so, too, while it cannot reach the API server"
+    assert error.transient, "OpenBao answers so, too, while it cannot reach the API server"
     text = str(error)
     for word in (
         "reviewer's token",
@@ -385,10 +385,10 @@ async def test_nobody_there_and_a_silent_server_are_errors_in_time(server: Scrip
         nobody = Bao(server=f"https://127.0.0.1:{free.getsockname()[1]}")
     error = await refusal(client, server, bao=nobody)
     assert "Connection refused" in str(error)
-    assert error.passing
+    assert error.transient
     server.delay = 20  # less than a request's own limit, so only the step's deadline can cause the error
     error = await refusal(client, server, until=soon(1))
-    assert error.passing
+    assert error.transient
     assert "gave no answer" in str(error)
     assert "no time left" in str(await refusal(client, server, until=soon(-1)))
 
@@ -399,7 +399,7 @@ async def test_an_answer_that_only_drips_is_given_up_in_time(server: ScriptedOpe
     server.says(f"POST {LOGIN}", 200, {"auth": {"client_token": TOKEN}})
     server.drip = 0.4  # twenty seconds in all, less than a request's own limit
     error = await refusal(client, server, until=soon(1))
-    assert error.passing
+    assert error.transient
     assert "gave no answer" in str(error)
 
 
@@ -410,7 +410,7 @@ async def test_a_certificate_that_has_expired_is_said_to_be(
     ended = expired(server.ca)
     error = await refusal(client, server, pair={**server.pair, "tls.crt": ended[0], "tls.key": ended[1]})
     assert "client certificate that has expired" in str(error) or "certificate expired" in str(error)
-    assert error.passing, "cert-manager makes a new one, and each login reads it anew"
+    assert error.transient, "cert-manager makes a new one, and each login reads it anew"
     assert server.asked == []
 
 
@@ -491,7 +491,7 @@ async def test_a_token_that_cannot_be_read_is_an_error(
         file.write_bytes(content)
     error = await refusal(OpenBao(file), server)
     assert str(file) in str(error)
-    assert not error.passing
+    assert not error.transient
     assert server.asked == []
 
 

@@ -32,7 +32,7 @@ async def test_that_a_target_cluster_does_not_answer_is_remembered(monkeypatch: 
             try:
                 return await cluster.get(KEYSTONE_PROJECT, "team-a", "reporting")
             except ClusterError as error:
-                return None if error.passing else error
+                return None if error.transient else error
 
         for _ in range(connection.SILENCES):
             assert await asked() is None

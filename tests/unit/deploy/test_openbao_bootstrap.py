@@ -88,7 +88,7 @@ def test_running_it_again_changes_nothing(connection: Connection) -> None:
 
 
 def test_what_others_have_made_theirs_stays_unless_told_otherwise(connection: Connection) -> None:
-    """The reference operator's OpenBao serves more than us, and its operator's role may be bound elsewhere."""
+    """CobaltCore's OpenBao serves more than us, and its operator's role may be bound elsewhere."""
     everything(connection)
     client = connection.client()
     role = "auth/kubernetes/management/role/c5c3-operator"

@@ -96,7 +96,9 @@ def test_two_kinds_named_user_are_removed_each_by_its_own_policy() -> None:
     children = [child_of(kind, raw) for kind in (KORC_USER, BROKER_USER)]
     seen = Seen(children={Key.of(reference_to(child)): child for child in children}, now=things.NOW)
     removing = decide_removal((USERS, BROKER_USERS), marks, things.plane(), seen)
-    assert [(write.kind, list(write.body["spec"])) for write in removing.do] == [(KORC_USER, ["cloudCredentialsRef"])]
+    assert [(write.kind, list(write.body["spec"])) for write in removing.writes] == [
+        (KORC_USER, ["cloudCredentialsRef"])
+    ]
     assert [left.partition(" to be gone ")[2] for left in removing.left] == [
         "(K-ORC has not reported on it yet)",
         "(held by held)",

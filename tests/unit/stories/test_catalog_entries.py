@@ -215,7 +215,7 @@ async def test_a_service_without_an_id_leaves_a_strangers_service_alone(story):
 @pytest.mark.row("CE22")
 @in_memory(OtherTypes)
 async def test_a_stored_order_keeps_a_type_that_a_new_one_is_refused(story):
-    """The reference admits the plane's types, and has no claims. The setting lets this order come about."""
+    """CobaltCore admits the plane's types, and has no claims. The setting lets this order come about."""
     story.world.use(Runner(story.world.clusters, shared_types=frozenset({"image"})))
     story.keystone.add("Service", "glance", type="image")
     await story.order(story.one, serviceType="image", endpoints=endpoints("public"))

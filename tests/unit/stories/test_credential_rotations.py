@@ -78,7 +78,7 @@ class Rotations(Tenants):
         return sorted(each["reason"] for each in (await self.admin.list(EVENT, self.rotation.namespace))["items"])
 
     async def admin_credential(self, **meta):
-        """As the reference operator makes it. The fake K-ORC never acts on it."""
+        """As CobaltCore makes it. The fake K-ORC never acts on it."""
         self.korc.stalled = {"ApplicationCredential"}
         spec = {
             "cloudCredentialsRef": {"secretName": "a", "cloudName": "a"},

@@ -237,7 +237,7 @@ async def test_a_frozen_or_paused_order_changes_nothing_and_keeps_its_status(sto
 @pytest.mark.row("Q28")
 @story_test
 async def test_an_order_of_the_reference_is_carried_on_without_a_write(story):
-    """The reference's children have no tag, no annotation and no immutable Secret, and the order's policy."""
+    """CobaltCore's children have no tag, no annotation and no immutable Secret, and the order's policy."""
     await served(story)
     await story.admin.patch(
         BROKER_VHOST, story.plane, story.child_name("Vhost"), {"spec": {"tags": None, "deletionPolicy": "delete"}}

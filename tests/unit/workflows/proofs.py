@@ -27,7 +27,7 @@ def once_proved(decide: Callable[[Seen], Removing], seen: Seen) -> Removing:
             age=timedelta(),
             annotations=each.body["metadata"]["annotations"],
         )
-        for each in first.do
+        for each in first.writes
         if each.name.endswith(BEFORE)
     }
     return decide(replace(seen, children={**seen.children, **proofs})) if proofs else first

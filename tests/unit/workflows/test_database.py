@@ -305,7 +305,7 @@ def test_without_a_ready_server_nothing_is_done() -> None:
     assert "does not exist" in decided(scene).verdict.message
     scene.put(manifests.mariadb(scene.want), {"conditions": [{"type": "Ready", "status": "False", "reason": "Down"}]})
     decision = decided(scene)
-    assert (decision.verdict.reason, decision.verdict.requeue_after, decision.do) == ("ClusterNotReady", 10, ())
+    assert (decision.verdict.reason, decision.verdict.requeue_after, decision.writes) == ("ClusterNotReady", 10, ())
     assert "openstack/mariadb is not Ready (Down)" in decision.verdict.message
 
 
@@ -318,7 +318,7 @@ def test_refused_names_ask_for_nothing_and_for_no_quick_look(name: str, reason: 
     scene = Scene(ordered(order(name)))
     scene.server()
     decision = decided(scene)
-    assert (decision.verdict.reason, decision.verdict.requeue_after, decision.do) == (reason, 600, ())
+    assert (decision.verdict.reason, decision.verdict.requeue_after, decision.writes) == (reason, 600, ())
 
 
 @pytest.mark.row("M09")
@@ -361,11 +361,11 @@ def test_the_same_order_on_another_cluster_is_somebody_else() -> None:
 def test_a_new_schema_is_claimed_and_another_orders_claim_is_a_collision() -> None:
     scene = Scene(ordered())
     scene.server()
-    (write,) = decided(scene).do
+    (write,) = decided(scene).writes
     assert (write.act, write.name) == (Act.CLAIM, manifests.claim(scene.want))
     scene.claims[write.name] = "MariaDBDatabase:team-b/other"
     decision = decided(scene)
-    assert (decision.verdict.reason, decision.do) == ("DatabaseCollision", ())
+    assert (decision.verdict.reason, decision.writes) == ("DatabaseCollision", ())
     assert "team-b" not in decision.verdict.message
     assert f"deleting Lease openstack/{write.name}" in decision.verdict.message
     assert provision.taken_by(scene.want, scene.seen) == "MariaDBDatabase:team-b/other"
@@ -380,7 +380,10 @@ def test_the_client_certificate_is_waited_for_until_all_three_keys_are_there() -
     scene.server()
     scene.claims[manifests.claim(scene.want)] = scene.want.ref.workflow_id
     decision = decided(scene)
-    assert [(w.act, w.kind.kind) for w in decision.do] == [(Act.APPLY, "ServiceAccount"), (Act.APPLY, "Certificate")]
+    assert [(w.act, w.kind.kind) for w in decision.writes] == [
+        (Act.APPLY, "ServiceAccount"),
+        (Act.APPLY, "Certificate"),
+    ]
     assert decision.verdict.reason == "WaitingForClientCertificate"
     scene.client()
     assert decided(scene).verdict.status
@@ -389,7 +392,7 @@ def test_the_client_certificate_is_waited_for_until_all_three_keys_are_there() -
         data = {each: "" if each == lacking else "print" for each in keys}
         scene.put(database_engine.client_secret("openstack"), data=data)
         decision = decided(scene)
-        assert (decision.verdict.reason, decision.do) == ("WaitingForClientCertificate", ())
+        assert (decision.verdict.reason, decision.writes) == ("WaitingForClientCertificate", ())
         assert lacking in decision.verdict.message
 
 
@@ -402,7 +405,7 @@ def test_a_certificate_that_somebody_has_changed_is_mended_and_their_other_field
     scene.put(database_engine.certificate("openstack"), spec=spec)
     assert decided(scene).verdict.status
     scene.put(database_engine.certificate("openstack"), spec={**spec, "duration": "24h"})
-    assert [(w.act, w.kind.kind) for w in decided(scene).do] == [(Act.APPLY, "Certificate")]
+    assert [(w.act, w.kind.kind) for w in decided(scene).writes] == [(Act.APPLY, "Certificate")]
 
 
 def test_the_identity_is_not_looked_for_once_it_has_served() -> None:
@@ -421,15 +424,15 @@ def credential(scene: Scene) -> Decision:
 def test_schema_before_generator_and_each_waited_for_by_name() -> None:
     scene = Scene(ordered())
     decision = credential(scene)
-    assert [(w.act, w.kind.kind) for w in decision.do] == [(Act.APPLY, "Database")]
+    assert [(w.act, w.kind.kind) for w in decision.writes] == [(Act.APPLY, "Database")]
     scene.put(manifests.database(scene.want), {"conditions": [{"type": "Ready", "status": "False", "reason": "Failed", "message": "no"}]})  # noqa: E501  # fmt: skip
     decision = credential(scene)
-    assert (decision.verdict.reason, decision.do) == ("WaitingForDatabase", ())
+    assert (decision.verdict.reason, decision.writes) == ("WaitingForDatabase", ())
     assert "(Failed: no)" in decision.verdict.message
     scene.put(manifests.database(scene.want), READY)
     for kind in ("VaultDynamicSecret", "ExternalSecret"):
         decision = credential(scene)
-        assert [(w.act, w.kind.kind) for w in decision.do] == [(Act.APPLY, kind)]
+        assert [(w.act, w.kind.kind) for w in decision.writes] == [(Act.APPLY, kind)]
         assert decision.verdict.reason == "WaitingForCredentials"
         body = (
             manifests.generator(scene.want) if kind == "VaultDynamicSecret" else manifests.external_secret(scene.want)
@@ -478,13 +481,13 @@ def test_what_says_everything_that_is_wanted_is_not_applied_again() -> None:
     grown["spec"]["target"]["template"] |= {"engineVersion": "v2", "mergePolicy": "Replace"}
     grown["metadata"]["annotations"] = {"force-sync": "1"}
     scene.put(grown, READY)
-    assert credential(scene).do == ()
-    grown["spec"]["refreshInterval"] = "24h0m0s"  # as it is when External Secrets, or the reference, wrote it back
+    assert credential(scene).writes == ()
+    grown["spec"]["refreshInterval"] = "24h0m0s"  # as it is when External Secrets, or CobaltCore, wrote it back
     scene.put(grown, READY)
-    assert credential(scene).do == ()
+    assert credential(scene).writes == ()
     grown["spec"]["refreshInterval"] = "12h"
     scene.put(grown, READY)
-    assert [(write.act, write.kind.kind) for write in credential(scene).do] == [(Act.APPLY, "ExternalSecret")]
+    assert [(write.act, write.kind.kind) for write in credential(scene).writes] == [(Act.APPLY, "ExternalSecret")]
 
 
 def test_the_character_set_of_a_database_that_is_there_is_never_changed() -> None:
@@ -494,9 +497,9 @@ def test_the_character_set_of_a_database_that_is_there_is_never_changed() -> Non
     scene.credential()
     former = {**new, "characterSet": "utf8", "collate": "utf8_general_ci"}
     scene.put(manifests.database(scene.want), READY, spec=former)
-    assert credential(scene).do == ()
+    assert credential(scene).writes == ()
     scene.want = ordered(deletionPolicy="Delete")
-    (write,) = credential(scene).do
+    (write,) = credential(scene).writes
     assert write.body["spec"] == {**former, "cleanupPolicy": "Delete"}
 
 
@@ -505,11 +508,11 @@ def test_a_strangers_database_is_refused_and_a_policy_edit_is_applied() -> None:
     scene = Scene(ordered())
     scene.put(manifests.database(scene.want), READY, metadata={"labels": {}})
     decision = credential(scene)
-    assert (decision.verdict.reason, decision.verdict.requeue_after, decision.do) == ("DatabaseCollision", 600, ())
+    assert (decision.verdict.reason, decision.verdict.requeue_after, decision.writes) == ("DatabaseCollision", 600, ())
     scene = Scene(ordered())
     scene.credential()
     scene.want = ordered(deletionPolicy="Delete")
-    (write,) = credential(scene).do
+    (write,) = credential(scene).writes
     assert (write.kind.kind, write.body["spec"]["cleanupPolicy"]) == ("Database", "Delete")
 
 
@@ -611,7 +614,7 @@ def parcel(want: DatabaseOrder, **more: Any) -> delivery.DeliveryState:
 def test_what_is_delivered_is_said_in_status() -> None:
     want = ordered()
     decision = delivery.decide_delivery(want, TO, parcel(want))
-    assert (decision.verdict.reason, decision.verdict.status, decision.do) == ("Delivered", True, ())
+    assert (decision.verdict.reason, decision.verdict.status, decision.writes) == ("Delivered", True, ())
     assert decision.fields == {
         "host": "h",
         "port": 1,
@@ -629,19 +632,19 @@ def test_what_differs_is_written_and_a_strangers_is_not() -> None:
     edited = right.live.model_copy(update={"data": {**right.live.data, "password": "other"}})
     for live in (None, edited):
         decision = delivery.decide_delivery(want, TO, parcel(want, live=live))
-        assert (decision.verdict.reason, len(decision.do)) == ("WaitingForCredentials", 1)
+        assert (decision.verdict.reason, len(decision.writes)) == ("WaitingForCredentials", 1)
     more = right.live.model_copy(update={"data": {**right.live.data, "theirs": "kept"}})
     assert delivery.decide_delivery(want, TO, parcel(want, live=more)).verdict.status
     theirs = Child.model_validate(
         {"kind": SECRET, "metadata": {"name": "reports-db-credentials", "labels": right.live.metadata.labels}}
     )
-    assert [each.act for each in delivery.decide_delivery(want, TO, parcel(want, live=theirs)).do] == [Act.APPLY], (
+    assert [each.act for each in delivery.decide_delivery(want, TO, parcel(want, live=theirs)).writes] == [Act.APPLY], (
         "a backup has no owner references, and the labels say whose it is"
     )
     another = theirs.metadata.model_copy(update={"owner_references": ({"uid": "x", "controller": True},)})
     theirs = theirs.model_copy(update={"metadata": another})
     decision = delivery.decide_delivery(want, TO, parcel(want, live=theirs))
-    assert (decision.verdict.reason, decision.verdict.requeue_after, decision.do) == ("DeliveryRefused", 600, ())
+    assert (decision.verdict.reason, decision.verdict.requeue_after, decision.writes) == ("DeliveryRefused", 600, ())
 
 
 @pytest.mark.row("M21")
@@ -649,11 +652,11 @@ def test_an_authority_is_delivered_under_tls_and_dropped_without_it() -> None:
     want = ordered()
     missing = delivery.Ca(where="Secret openstack/ca")
     decision = delivery.decide_delivery(want, TO, parcel(want, ca=missing))
-    assert (decision.verdict.reason, decision.do) == ("WaitingForCABundle", ())
+    assert (decision.verdict.reason, decision.writes) == ("WaitingForCABundle", ())
     there = missing.model_copy(update={"value": "ca"})
     right = parcel(want)
     with_ca = parcel(want, ca=there, wanted={**right.wanted, "ca.crt": "ca"})
-    assert len(delivery.decide_delivery(want, TO, with_ca).do) == 1
+    assert len(delivery.decide_delivery(want, TO, with_ca).writes) == 1
     assert right.live is not None
     held = right.live.model_copy(update={"data": {**right.live.data, "ca.crt": "ca"}})
     applied = {"manager": FIELD_MANAGER, "operation": "Apply", "fieldsV1": {"f:data": {"f:ca.crt": {}}}}
@@ -662,7 +665,7 @@ def test_an_authority_is_delivered_under_tls_and_dropped_without_it() -> None:
     assert decision.fields["secretKeys"][-1] == "ca.crt"
     assert decision.verdict.requeue_after is None, "the watcher signals a renewal"
     # Switched off again: ours is removed, a foreign one stays.
-    assert len(delivery.decide_delivery(want, TO, parcel(want, live=ours)).do) == 1
+    assert len(delivery.decide_delivery(want, TO, parcel(want, live=ours)).writes) == 1
     assert delivery.decide_delivery(want, TO, parcel(want, live=held)).verdict.status
 
 
@@ -704,13 +707,13 @@ def test_deletes_come_in_order_and_the_policy_in_force_before_the_database() -> 
     del scene.objects[Key.of(manifests.credentials(scene.want))]  # External Secrets' own; it goes with it
 
     def acts(removing: Removing) -> list[str]:
-        return [f"{write.act.name} {write.kind}" for write in removing.do]
+        return [f"{write.act.name} {write.kind}" for write in removing.writes]
 
     deletes = ["DELETE ExternalSecret", "DELETE VaultDynamicSecret", "DELETE Database", "DELETE Secret"]
     assert acts(teardown(scene)) == deletes
     late = teardown(scene, "Delete")
     assert acts(late) == [*deletes[:2], "PATCH Database", *deletes[2:]]
-    assert late.do[2].body == {"spec": {"cleanupPolicy": "Delete"}}
+    assert late.writes[2].body == {"spec": {"cleanupPolicy": "Delete"}}
     assert len(late.left) == 4
 
 
@@ -747,4 +750,4 @@ def test_only_a_new_database_gets_a_retry_interval() -> None:
     body = manifests.database(scene.want)
     assert body["spec"].pop("retryInterval") == "30s"
     scene.put(body, READY)
-    assert credential(scene).do == ()
+    assert credential(scene).writes == ()

@@ -76,11 +76,11 @@ CLAIM, APPLY = (Act.CLAIM, manifests.claim(plane(), "billing")), (Act.APPLY, PRO
 UNLATCH, DETACH, DELETE = (Act.UNLATCH, PROJECT), (Act.DETACH, PROJECT), (Act.DELETE, PROJECT)
 
 
-def says(decision: Decision, reason: str, *do: tuple[Act, str], requeue_after: float | None = 10) -> str:
+def says(decision: Decision, reason: str, *writes: tuple[Act, str], requeue_after: float | None = 10) -> str:
     """Asserts the verdict, the writes and the requeue. Returns the message."""
     verdict = decision.verdict
     assert (verdict.type, verdict.status, verdict.reason) == ("ProjectReady", reason == "ProjectProvisioned", reason)
-    assert tuple((write.act, write.name) for write in decision.do) == do
+    assert tuple((write.act, write.name) for write in decision.writes) == writes
     assert verdict.requeue_after == requeue_after
     assert verdict.message
     if not verdict.status:
@@ -282,7 +282,7 @@ def test_a_project_that_says_something_else_is_brought_up_to_date_once_it_is_kno
     for stale in (managed(AVAILABLE, id_="p-1", name="older"), korc(AVAILABLE, id_="p-1", body=old)):
         decision = ask(stale, known="p-1")
         says(decision, "WaitingForProject", APPLY_PROBE)
-        assert decision.do[0].body["spec"]["import"] == {"id": "p-1"}
+        assert decision.writes[0].body["spec"]["import"] == {"id": "p-1"}
         says(ask(stale, by_id(*WORKING), known="p-1"), "WaitingForProject")
         says(ask(stale, by_id(AVAILABLE, id_="p-1"), known="p-1"), "WaitingForProject", APPLY)
         says(
@@ -302,7 +302,7 @@ def test_a_project_that_says_something_else_is_brought_up_to_date_once_it_is_kno
 def test_an_id_that_no_import_takes_is_asked_for_by_name() -> None:
     long = "f" * 64
     stale = managed(AVAILABLE, id_=long, name="older")
-    (asked,) = ask(stale, known=long).do
+    (asked,) = ask(stale, known=long).writes
     assert asked.body["spec"] == manifests.probe(project_manifests(ORDER, plane()), "billing")["spec"]
     says(ask(stale, probe(AVAILABLE, id_=long), known=long), "WaitingForProject", APPLY)
     says(ask(stale, probe(AVAILABLE, id_="p-2"), known=long), "ProjectFailed")
@@ -405,7 +405,7 @@ def removal(project: Child | None = None, probe: Child | None = None, *, gone: b
 
 
 def does(removing: Removing) -> tuple[tuple[Act, str], ...]:
-    return tuple((write.act, write.name) for write in removing.do)
+    return tuple((write.act, write.name) for write in removing.writes)
 
 
 DETACHED = {**manifests.project(project_manifests(ORDER, plane()), "billing")}
@@ -435,7 +435,7 @@ def test_a_deletion_waits_for_a_proof() -> None:
 
 def test_what_is_going_is_waited_for_and_what_is_gone_is_not() -> None:
     going = removal(managed(*LATCHED, deleting=True))
-    assert (does(going), len(going.left), going.stays) == ((), 1, True)
+    assert (does(going), len(going.left), going.linger) == ((), 1, True)
     assert removal() == Removing()
 
 
@@ -453,7 +453,7 @@ def test_what_is_going_gets_the_credentials_as_they_are_called_now() -> None:
         removal(project),
         removal(None, asked),
     ):
-        (change,) = found.do
+        (change,) = found.writes
         of = asked if change.name == PROBE else project
         assert change.act is Act.PATCH
         assert change.body == {"spec": {"cloudCredentialsRef": {**of.spec["cloudCredentialsRef"], **ref}}}
@@ -474,7 +474,7 @@ def test_what_never_reached_keystone_is_let_go_of() -> None:
 
 def test_without_a_plane_what_has_no_id_is_let_go_of_and_nobody_is_waited_for() -> None:
     found = removal(managed(*LATCHED), gone=True)
-    assert (does(found), found.stays) == ((DETACH,), False)
+    assert (does(found), found.linger) == ((DETACH,), False)
 
 
 def test_what_is_being_created_now_is_waited_for() -> None:
@@ -492,7 +492,7 @@ TRANSIENT = (condition("Progressing", "True", "TransientError", "503", since=LAT
 def test_without_an_id_a_probe_decides_whose_resource_the_name_is(conditions: tuple[dict[str, Any], ...]) -> None:
     project = managed(*conditions, age=timedelta(seconds=5))
     assert does(removal(project)) == (APPLY_PROBE,)
-    (asked,) = removal(project).do
+    (asked,) = removal(project).writes
     assert asked.body["spec"] == manifests.probe(project_manifests(ORDER, plane()), "billing")["spec"]
     for unknown in (probe(*WORKING), probe(*ABSENT, deleting=True)):
         assert does(removal(project, unknown)) == ()
@@ -502,11 +502,11 @@ def test_without_an_id_a_probe_decides_whose_resource_the_name_is(conditions: tu
     strangers = removal(project, probe(AVAILABLE, age=timedelta(minutes=2)))
     assert does(strangers) == (DETACH,)
     assert "left alone" in strangers.left[0]
-    (write,) = strangers.do
+    (write,) = strangers.writes
     nobodys = write.body["spec"]["cloudCredentialsRef"]
     assert nobodys != plane().managed_cred_ref, "K-ORC, which any write wakes, must not find the stranger's"
     going = korc(*LATCHED, body={**DETACHED, "spec": {**DETACHED["spec"], **write.body["spec"]}}, deleting=True)
-    (change,) = removal(going).do
+    (change,) = removal(going).writes
     assert change.body == {"spec": {"cloudCredentialsRef": plane().managed_cred_ref}}, "to let go of it"
 
 

@@ -74,11 +74,11 @@ class Story:
     def reconcile(self, *, report: bool = True) -> Decision:
         for _ in range(12):
             decision = decide_credentials(self.series, self.status, self.login, decide.REPORTING, self._seen)
-            if not decision.do:
+            if not decision.writes:
                 break
-            for write in decision.do:
+            for write in decision.writes:
                 self._write(write)
-        assert not decision.do, "the writes do not end"
+        assert not decision.writes, "the writes do not end"
         status = CredentialStatus.model_validate(decision.fields)
         if status.id and (secret := self._secret(status.generation or 0)) and not self.blocked:
             assert self.secrets[status.id] == secret, "the delivered secret does not fit its credential"

@@ -58,7 +58,7 @@ def test_a_delivered_secret_out_of_a_backup_is_ours_by_its_labels() -> None:
 
 
 def test_what_lost_the_orders_reference_to_the_garbage_collector_is_still_ours() -> None:
-    """What the reference operator made has no labels, and only the namespace is left as its owner."""
+    """What CobaltCore made has no labels, and only the namespace is left as its owner."""
     left = Meta(name=f"{PREFIX}backup", owner_references=({"kind": "Namespace", "uid": "n"},))
     assert MARKS.own(left)
     others = dict.fromkeys(OURS, "another")

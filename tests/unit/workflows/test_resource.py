@@ -73,14 +73,14 @@ def decided(*there: Child, known: str = "") -> Decision:
 
 
 def acts(decision: Any) -> list[tuple[Act, str]]:
-    return [(write.act, write.name) for write in decision.do]
+    return [(write.act, write.name) for write in decision.writes]
 
 
 # -- a project --------------------------------------------------------------------------------------------------
 
 
 def test_a_project_is_created_with_a_tag_of_its_order() -> None:
-    (create, drop) = decided(asked(*ABSENT)).do
+    (create, drop) = decided(asked(*ABSENT)).writes
     assert (create.act, create.name, drop.act, drop.name) == (Act.APPLY, PROJECT, Act.DELETE, PROBE)
     assert create.body["spec"]["resource"] == {"name": "billing", "domainRef": "cp-domain-default", "tags": [TAG]}
 
@@ -89,10 +89,10 @@ def test_a_project_is_created_with_a_tag_of_its_order() -> None:
 def test_the_tags_of_a_stored_project_count_as_declared(tag: str | None) -> None:
     there = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1")
     assert decided(there, known="p-1").verdict.reason == "ProjectProvisioned"
-    assert decided(there, known="p-1").do == ()
+    assert decided(there, known="p-1").writes == ()
     older = tagged(AVAILABLE, SUCCESS, tag=tag, id_="p-1", name="older")
-    (probe,) = decided(older, known="p-1").do
-    (update,) = decided(older, korc(AVAILABLE, body=probe.body, id_="p-1"), known="p-1").do
+    (probe,) = decided(older, known="p-1").writes
+    (update,) = decided(older, korc(AVAILABLE, body=probe.body, id_="p-1"), known="p-1").writes
     assert update.body["spec"]["resource"].get("tags") == ([tag] if tag else None)
 
 
@@ -108,7 +108,7 @@ def test_a_project_that_was_taken_over_for_one_that_vanished_is_left_alone() -> 
     for part in ("'billing'", "(p-1) is gone", "p-2", "never taken over"):
         assert part in decision.verdict.message
     assert acts(decision) == [(Act.DETACH, PROJECT)]
-    assert decision.do[0].body["spec"]["cloudCredentialsRef"] != PLANE.managed_cred_ref, "K-ORC is to write nothing"
+    assert decision.writes[0].body["spec"]["cloudCredentialsRef"] != PLANE.managed_cred_ref, "K-ORC is to write nothing"
     body = {**project_children.project(project_manifests(ORDER, PLANE), "billing")}
     body["spec"] = {**body["spec"], "managedOptions": {"onDelete": "detach"}}
     assert acts(decided(korc(AVAILABLE, body=body, id_="p-2"), known="p-1")) == [(Act.DELETE, PROJECT)]
@@ -178,7 +178,7 @@ def test_a_service_gets_its_name_once_it_exists_and_the_name_is_known_to_be_free
     live, service = Live(), manifests.entry(Live().reg, CATALOG).service
     live.claims[manifests.entry(live.reg, CATALOG).claim] = live.me
     live.put(manifests.entry(live.reg, CATALOG).probe, *ABSENT)
-    create = catalog_of(live).do[0]
+    create = catalog_of(live).writes[0]
     assert create.body["spec"]["resource"] == {"type": "image", "enabled": True, "name": f"c5c3-new-{live.seen.uid}"}
     live.drop(manifests.entry(live.reg, CATALOG).probe)
     live.put(unnamed(service))
@@ -188,8 +188,8 @@ def test_a_service_gets_its_name_once_it_exists_and_the_name_is_known_to_be_free
     live.put(manifests.entry(live.reg, CATALOG).probe, *ABSENT, age=timedelta(0))
     decision = catalog_of(live)
     assert does(decision) == [(Act.APPLY, *SERVICE)], "endpoints follow once the rename is done"
-    assert decision.do[0].body["spec"]["resource"]["name"] == "images"
-    assert decision.do[0].body["metadata"]["annotations"] == {KEYSTONE_ID: "s-1"}
+    assert decision.writes[0].body["spec"]["resource"]["name"] == "images"
+    assert decision.writes[0].body["metadata"]["annotations"] == {KEYSTONE_ID: "s-1"}
     live.put(manifests.entry(live.reg, CATALOG).probe, *DONE, id_="theirs", age=timedelta(0))
     decision = catalog_of(live)
     assert (decision.verdict.reason, does(decision)) == ("ServiceCollision", [(Act.DELETE, *SERVICE)])
@@ -235,15 +235,15 @@ def test_a_user_gets_its_name_once_it_exists_and_is_ready_once_keystone_has_it()
     live = with_project_and_password()
     live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
     live.put(manifests.user_probe(live.reg, ACCOUNT), *ABSENT)
-    create = next(write for write in account_of(live).do if write.act is Act.APPLY)
+    create = next(write for write in account_of(live).writes if write.act is Act.APPLY)
     assert create.body["spec"]["resource"]["name"] == f"c5c3-new-{live.seen.uid}"
     live.drop(manifests.user_probe(live.reg, ACCOUNT))
     put_user(live, named=False, called="c5c3-new-former-uid", id_="u-1")
-    (name,) = account_of(live).do
+    (name,) = account_of(live).writes
     assert (name.act, name.body["spec"]["resource"]["name"]) == (Act.APPLY, "images")
     assert name.body["metadata"]["annotations"][KEYSTONE_ID] == "u-1"
     put_user(live, called="c5c3-new-former-uid", id_="u-1", annotations={KEYSTONE_ID: "u-1"})
-    assert (account_of(live).verdict.reason, account_of(live).do) == ("WaitingForServiceAccounts", ())
+    assert (account_of(live).verdict.reason, account_of(live).writes) == ("WaitingForServiceAccounts", ())
     put_user(live, id_="u-1", annotations={KEYSTONE_ID: "u-1"})
     assert account_of(live).verdict.reason == "AccountProvisioned"
 
@@ -266,14 +266,14 @@ def test_a_user_of_another_id_gets_no_role_and_no_password() -> None:
     decision = decide_account(live.reg, wanted, AccountStatus(), live.seen, NOTHING_SWEPT)
     assert decision.verdict.reason == "ServiceAccountCollision"
     assert (Act.DETACH, *USER) in does(decision)
-    assert not {write.kind for write in decision.do} & {"Role", "RoleAssignment"}
+    assert not {write.kind for write in decision.writes} & {"Role", "RoleAssignment"}
 
 
 def test_an_order_that_adopts_has_the_name_from_the_beginning_and_tries_a_conflict_again() -> None:
     """K-ORC could not list while Keystone was down, so it tried to create the resource instead of adopting it."""
     live = with_project_and_password(**{MAYBE_RECORDED: "true"})
     live.claims[manifests.user_claim(live.reg, ACCOUNT)] = live.me
-    create = next(write for write in account_of(live, adopt=True).do if write.kind == KORC_USER)
+    create = next(write for write in account_of(live, adopt=True).writes if write.kind == KORC_USER)
     assert create.body["spec"]["resource"]["name"] == "images"
     live.put(manifests.user(live.reg, ACCOUNT, 1, "1"), *stopped(CONFLICT))
     assert (Act.UNLATCH, *USER) in does(account_of(live, adopt=True))

@@ -230,7 +230,7 @@ def test_the_password_after_generation_4(
     live.put(user.user(own, "shop", 4), *DONE, id_="id", resource={"appliedPasswordRef": own.name("password-v4")})
     live.put(passwords.secret(own, 4), data={"password": "x"})
     decision = decide(UserOrder(order), lambda _user, _seen: None, live.seen)
-    secrets = [(each.act, each.name) for each in decision.do if each.kind == SECRET]
+    secrets = [(each.act, each.name) for each in decision.writes if each.kind == SECRET]
     assert secrets == ([] if wanted == 4 else [(Act.CREATE, own.name(f"password-v{wanted}"))])
     upcoming = KeystoneUserStatus.model_validate(decision.fields).next_password_rotation
     assert upcoming == (None if hours_left is None else NOW + hours_left * HOUR)

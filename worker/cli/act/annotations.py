@@ -106,7 +106,7 @@ class Subject:
         try:
             await self._read_again()
         except ClusterError as error:
-            if not error.passing:
+            if not error.transient:
                 raise
 
     async def cannot_answer(self) -> bool:

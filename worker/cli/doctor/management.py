@@ -1,4 +1,4 @@
-"""The management cluster: the kinds it serves, the active watcher, and that the reference operator does not run.
+"""The management cluster: the kinds it serves, the active watcher, and that CobaltCore does not run.
 
 A Lease counts as live if it is renewed during the check, because clocks differ between machines.
 """
@@ -113,9 +113,9 @@ async def _watcher(cluster: Cluster, namespace: str) -> list[Check]:
 async def _reference(cluster: Cluster, settings: PeopleSettings) -> list[Check]:
     holder, renewed = await renewal(cluster, settings.reference_namespace, REFERENCE_LEASE)
     if not renewed:
-        return [ok(AREA, "no reference operator is running")]
+        return [ok(AREA, "CobaltCore is not running")]
     lease = f"{settings.reference_namespace}/{REFERENCE_LEASE}"
-    text = f"the reference operator {holder} is running: it renews the Lease {lease}"
+    text = f"CobaltCore's operator {holder} is running: it renews the Lease {lease}"
     if settings.serve_beside_reference:
         rotations = "also serves" if settings.serve_credential_rotations else "leaves it the"
         remedy = (

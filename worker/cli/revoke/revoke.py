@@ -152,7 +152,7 @@ async def _reread(management: Cluster, lockout: Lockout) -> Lockout:
     try:
         lease = await management.get(LEASE, lockout.plane_namespace, lockout.name)
     except ClusterError as error:
-        if not error.passing:
+        if not error.transient:
             raise
         return lockout
     current = Lockout.of(lease) if lease else None

@@ -124,7 +124,7 @@ async def _check(reach: Reach, awaited: _Awaited) -> str:
     try:
         raw = await awaited.cluster.get(awaited.kind, ref.namespace, ref.name)
     except ClusterError as error:
-        if not error.passing:
+        if not error.transient:
             raise
         return cause(error)
     if raw is None and goal.condition:

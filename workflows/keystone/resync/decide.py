@@ -50,8 +50,8 @@ _NEXT_LOOK = timedelta(seconds=5)
 class Closing:
     """The writes after a question: its findings, and then the removal of its probes."""
 
-    do: tuple[Write, ...]
-    stays: bool = False
+    writes: tuple[Write, ...]
+    linger: bool = False
 
 
 @dataclass(frozen=True)
@@ -82,12 +82,12 @@ class Inquiry:
         return probes.decide_reply(question.id, self.subjects(seen), self.children, seen)
 
     def closing(self, reply: Reply, seen: Seen) -> Closing:
-        do: list[Write] = []
+        writes: list[Write] = []
         for child in self.subjects(seen):
             if child.metadata.uid in reply.found:
-                do += record.recording(child, reply.found[child.metadata.uid])
-        do += probes.discard_all(probes.own_probes(self.children, seen), seen, failing=bool(reply.failure))
-        return Closing(tuple(do))
+                writes += record.recording(child, reply.found[child.metadata.uid])
+        writes += probes.discard_all(probes.own_probes(self.children, seen), seen, failing=bool(reply.failure))
+        return Closing(tuple(writes))
 
     def verdicts(self, question: Question, seen: Seen) -> tuple[Verdict, ...]:
         """The steps' verdicts, with the findings and the state of the question."""

@@ -38,14 +38,14 @@ _BETWEEN_PROOFS = timedelta(minutes=1)
 class Reply:
     """The state of a question.
 
-    stays     it is open, and `do` has its next writes
+    linger    it is open, and `writes` has its next writes
     found     the finding, or None, of each child that Keystone has answered for, by the child's uid
     failure   why the answer is missing or incomplete
     refused   Keystone has refused the admin's login
     """
 
-    do: tuple[Write, ...] = ()
-    stays: bool = False
+    writes: tuple[Write, ...] = ()
+    linger: bool = False
     found: Mapping[str, Finding | None] = field(default_factory=dict)
     failure: str = ""
     refused: bool = False
@@ -87,7 +87,7 @@ def decide_reply(question_id: str, subjects: Sequence[Child], children: Manifest
     ]
     if former:
         # K-ORC does not repeat an import that has resolved, so a question cannot use the probes of another.
-        return Reply(do=discard_all(former, seen), stays=True)
+        return Reply(writes=discard_all(former, seen), linger=True)
     before = _proof("before", mark, children)
     if unanswered := _until_proved(before, children, seen):
         return unanswered
@@ -129,7 +129,7 @@ def _too_late(before: Body, after: Body, seen: Seen) -> Reply | None:
 def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Seen) -> Reply | None:
     """None once each import has found its resource, or has found nothing."""
     if absent := [body for body in bodies if seen.of(body) is None]:
-        return Reply(do=tuple(write(Act.CREATE, body) for body in absent), stays=True)
+        return Reply(writes=tuple(write(Act.CREATE, body) for body in absent), linger=True)
     probes = [live for body in bodies if (live := seen.of(body))]
     for probe in probes:
         meta = probe.metadata
@@ -140,7 +140,7 @@ def _until_reported(bodies: Sequence[Body], children: Manifests, seen: Seen) -> 
         # K-ORC would try again by itself, but a late result may be from the other side of an outage.
         if korc.retries(probe) or korc.terminal(probe) is not None or _age(probe, seen) > PATIENCE:
             return Reply(failure=korc.quoted(probe), refused=korc.login_refused(probe))
-    return Reply(stays=True) if pending else None
+    return Reply(linger=True) if pending else None
 
 
 def _has_result(probe: Child, seen: Seen) -> bool:

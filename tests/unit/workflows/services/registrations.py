@@ -78,12 +78,12 @@ class Live:
 
 NOTHING_SWEPT = Removing()
 SWEEPING = Removing(
-    do=(Write(act=Act.DELETE, kind=KORC_ROLE, name="old"),), left=("Role openstack/old to be gone",), stays=True
+    writes=(Write(act=Act.DELETE, kind=KORC_ROLE, name="old"),), left=("Role openstack/old to be gone",), linger=True
 )
 
 
 def does(decision: Decision | ChildState | Removing) -> list[tuple[Act, str, str]]:
-    return [(write.act, write.kind.kind, write.name) for write in decision.do]
+    return [(write.act, write.kind.kind, write.name) for write in decision.writes]
 
 
 def stands(found: ChildState, phase: Phase) -> str:

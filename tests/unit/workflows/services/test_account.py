@@ -46,7 +46,7 @@ def decided(
 ) -> Decision:
     """If K-ORC has just reported on the user, the import by id that precedes a write is answered at once."""
     decision = decide_account(live.reg, user, status, live.seen, swept)
-    probe = next((each.body for each in decision.do if "id" in each.body.get("spec", {}).get("import", {})), None)
+    probe = next((each.body for each in decision.writes if "id" in each.body.get("spec", {}).get("import", {})), None)
     if probe is None or not just_fetched(live.reg.children.own(KORC_USER, "user", live.seen), live.seen.now):
         return decision
     live.put(probe, AVAILABLE, id_=probe["spec"]["import"]["id"], resource={"enabled": True})
@@ -55,11 +55,11 @@ def decided(
     return decision
 
 
-def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]]) -> str:
+def says(decision: Decision, reason: str, *writes: tuple[Act, tuple[str, str]]) -> str:
     verdict = decision.verdict
     status = reason in ("AccountProvisioned", "AccountNotDeclared")
     assert (verdict.type, verdict.status, verdict.reason) == ("AccountReady", status, reason), verdict
-    assert does(decision) == [(act, *name) for act, name in do]
+    assert does(decision) == [(act, *name) for act, name in writes]
     assert verdict.requeue_after == (None if status else 10)
     return verdict.message
 
@@ -116,7 +116,7 @@ def test_the_planes_admin_is_refused_in_any_spelling_whatever_adopt_says(name: s
         False,
         None,
     )
-    assert found.do == ()
+    assert found.writes == ()
     assert found.fields == {}, "status.account survives"
     for part in (repr(name), "openstack/cp", "userName", "domainName", "spec.korc.adminCredential"):
         assert part in found.verdict.message
@@ -209,7 +209,7 @@ def test_an_account_keeps_the_domain_it_is_bound_to_when_the_plane_renames_its_o
     # A re-created user goes into the project's domain.
     live.drop(manifests.user(live.reg, user, 1, None))
     says(decided(live, user), "ProbingForCollision", (Act.CREATE, USER_PROBE))
-    probe = next(write for write in decided(live, user).do).body
+    probe = next(write for write in decided(live, user).writes).body
     project = live.children[Key(KORC_PROJECT, "openstack", f"{P}project")].spec["resource"]
     assert probe["spec"]["import"]["filter"]["domainRef"] == project["domainRef"]
 
@@ -261,7 +261,7 @@ def test_claims_of_project_and_user_are_told_apart_by_their_label() -> None:
         ("user", manifests.user_claim(live.reg, CREATED)),
     ):
         # Claims are taken in sequence. Otherwise two competing orders could get one each.
-        (claim,) = [write for write in decided(live).do if write.act is Act.CLAIM]
+        (claim,) = [write for write in decided(live).writes if write.act is Act.CLAIM]
         assert (claim.body["metadata"]["labels"]["c5c3.io/claims"], claim.name) == (kind, name)
         live.claims[name] = live.me
 
@@ -281,7 +281,7 @@ def test_a_password_made_before_the_order_was_to_adopt_is_made_anew() -> None:
     put_secret(live, 1)
     adopting = account(create=True, adopt=True)
     live.claims[manifests.user_claim(live.reg, adopting)] = live.me
-    (write,) = decided(live, adopting).do
+    (write,) = decided(live, adopting).writes
     assert (write.act, write.exact) == (Act.APPLY, True)
     assert write.body["metadata"]["annotations"] == {MAYBE_RECORDED: "true"}
 
@@ -317,13 +317,13 @@ def test_the_password_is_there_before_the_user_that_refers_to_it() -> None:
     live.claims[manifests.user_claim(live.reg, CREATED)] = live.me
     first = decided(live)
     says(first, "WaitingForServiceAccounts", (Act.CREATE, secret(1)))
-    assert "data" not in first.do[0].body, "a judge sees no password"
+    assert "data" not in first.writes[0].body, "a judge sees no password"
     put_secret(live, 1)
     assert PROJECT[1] in says(decided(live), "WaitingForServiceAccounts"), "no user waits for its project in K-ORC"
     live.put(manifests.project(live.reg, CREATED), *DONE, id_="project-0")
     second = decided(live)
     says(second, "WaitingForServiceAccounts", (Act.APPLY, USER), (Act.DELETE, USER_PROBE))
-    body = second.do[0].body
+    body = second.writes[0].body
     assert body["spec"]["resource"]["passwordRef"] == secret(1)[1]
     assert body["metadata"]["annotations"] == {GENERATION: "1"}
     assert second.fields["account"] == {"secretName": "images-credentials", "userID": "", "projectID": "project-0"}
@@ -390,8 +390,8 @@ def test_an_emptied_annotation_is_one_new_generation() -> None:
     put_secret(live, 2)
     flip = decided(live)
     says(flip, "WaitingForServiceAccounts", (Act.APPLY, USER))
-    assert flip.do[0].exact, "a nudge that came meanwhile must not be written over"
-    body = flip.do[0].body
+    assert flip.writes[0].exact, "a nudge that came meanwhile must not be written over"
+    body = flip.writes[0].body
     assert body["spec"]["resource"]["passwordRef"] == secret(2)[1]
     assert body["metadata"]["annotations"] == {GENERATION: "2"}
     assert flip.fields["account"]["passwordGeneration"] == 2
@@ -422,12 +422,12 @@ def test_a_wrong_mark_is_no_rotation_and_a_missing_one_is_written() -> None:
     put_user(live, mark=None)
     missing = decided(live)
     says(missing, "WaitingForServiceAccounts", (Act.APPLY, USER))
-    assert missing.do[0].body["metadata"]["annotations"] == {GENERATION: "1"}
+    assert missing.writes[0].body["metadata"]["annotations"] == {GENERATION: "1"}
     # Other writes keep the annotation's value, unless it is empty.
     older = manifests.user(live.reg, CREATED, 1, "7")
     older["spec"]["cloudCredentialsRef"] = {"secretName": "old", "cloudName": "admin"}
     live.put(older, *DONE, id_="user-0", resource={"appliedPasswordRef": secret(1)[1]})
-    assert decided(live).do[0].body["metadata"]["annotations"] == {GENERATION: "7"}
+    assert decided(live).writes[0].body["metadata"]["annotations"] == {GENERATION: "7"}
 
 
 def test_a_generation_that_cannot_be_read_is_the_first() -> None:
@@ -480,7 +480,7 @@ def test_a_password_that_was_emptied_before_it_was_applied_is_filled_as_it_was_r
     put_user(live, WORKING, applied=None, id_="")
     put_secret(live, 1, data={"password": ""})
     says(decided(live), "WaitingForServiceAccounts", (Act.APPLY, secret(1)))
-    assert decided(live).do[0].exact, "nobody's password is written over"
+    assert decided(live).writes[0].exact, "nobody's password is written over"
 
 
 @pytest.mark.parametrize("roles", [(), ("reader", "Member")])
@@ -517,12 +517,12 @@ def test_a_password_that_came_after_its_user_is_followed_by_the_next() -> None:
     whole(live, applied=None)
     live.drop(delivery.password_secret(live.reg, 1))
     put_user(live, WORKING, applied=None, id_="")
-    (made,) = decided(live).do
+    (made,) = decided(live).writes
     live.put(made.body, data={"password": "new"})
-    assert decided(live).do == (), "K-ORC is to report it first"
+    assert decided(live).writes == (), "K-ORC is to report it first"
     put_user(live, *DONE, applied=1)
     says(decided(live), "WaitingForServiceAccounts", (Act.CREATE, secret(2)))
-    (made,) = decided(live).do
+    (made,) = decided(live).writes
     live.put(made.body, data={"password": "newer"})
     put_user(live, *DONE, applied=2, generation=2)
     says(decided(live), "AccountProvisioned", (Act.DELETE, secret(1)))
@@ -533,7 +533,7 @@ def first_password(live: Live, over: Account) -> None:
     live.drop(delivery.password_secret(live.reg, 1))
     live.drop(manifests.user(live.reg, over, 1, None))
     live.claims[manifests.user_claim(live.reg, over)] = live.me
-    (made,) = (write for write in decided(live, over).do if write.kind == SECRET)
+    (made,) = (write for write in decided(live, over).writes if write.kind == SECRET)
     live.put(made.body, data={"password": "the first"})
 
 
@@ -553,7 +553,7 @@ def test_an_adopted_user_gets_a_second_password_once() -> None:
 
 
 def test_an_account_that_was_not_taken_over_by_us_is_left_alone() -> None:
-    """Covers an account from the reference operator and one that sets `adopt` later, even while it is blocked."""
+    """Covers an account from CobaltCore and one that sets `adopt` later, even while it is blocked."""
     live, adopting = Live(), account(create=True, adopt=True)
     whole(live, adopting)
     says(decided(live, adopting), "AccountProvisioned")
@@ -740,7 +740,7 @@ def test_an_assignment_of_what_is_no_more_goes_and_is_made_anew(
         "created again",
     ):
         assert part in message
-    assert decision.stays
+    assert decision.linger
     for told in ({k: v for k, v in ids.items() if k != field}, {**ids, field: ""}, {}):
         live.put(body, *DONE, resource=told)
         says(decided(live, user), "AccountProvisioned")
@@ -808,7 +808,7 @@ def test_an_assignment_is_not_measured_by_a_strangers_role() -> None:
 @pytest.mark.row("A24")
 @pytest.mark.parametrize("domain", ["", "Corp"])
 def test_adopt_does_not_take_the_user_that_another_managed_child_keeps(domain: str) -> None:
-    """An order migrated from the reference operator has no claim. Adoption would replace its password."""
+    """An order migrated from CobaltCore has no claim. Adoption would replace its password."""
     live, user = Live(), account(create=True, adopt=True, userName="Reports", domainName=domain)
     handle = "their-domain" if domain else live.reg.plane.domain_handle
     imported = {"kind": KORC_DOMAIN, "metadata": {"name": handle, "namespace": "openstack", "labels": {}},

@@ -28,11 +28,13 @@ def decided(live: Live, entry: Catalog | None = TWO, swept: Removing = NOTHING_S
     return decide_catalog(live.reg, entry, live.seen, swept)
 
 
-def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]], requeue_after: float | None = 10) -> str:
+def says(
+    decision: Decision, reason: str, *writes: tuple[Act, tuple[str, str]], requeue_after: float | None = 10
+) -> str:
     verdict = decision.verdict
     status = reason in ("CatalogRegistered", "CatalogNotDeclared")
     assert (verdict.type, verdict.status, verdict.reason) == ("CatalogReady", status, reason), verdict
-    assert does(decision) == [(act, *name) for act, name in do]
+    assert does(decision) == [(act, *name) for act, name in writes]
     assert verdict.requeue_after == (None if status else requeue_after)
     return verdict.message
 
@@ -80,8 +82,8 @@ def test_an_absent_row_is_claimed_and_then_created_and_the_probe_dropped() -> No
     decision = decided(live)
     says(decision, "WaitingForCatalog", (Act.CLAIM, ("Lease", claim)))
     labels = {"c5c3.io/claims": "service", "c5c3.io/claims-exactly": "true"}
-    assert decision.do[0].body["metadata"] == {"labels": labels}
-    assert decision.do[0].namespace == "openstack"
+    assert decision.writes[0].body["metadata"] == {"labels": labels}
+    assert decision.writes[0].namespace == "openstack"
     live.claims[claim] = live.me
     says(decided(live), "WaitingForCatalog", (Act.APPLY, SERVICE), (Act.DELETE, PROBE))
     for holder in ("KeystoneService:team-b/images", ""):
@@ -228,9 +230,9 @@ def test_a_changed_url_is_projected() -> None:
     live.put(body, AVAILABLE, id_="e")
     first = decided(live)
     says(first, "WaitingForCatalog", (Act.CREATE, ("Endpoint", f"{PUBLIC[1]}-probe")))
-    assert first.do[0].body["spec"]["import"] == {"id": "e"}
+    assert first.writes[0].body["spec"]["import"] == {"id": "e"}
     fetched = condition("Available", "True", "Success", since=NOW)
-    live.put(first.do[0].body, fetched, id_="e", resource={"enabled": True, "url": "https://old"})
+    live.put(first.writes[0].body, fetched, id_="e", resource={"enabled": True, "url": "https://old"})
     says(decided(live), "WaitingForCatalog", (Act.APPLY, PUBLIC))
 
 
@@ -262,7 +264,7 @@ def test_services_that_differ_in_case_do_not_collide() -> None:
 
 
 def test_adopt_does_not_take_what_another_managed_service_keeps() -> None:
-    """An order migrated from the reference operator has no claim."""
+    """An order migrated from CobaltCore has no claim."""
     live, entry = Live(), TWO.model_copy(update={"adopt": True})
     theirs = manifests.entry(live.reg, TWO).service
     theirs = {**theirs, "metadata": {**theirs["metadata"], "name": "theirs", "labels": {}}}
@@ -318,7 +320,7 @@ def test_a_block_that_is_not_declared_is_true_once_nothing_is_left_of_it() -> No
     message = says(going, "WaitingForCatalog", (Act.DELETE, ("Role", "old")))
     assert "Role openstack/old to be gone" in message
     assert going.fields == {"catalog": None}
-    assert going.stays
+    assert going.linger
 
 
 @pytest.mark.row("S13")
@@ -348,7 +350,7 @@ def test_an_endpoint_of_a_service_that_is_no_more_goes_and_is_made_anew() -> Non
     message = says(decision, "WaitingForCatalog", (Act.DELETE, PUBLIC))
     for part in ("serviceID service-0", f"Service openstack/{P}service now has the id service-1", "created again"):
         assert part in message
-    assert decision.stays
+    assert decision.linger
     live.put(
         manifests.entry(live.reg, TWO).endpoint(public),
         *DONE,

@@ -36,18 +36,18 @@ def decided(live: Live, what: Content | None = None, generation: int = 1) -> Dec
     return decide_publish(live.reg, generation, what or content(), live.seen)
 
 
-def says(decision: Decision, reason: str, *do: tuple[Act, tuple[str, str]]) -> str:
+def says(decision: Decision, reason: str, *writes: tuple[Act, tuple[str, str]]) -> str:
     verdict = decision.verdict
     assert (verdict.type, verdict.status, verdict.reason) == (
         "AccountReady", reason == "AccountProvisioned", reason,
     )  # fmt: skip
-    assert does(decision) == [(act, *name) for act, name in do]
+    assert does(decision) == [(act, *name) for act, name in writes]
     return verdict.message
 
 
-def waits(decision: Decision, *do: tuple[Act, tuple[str, str]]) -> str:
-    message = says(decision, "WaitingForServiceAccounts", *do)
-    assert (decision.verdict.requeue_after, decision.stays) == (10, True)
+def waits(decision: Decision, *writes: tuple[Act, tuple[str, str]]) -> str:
+    message = says(decision, "WaitingForServiceAccounts", *writes)
+    assert (decision.verdict.requeue_after, decision.linger) == (10, True)
     return message
 
 
@@ -93,7 +93,7 @@ def test_one_thing_comes_after_the_other() -> None:
     put_push(live)
     decision = decided(live)
     waits(decision, (Act.APPLY, FETCH))
-    assert decision.do[0].body["metadata"]["annotations"] == {delivery.FORCE_SYNC: f"{ONE}/1-a"}
+    assert decision.writes[0].body["metadata"]["annotations"] == {delivery.FORCE_SYNC: f"{ONE}/1-a"}
     put_fetch(live)
     assert "does not exist yet" in waits(decided(live))
     put_consumer(live, "")
@@ -126,7 +126,7 @@ def test_a_push_that_was_taken_back_for_want_of_its_source_is_made_anew() -> Non
     put_source(live)
     decision = decided(live)
     assert "source secret deleted" in waits(decision, (Act.DELETE, PUSH))
-    assert decision.do[0].exact, "one that has pushed since has a key in OpenBao, which would go along"
+    assert decision.writes[0].exact, "one that has pushed since has a key in OpenBao, which would go along"
     put_push(live, gone, deleting=True)
     waits(decided(live))
     live.drop(delivery.push_secret(live.reg, ONE))
@@ -160,7 +160,7 @@ def test_a_rotated_password_is_pushed_and_fetched_and_the_old_one_never_reads_re
     put_push(live, digest=TWO, synced="1-b")
     decision = decided(live, new)
     waits(decision, (Act.APPLY, FETCH))
-    assert decision.do[0].body["metadata"]["annotations"] == {delivery.FORCE_SYNC: f"{TWO}/1-b"}
+    assert decision.writes[0].body["metadata"]["annotations"] == {delivery.FORCE_SYNC: f"{TWO}/1-b"}
     put_fetch(live, f"{TWO}/1-b")
     assert "does not hold the current password" in waits(decided(live, new))
     put_consumer(live, "two")
@@ -185,7 +185,7 @@ def test_the_authority_of_keystone_is_delivered_and_renewed() -> None:
     put_push(live, digest=TWO, synced="1-b")
     decision = decided(live, private)
     waits(decision, (Act.APPLY, FETCH))
-    assert decision.do[0].body["spec"]["data"][-1]["secretKey"] == "cacert"
+    assert decision.writes[0].body["spec"]["data"][-1]["secretKey"] == "cacert"
     live.put(delivery.external_secret(live.reg, TWO, "1-b", ("password", "clouds.yaml", "cacert")), READY)
     waits(decided(live, private))
     data = {key: private.source[key] for key in ("password", "clouds.yaml", "cacert")}
@@ -214,12 +214,12 @@ def test_objects_of_the_reference_operator_are_taken_as_they_are() -> None:
     says(decided(live), "AccountProvisioned")
     # An object gets the labels when it is written for another reason.
     put_push(live, digest=TWO, labels={})
-    (written,) = decided(live).do
+    (written,) = decided(live).writes
     assert written.body["metadata"]["labels"] == manifests.labels(live.reg.ref)
 
 
 @pytest.mark.row("S30")
-@pytest.mark.parametrize("labelled", [True, False], ids=["an earlier release", "the reference operator"])
+@pytest.mark.parametrize("labelled", [True, False], ids=["an earlier release", "CobaltCore"])
 def test_owner_references_of_before_are_put_right_by_one_write_each(labelled: bool) -> None:
     """Nothing else changes, because new labels would make External Secrets push and fetch again."""
     live = Live()
@@ -235,7 +235,7 @@ def test_owner_references_of_before_are_put_right_by_one_write_each(labelled: bo
         live.children[Key(KINDS[what[0]], "team-a", what[1])] = child.model_copy(update={"metadata": old})
         decision = decided(live)
         waits(decision, (Act.APPLY, what))
-        written = decision.do[0].body["metadata"]
+        written = decision.writes[0].body["metadata"]
         assert [each["kind"] for each in written["ownerReferences"]] == ["KeystoneService", "Namespace"]
         assert ("labels" in written) == (labelled or what == SOURCE)
         put(live, **({} if what == SOURCE else marks))
@@ -341,7 +341,7 @@ def test_an_upgrade_causes_no_fetch_for_inherited_labels_and_a_later_change_does
 
     def labelled(value: str) -> Decision:
         live.reg = live.reg.model_copy(update={"inherited": Inherited(labels={"cost-center": value})})
-        (write,) = decided(live).do
+        (write,) = decided(live).writes
         assert (write.kind, write.body["metadata"]["labels"]["cost-center"]) == (SECRET, value)
         live.put(write.body, data=content().source)
         return decided(live)

@@ -70,11 +70,11 @@ def test_dependents_go_first_and_managed_before_probes(gone: bool) -> None:
     for what in ("service", "project", "user"):
         assert names.index(f"{P}{what}") < names.index(f"{P}{what}-probe")
     assert len(names) == len(whole().children) == len(found.left)
-    assert found.stays
+    assert found.linger
     if gone:  # K-ORC has no credentials any more; External Secrets may have its store
         without = whole()
         without.drop(delivery.push_secret(without.reg, "0" * 64))
-        assert not removal(without, gone=True).stays
+        assert not removal(without, gone=True).linger
 
 
 @pytest.mark.row("S14")
@@ -105,7 +105,7 @@ def test_what_never_got_an_id_is_asked_about_by_a_probe_that_stays_meanwhile(kin
     live.put(body, *LATCHED, finalizers=(f"openstack.k-orc.cloud/{kind.lower()}",))
     probe = next(b for b in everything(live.reg, FULL) if b["metadata"]["name"] == f"{name}-probe")
     live.drop(probe)
-    (asked,) = [write for write in removal(live).do if write.name in (name, f"{name}-probe")]
+    (asked,) = [write for write in removal(live).writes if write.name in (name, f"{name}-probe")]
     assert (asked.act, asked.name) == (Act.CREATE, f"{name}-probe")
     assert asked.body["spec"] == probe["spec"], "the probe asks for what the child would have become"
     assert asked.body["metadata"]["labels"] == manifests.labels(live.reg.ref)
@@ -115,13 +115,13 @@ def test_what_never_got_an_id_is_asked_about_by_a_probe_that_stays_meanwhile(kin
         removal(live),
         swept(live, None if kind == "Service" else ENTRY, USER if kind == "Service" else None),
     ):
-        assert [write for write in found.do if write.name in (name, f"{name}-probe")] == []
+        assert [write for write in found.writes if write.name in (name, f"{name}-probe")] == []
         assert any(f"{name} to be deleted" in left for left in found.left)
     live.put(probe, *ABSENT, age=timedelta(minutes=1))
-    acts = [(write.act, write.name) for write in removal(live).do if write.name in (name, f"{name}-probe")]
+    acts = [(write.act, write.name) for write in removal(live).writes if write.name in (name, f"{name}-probe")]
     assert acts == [(Act.DELETE, name), (Act.DELETE, f"{name}-probe")]
     live.put(probe, *DONE, age=timedelta(minutes=1))
-    acts = [(write.act, write.name) for write in removal(live).do if write.name in (name, f"{name}-probe")]
+    acts = [(write.act, write.name) for write in removal(live).writes if write.name in (name, f"{name}-probe")]
     assert acts == [(Act.DETACH, name)]
 
 
@@ -153,7 +153,7 @@ def test_what_korc_would_not_hear_of_is_shown_to_it_before_it_goes(kind: str) ->
     name, id_ = body["metadata"]["name"], "" if kind == "RoleAssignment" else "x"
 
     def acts(*, gone: bool = False) -> list[Act]:
-        return [write.act for write in removal(live, gone=gone).do if write.name == name]
+        return [write.act for write in removal(live, gone=gone).writes if write.name == name]
 
     live.put(body, *DONE, id_=id_, finalizers=())
     assert acts() == [Act.UNLATCH]
@@ -173,7 +173,7 @@ def test_anothers_resource_is_let_go_of_before_anything_else(deleting: bool) -> 
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", deleting=deleting, finalizers=())
     seen = replace(live.seen, ids={KORC_PROJECT: "y"})
     found = decide_removal(sweep.ALL, manifests.marks(live.reg.ref, live.reg.uid), plane(), seen)
-    assert next(write.act for write in found.do if write.name == name) is Act.DETACH
+    assert next(write.act for write in found.writes if write.name == name) is Act.DETACH
 
 
 def set_by(live: Live, kind: str, name: str, manager: str) -> None:
@@ -191,7 +191,9 @@ def test_finalizers_that_a_restore_has_set_are_taken_off_before_the_deletion() -
     guards = ("openstack.k-orc.cloud/project", "openstack.k-orc.cloud/user", "example.org/theirs")
 
     def first(**more: Any) -> list[tuple[Act, dict[str, object]]]:
-        return [(write.act, write.body.get("metadata", {})) for write in removal(live, **more).do if write.name == name]
+        return [
+            (write.act, write.body.get("metadata", {})) for write in removal(live, **more).writes if write.name == name
+        ]
 
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=guards)
     set_by(live, KORC_PROJECT, name, "openstack.k-orc.cloud/projectcontroller/finalizer")
@@ -208,7 +210,7 @@ def test_one_that_is_already_going_names_who_has_set_its_finalizer() -> None:
     live.put(manifests.project(live.reg, USER), *DONE, id_="x", finalizers=(f"{KORC_GROUP}/project",), deleting=True)
     set_by(live, KORC_PROJECT, name, "velero-server")
     found = removal(live)
-    assert not [write for write in found.do if write.name == name]
+    assert not [write for write in found.writes if write.name == name]
     (left,) = [each for each in found.left if f"{name} to be gone" in each]
     assert "velero-server has set the finalizer openstack.k-orc.cloud/project" in left
 
