@@ -6,7 +6,7 @@ import hashlib
 
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.keystone import SOMEBODY
-from tests.support.stories.story import Story, event, ready
+from tests.support.stories.story import KeystoneStory, event, ready
 from tests.support.world import World
 from workflows.api.kinds import KEYSTONE_CATALOG_ENTRY
 
@@ -17,7 +17,7 @@ def endpoints(*interfaces: str, host: str = "flows.example.org") -> list[Object]
     return [{"interface": each, "url": f"https://{host}/{each}"} for each in interfaces]
 
 
-class Entries(Story):
+class Entries(KeystoneStory):
     """K-ORC lacks the kind Region until it is upgraded."""
 
     kind = KEYSTONE_CATALOG_ENTRY
@@ -64,14 +64,6 @@ class Entries(Story):
     @event("K-ORC gets the kind Region")
     async def korc_is_upgraded(self) -> None:
         self.admin.lacks = set()
-
-    @event("Keystone stops answering after {} more requests", "1", "3", "6")
-    async def keystone_stops_later(self, requests: str) -> None:
-        self.keystone.stops_after = int(requests)
-
-    async def heals(self) -> None:
-        await super().heals()
-        self.keystone.stops_after = None
 
     async def holds(self) -> None:
         await super().holds()

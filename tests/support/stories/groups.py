@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.support.fakes.keystone import SOMEBODY
-from tests.support.stories.story import Story, event, ready
+from tests.support.stories.story import KeystoneStory, event, ready
 from tests.support.tenants import PROJECT, prefix
 from tests.support.world import World
 from workflows.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_DOMAIN, KORC_KEYSTONE_GROUP
@@ -20,7 +20,7 @@ SPELLINGS = {
 ALLOWED = [group for group in SPELLINGS.values() if group["name"] != "admins"]
 
 
-class Groups(Story):
+class Groups(KeystoneStory):
     """The order `one` is Ready at the start. Each group also has the role `reader`, from the administrator.
 
     changed   a group was deleted behind K-ORC's back, or a duplicate was restored
@@ -127,13 +127,8 @@ class Groups(Story):
         if not self.keystone.list("Group", {"name": GROUP["name"], "domainID": domain_id}):
             self.add_group(GROUP["name"], domain_id)
 
-    @event("Keystone stops answering after {} more requests", "1", "2", "3", "4", "6")
-    async def keystone_stops_later(self, requests: str) -> None:
-        self.keystone.stops_after = int(requests)
-
     async def heals(self) -> None:
         await super().heals()
-        self.keystone.stops_after = None
         await self.allow(*ALLOWED)
 
     # -- invariants -------------------------------------------------------------------------------------------------

@@ -374,3 +374,15 @@ def ready(live: Object) -> bool:
 def _says(live: Object | None) -> str:
     conditions = ((live or {}).get("status") or {}).get("conditions") or []
     return "; ".join(f"{each['reason']}: {each['message']}" for each in conditions)
+
+
+class KeystoneStory(Story):
+    """A story in which an outage of Keystone can begin in the middle of a step."""
+
+    @event("Keystone stops answering after {} more requests", "1", "2", "3", "4", "6")
+    async def keystone_stops_later(self, requests: str) -> None:
+        self.keystone.stops_after = int(requests)
+
+    async def heals(self) -> None:
+        await super().heals()
+        self.keystone.stops_after = None

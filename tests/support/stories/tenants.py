@@ -17,7 +17,7 @@ from tests.support import clock
 from tests.support.fakes.external_secrets import FakeExternalSecrets
 from tests.support.fakes.keystone import ADMIN_PASSWORD, INSTALLATION, Refused, Token
 from tests.support.fakes.rules import V2_6
-from tests.support.stories.story import Story, event, ready
+from tests.support.stories.story import KeystoneStory, Story, event, ready
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, SERVICE, USER, prefix
 from tests.support.world import World
 from workflows.api.kinds import CONTROL_PLANE, KORC_USER, SECRET
@@ -29,7 +29,7 @@ _NAMES = ("the name of the first user", "that name in capitals", "that name afte
           "the name of the service's child", "the service's interim name")  # fmt: skip
 
 
-class Tenants(Story):
+class Tenants(KeystoneStory):
     """The orders `one` and `two` stand for whole tenants. Events on single orders concern the tenant `one`.
 
     abandoned  orders whose finalizer was removed by hand, until they are served again
@@ -173,13 +173,8 @@ class Tenants(Story):
     async def admin_password_changes(self) -> None:
         self.keystone.rows[self.keystone.id_of("User", "admin")].secret = "another"
 
-    @event("Keystone stops answering after {} more requests", "1", "2", "3", "4", "6")
-    async def keystone_stops_later(self, requests: str) -> None:
-        self.keystone.stops_after = int(requests)
-
     async def heals(self) -> None:
         await super().heals()
-        self.keystone.stops_after = None
         for ref in self.abandoned:  # only an order of the same name removes what was abandoned
             await self.order(ref, role="member", **self._pair("one"))
         self.keystone.rows[self.keystone.id_of("User", "admin")].secret = ADMIN_PASSWORD["password"]
