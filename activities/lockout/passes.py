@@ -10,15 +10,16 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from itertools import product
 
 from temporalio import activity
 from temporalio.exceptions import ApplicationError
 
-from activities.clients.errors import ClusterError, Conflict, NotServed, OpenBaoError
-from activities.clients.kube.cluster import Cluster, Object
+from activities.clients.errors import ClusterError, Conflict, OpenBaoError
+from activities.clients.kube.cluster import Cluster
+from activities.lockout.owners import find_orders
 from activities.projection.errors import ChangedBack, Moved, StepExpired
 from activities.projection.guard import WriteGuard
 from activities.projection.projection import Projection
@@ -29,7 +30,6 @@ from workflows.api.controlplane import ADMIN_CREDENTIAL_READY, ControlPlane
 from workflows.api.kinds import LEASE, Kind
 from workflows.api.lockout import Access, Lockout
 from workflows.api.meta import find
-from workflows.declaration import owners
 from workflows.declaration.kind import OrderKind
 from workflows.declaration.steps import Cutoff
 from workflows.reconcile.concurrency import side_by_side
@@ -56,9 +56,10 @@ class Passes:
         planes  those of the Lease's namespace. Children do not name their plane
         """
         kinds = [kind for kind in self._runner.registry if kind.cutoffs]
-        found = await side_by_side(*(self._owners(kind, lockout) for kind in kinds))
+        searches = (find_orders(self._management, kind, lockout, with_traces=True) for kind in kinds)
+        orders_by_kind = await side_by_side(*searches)
         work: list[tuple[Cutoff, OrderRef]] = []
-        for kind, orders in zip(kinds, found, strict=True):
+        for kind, orders in zip(kinds, orders_by_kind, strict=True):
             work += product(kind.cutoffs, orders)
         work.sort(key=lambda each: not each[0].first)
         turns = asyncio.Semaphore(_AT_A_TIME)
@@ -71,23 +72,6 @@ class Passes:
 
         results = await side_by_side(*(in_turn(cutoff, order) for cutoff, order in work))
         return [access for accesses in results for access in accesses]
-
-    async def _owners(self, kind: OrderKind, lockout: Lockout) -> list[OrderRef]:
-        labels = owners.selector(kind, lockout)
-        children: list[Object] = []
-        for resource in {each for cutoff in kind.cutoffs for each in (cutoff.child, *cutoff.traces)}:
-            children += await self._list(resource, lockout, labels)
-        return owners.owners(kind, lockout, children, await self._list(LEASE, lockout, labels))
-
-    async def _list(self, kind: Kind, lockout: Lockout, labels: Mapping[str, str]) -> list[Object]:
-        try:
-            # A claim has its holder in the spec. For a child, the labels are enough.
-            listed = await self._management.list(
-                kind, lockout.plane_namespace, labels=labels, metadata_only=kind != LEASE
-            )
-        except NotServed:
-            return []
-        return list(listed["items"])
 
     async def _cut_off(
         self, cutoff: Cutoff, order: OrderRef, lockout: Lockout, planes: Sequence[ControlPlane]

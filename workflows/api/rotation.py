@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Annotated, Any
 
@@ -62,3 +63,12 @@ class CredentialStatus(Model):
             revoked=self.revoked_generation or 0,
             waits=bool(self.previous_generation),
         )
+
+
+def live_credential_id(status: Mapping[str, Any]) -> str | None:
+    """Returns the Keystone id of the live application credential in an order's status, or None if it has none."""
+    # A KeystoneService has these fields below `account`. A KeystoneApplicationCredential has them at the top.
+    account = status.get("account") or {}
+    fields = account.get("applicationCredential") or status
+    credential_id: str | None = fields.get("credentialID")
+    return credential_id

@@ -10,7 +10,9 @@ from workflows.api.child import Child
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import Kind
 from workflows.reconcile.decision import Write, patch
+from workflows.reconcile.naming import child_prefix, ownership_labels
 from workflows.reconcile.observed import Body, Key, Seen, reference_to
+from workflows.reconcile.order import OrderRef
 from workflows.reconcile.ownership import Marks
 
 REQUESTED = "c5c3.io/requested-generation"
@@ -21,6 +23,11 @@ It is not in the spec, because a GitOps tool would report the change and take it
 
 REVOKED = "c5c3.io/revoked-generation"
 """Annotation of a child by which `rotate --now` ends the generations up to this one without a grace period."""
+
+
+def plain_marks(segment: str, order: OrderRef, _uid: str = "") -> Marks:
+    """Returns the marks of children that have the order's labels and are named `<name>-<hash>-<segment>-…`."""
+    return Marks(labels=ownership_labels(order), prefix=child_prefix(order, segment))
 
 
 class Manifests(NamedTuple):

@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from workflows.api.controlplane import ControlPlane
 from workflows.api.meta import Condition
-from workflows.api.openbao import CLIENT, CLIENT_KEYS
+from workflows.api.openbao import CLIENT
 from workflows.controlplane import reasons
 from workflows.delivery import database_engine
 from workflows.delivery.database_engine import Role
@@ -70,8 +70,7 @@ def store_missing(plane: ControlPlane, unwritten: str) -> Verdict:
 
 def decide_certificate(plane: ControlPlane, seen: Seen) -> Decision:
     """Requests the client certificate for OpenBao. The verdict is True once it has been issued."""
-    secret = seen.of(database_engine.client_secret(plane.namespace))
-    if secret is not None and all(secret.data.get(key) for key in CLIENT_KEYS):
+    if not database_engine.missing_client_keys(plane.namespace, seen):
         return Decision(verdict=onboarded(plane))
 
     body = database_engine.certificate(plane.namespace)

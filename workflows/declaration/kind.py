@@ -17,12 +17,13 @@ from workflows.api.meta import Model
 from workflows.api.requests import LiveCredential
 from workflows.children.controller import Keeps
 from workflows.children.declared import Beside, Children
+from workflows.children.manifests import plain_marks
 from workflows.declaration.inspection import Inspection
 from workflows.declaration.plane import PlaneUse
 from workflows.declaration.references import Reference, Spec
 from workflows.declaration.steps import ConditionType, Cutoff, Removal, Rotation, Step
 from workflows.reconcile.gates import Gate
-from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
+from workflows.reconcile.naming import claim_name
 from workflows.reconcile.observed import Body
 from workflows.reconcile.order import OrderRef, finalizer
 from workflows.reconcile.ownership import Marks
@@ -31,7 +32,7 @@ from workflows.reconcile.verdict import Outcome, Verdict
 
 
 def _default_marks(order: OrderRef, _uid: str) -> Marks:
-    return Marks(labels=ownership_labels(order), prefix=child_prefix(order, order.kind.lower()))
+    return plain_marks(order.kind.lower(), order)
 
 
 def own_claim(_ref: OrderRef, order: OrderSeen, _plane: ControlPlane | None = None) -> str:

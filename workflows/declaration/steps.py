@@ -119,6 +119,17 @@ class NextRotation:
     unfinished: bool = False
 
 
+def read_next_rotation(generation_field: str, date_field: str, spec: Spec, status: Mapping[str, Any]) -> NextRotation:
+    """Returns the next rotation of a kind that has one credential.
+
+    generation_field  the field of both spec and status that has the generation, such as `passwordGeneration`
+    date_field        the field of the status that has the scheduled time, such as `nextPasswordRotation`
+    """
+    live = status.get(generation_field) or 0
+    declared = spec.get(generation_field, 1)
+    return NextRotation((status.get(date_field),), requested=0 < live < declared)
+
+
 @dataclass(frozen=True, eq=False)
 class Rotation:
     """The update `rotate` of a kind.

@@ -8,7 +8,8 @@ from __future__ import annotations
 from typing import Any
 
 from workflows.api.kinds import CERTIFICATE, SECRET
-from workflows.api.openbao import CLIENT
+from workflows.api.openbao import CLIENT, CLIENT_KEYS
+from workflows.reconcile.observed import Seen
 
 _MAX_COMMON_NAME = 64
 """X.509's limit; cert-manager refuses a longer one."""
@@ -34,6 +35,13 @@ def certificate(plane_namespace: str) -> dict[str, Any]:
 def client_secret(plane_namespace: str) -> dict[str, Any]:
     """The Secret that cert-manager writes; it is read, never written."""
     return {"kind": SECRET, "metadata": {"name": CLIENT, "namespace": plane_namespace}}
+
+
+def missing_client_keys(plane_namespace: str, seen: Seen) -> list[str]:
+    """Returns the keys that the client certificate's Secret lacks. The list is empty once it has been issued."""
+    secret = seen.of(client_secret(plane_namespace))
+    values = secret.data if secret else {}
+    return [key for key in CLIENT_KEYS if not values.get(key)]
 
 
 def connection(keystone_namespace: str) -> str:

@@ -29,6 +29,9 @@ from workflows.reconcile.observed import Body, Seen, mention, reference_to
 from workflows.reconcile.ownership import Marks
 from workflows.reconcile.verdict import not_ready
 
+PROBING = "ProbingForCollision"
+"""The reason with which every kind reports that a probe has no result yet."""
+
 _READ_ONLY_DOMAIN = (
     " Keystone creates no users in an LDAP domain. If the plane's domain is one, its admin needs a project in an SQL"
     " domain."
@@ -125,6 +128,17 @@ def retry_latched(child: Child, seen: Seen) -> ChildState:
     return ChildState(
         phase=Phase.FAILED, message=f"{message} (tried again now)", writes=(unlatch(child, seen.now),), child=child
     )
+
+
+def reasons_by_phase(*, error: str, collision: str, failed: str, waiting: str) -> dict[Phase, str]:
+    """Returns the table with which `blocked` turns the phase of a child into one of a kind's reasons."""
+    return {
+        Phase.REFUSED: error,
+        Phase.COLLISION: collision,
+        Phase.PROBING: PROBING,
+        Phase.FAILED: failed,
+        Phase.WAITING: waiting,
+    }
 
 
 def blocked(

@@ -25,6 +25,8 @@ ASSIGNED_UNSEEN = "role assignment succeeded but could not be found in OpenStack
 INVALID_CONFIGURATION = "InvalidConfiguration"
 UNRECOVERABLE = "UnrecoverableError"
 
+CLOUDS_YAML = "clouds.yaml"
+"""The key under which K-ORC expects a login in a Secret."""
 USERS_LOGIN = "mint-cloud"
 """The suffix of the Secret with a user's password login."""
 

@@ -64,7 +64,6 @@ _ADOPTER = "-adopter-probe"
 _RETURNED = "c5c3.io/returned-to-login"
 """Annotation of a credential: the version of the user's login that was tried after the admin's refusal."""
 _SINCE = "c5c3.io/revoking-since"
-_DOCUMENT = "clouds.yaml"
 
 _NO_ID = "0" * 32
 """Imported if no id is known. The probe then only records the resource."""
@@ -139,7 +138,7 @@ def login_to_delete(credential: Child, marks: Marks, plane: ControlPlane, seen: 
         refused = korc.is_reported(credential) and login_refused(credential)
         return switch_login(credential, users_login if may_delete and not refused else plane.managed_cred_ref)
     secret = seen.children.get(Key(SECRET, credential.metadata.namespace, marks.prefix + LOGIN))
-    if admin_refused(credential) and secret is not None and _DOCUMENT in secret.data and not secret.deleting:
+    if admin_refused(credential) and secret is not None and korc.CLOUDS_YAML in secret.data and not secret.deleting:
         offer = secret.metadata.resource_version
         if credential.metadata.annotations.get(_RETURNED) != offer:
             change = {"metadata": {"annotations": {_RETURNED: offer}}, "spec": {"cloudCredentialsRef": users_login}}

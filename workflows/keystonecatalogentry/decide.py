@@ -12,20 +12,20 @@ from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_ENDPOINT
 from workflows.api.orders.keystonecatalogentry import KeystoneCatalogEntrySpec
 from workflows.children.controller import Keeps
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import Manifests, plain_marks
 from workflows.children.removal import decide_removal
 from workflows.children.state import ChildState, Phase
 from workflows.keystone import adoption, answers, catalog, provisioning
 from workflows.keystone.catalog import Entry, Suffixes
+from workflows.keystone.child import reasons_by_phase
 from workflows.keystone.declared import ENDPOINTS, PROOFS, REGIONS, SERVICES
 from workflows.keystonecatalogentry import reasons, service_type
 from workflows.keystonecatalogentry.service_type import ServiceType
 from workflows.reconcile import gates, unknown
 from workflows.reconcile.decision import Act, Decision, Write, write
-from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
+from workflows.reconcile.naming import claim_name
 from workflows.reconcile.observed import Seen, reference_to
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import Marks
 from workflows.reconcile.payloads import OrderSeen
 from workflows.reconcile.verdict import FROZEN_SECONDS
 
@@ -33,14 +33,9 @@ CHILDREN = (ENDPOINTS, SERVICES, REGIONS, *PROOFS)
 
 _PLAIN = "-plain"
 SUFFIXES = Suffixes(plain=f"endpoint-{{}}{_PLAIN}", regional="endpoint-{}")
-_REASONS = {
-    Phase.REFUSED: reasons.ERROR,
-    Phase.COLLISION: reasons.COLLISION,
-    Phase.PROBING: reasons.PROBING,
-    Phase.FAILED: reasons.FAILED,
-    Phase.WAITING: reasons.WAITING,
-    Phase.READY: reasons.REGISTERED,
-}
+_REASONS = reasons_by_phase(
+    error=reasons.ERROR, collision=reasons.COLLISION, failed=reasons.FAILED, waiting=reasons.WAITING
+) | {Phase.READY: reasons.REGISTERED}
 
 
 @dataclass(frozen=True)
@@ -52,8 +47,7 @@ class EntryOrder:
     exclusive: ServiceType | None
 
 
-def marks(order: OrderRef, _uid: str) -> Marks:
-    return Marks(labels=ownership_labels(order), prefix=child_prefix(order, "catalogentry"))
+marks = partial(plain_marks, "catalogentry")
 
 
 def keeps(ref: OrderRef, order: OrderSeen) -> Keeps:

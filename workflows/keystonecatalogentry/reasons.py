@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from workflows.keystone import child
+
 CATALOG_READY = "CatalogReady"
 
 REGISTERED = "CatalogRegistered"
 NOT_ALLOWED = "CatalogNotAllowed"
 COLLISION = "ServiceCollision"
-PROBING = "ProbingForCollision"
+PROBING = child.PROBING
 WAITING = "WaitingForCatalog"
 FAILED = "CatalogFailed"
 ERROR = "CatalogError"

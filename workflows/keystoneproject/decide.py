@@ -11,9 +11,8 @@ from workflows.api.controlplane import BUILT_IN_SERVICES, ControlPlane
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
 from workflows.children.manifests import Manifests
-from workflows.children.state import Phase
 from workflows.keystone import probing, provisioning
-from workflows.keystone.child import blocked
+from workflows.keystone.child import blocked, reasons_by_phase
 from workflows.keystoneproject import manifests, reasons
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.naming import keystone_name_key
@@ -21,13 +20,9 @@ from workflows.reconcile.observed import Seen
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.verdict import REFRESH_SECONDS, Verdict, not_ready
 
-_REASONS = {
-    Phase.REFUSED: reasons.ERROR,
-    Phase.COLLISION: reasons.COLLISION,
-    Phase.PROBING: reasons.PROBING,
-    Phase.FAILED: reasons.FAILED,
-    Phase.WAITING: reasons.WAITING,
-}
+_REASONS = reasons_by_phase(
+    error=reasons.ERROR, collision=reasons.COLLISION, failed=reasons.FAILED, waiting=reasons.WAITING
+)
 
 
 def decide(order: OrderRef, name: str, plane: ControlPlane, seen: Seen) -> Decision:

@@ -5,20 +5,19 @@ A manifest is complete and deterministic, so applying it twice changes nothing.
 
 from __future__ import annotations
 
+from functools import partial
+
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KORC_PROJECT
 from workflows.api.orders.keystoneproject import KeystoneProjectStatus
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import Manifests, plain_marks
 from workflows.keystone.manifests import imported, managed
-from workflows.reconcile.naming import child_prefix, claim_name, ownership_labels
+from workflows.reconcile.naming import claim_name
 from workflows.reconcile.observed import Body
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import Marks
 from workflows.reconcile.payloads import OrderSeen
 
-
-def marks(order: OrderRef, _uid: str = "") -> Marks:
-    return Marks(labels=ownership_labels(order), prefix=child_prefix(order, "project"))
+marks = partial(plain_marks, "project")
 
 
 def project(children: Manifests, name: str) -> Body:

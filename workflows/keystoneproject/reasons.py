@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from workflows.keystone import child
+
 PROJECT_READY = "ProjectReady"
 
 PROVISIONED = "ProjectProvisioned"
 COLLISION = "ProjectCollision"
-PROBING = "ProbingForCollision"
+PROBING = child.PROBING
 WAITING = "WaitingForProject"
 FAILED = "ProjectFailed"
 ERROR = "ProjectError"

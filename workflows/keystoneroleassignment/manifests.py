@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from workflows.api.kinds import (
     KORC_DOMAIN,
     KORC_KEYSTONE_GROUP,
@@ -11,17 +13,12 @@ from workflows.api.kinds import (
     KORC_USER,
 )
 from workflows.api.plane_spec import Group
-from workflows.children.manifests import Manifests
+from workflows.children.manifests import Manifests, plain_marks
 from workflows.keystone.manifests import imported, managed
 from workflows.keystone.membership import GroupMembership, Membership
-from workflows.reconcile.naming import child_prefix, ownership_labels
 from workflows.reconcile.observed import Body
-from workflows.reconcile.order import OrderRef
-from workflows.reconcile.ownership import Marks
 
-
-def marks(order: OrderRef, _uid: str) -> Marks:
-    return Marks(labels=ownership_labels(order), prefix=child_prefix(order, "roleassignment"))
+marks = partial(plain_marks, "roleassignment")
 
 
 def role(children: Manifests, name: str) -> Body:

@@ -1,0 +1,39 @@
+"""Finds the orders that a lockout acts on. The command line uses this too, so it needs only a cluster's client."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from activities.clients.errors import NotServed
+from activities.clients.kube.cluster import Cluster, Object
+from workflows.api.kinds import LEASE, Kind
+from workflows.api.lockout import Lockout
+from workflows.declaration import owners
+from workflows.declaration.kind import OrderKind
+from workflows.reconcile.order import OrderRef
+
+
+async def find_orders(management: Cluster, kind: OrderKind, lockout: Lockout, *, with_traces: bool) -> list[OrderRef]:
+    """Returns the namespace's orders of this kind that have a claim, or a child that gives access.
+
+    with_traces  also finds an order by what is left of an unfinished cutoff, which includes Secrets
+    """
+    child_kinds = [cutoff.child for cutoff in kind.cutoffs]
+    if with_traces:
+        child_kinds += [trace for cutoff in kind.cutoffs for trace in cutoff.traces]
+
+    labels = owners.selector(kind, lockout)
+    children: list[Object] = []
+    for child_kind in dict.fromkeys(child_kinds):
+        children += await _list(management, child_kind, lockout.plane_namespace, labels)
+    claims = await _list(management, LEASE, lockout.plane_namespace, labels)
+    return owners.owners(kind, lockout, children, claims)
+
+
+async def _list(management: Cluster, kind: Kind, namespace: str, labels: Mapping[str, str]) -> list[Object]:
+    try:
+        # A claim has its holder in the spec. For a child, the labels are enough.
+        listed = await management.list(kind, namespace, labels=labels, metadata_only=kind != LEASE)
+    except NotServed:
+        return []
+    return list(listed["items"])
