@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from tests import ROOT
@@ -12,7 +13,7 @@ from tests import ROOT
 _FENCE = re.compile(r"^(?P<bar>```+)(?P<lang>[^\n`]*)\n(?P<text>.*?)^(?P=bar)[ ]*$", re.M | re.S)
 _LIST_FENCE = re.compile(r"^(?P<indent> +)(?P<bar>```+)(?P<lang>[^\n`]*)\n(?P<text>.*?)^ +(?P=bar)[ ]*$", re.M | re.S)
 _MARKER = re.compile(r"<!-- (?P<word>not run|fragment)(?:: (?P<why>[^>]+?))? -->\s*\Z")
-_FOR_PLATFORM = "<!-- for the platform team -->\n"
+_FILE_NAME = re.compile(r"# ([\w.-]+\.yaml)\n")
 _WHOLE_PAGE = re.compile(r"\A<!-- commands not run: (?P<why>[^>]+?) -->")
 
 
@@ -26,8 +27,8 @@ def pages() -> list[Path]:
 class Block:
     """A fenced block.
 
-    excused       the reason for not running or applying it, or None
-    for_platform  it needs an administrator, although its page is for tenants
+    excused  the reason for not running or applying it, or None
+    output   for an `sh` block, the `text` block that comes next and shows its output
     """
 
     page: Path
@@ -35,27 +36,49 @@ class Block:
     language: str
     text: str
     excused: str | None
-    for_platform: bool = False
+    output: Block | None = None
 
     def __str__(self) -> str:
-        return f"{self.page.relative_to(ROOT)}:{self.line}"
+        return f"{os.path.relpath(self.page, ROOT)}:{self.line}"
 
 
 def blocks(page: Path, language: str) -> list[Block]:
-    """The page's blocks of that language, in order."""
+    """Returns the page's blocks of that language, in order."""
+    return [block for block in _all_blocks(page) if block.language == language]
+
+
+def steps(page: Path) -> list[Block]:
+    """Returns the `sh` blocks that a reader runs.
+
+    A `yaml` block that begins with a line such as `# user.yaml` is a file that the reader saves. The command that
+    saves it is put in front of the next `sh` block.
+    """
+    to_run = []
+    save_files = ""
+    for block in _all_blocks(page):
+        file_name = _FILE_NAME.match(block.text)
+        if block.language == "yaml" and file_name:
+            save_files += f"cat > {file_name[1]} <<'END_OF_FILE'\n{block.text}END_OF_FILE\n"
+        elif block.language == "sh" and not block.excused:
+            to_run.append(replace(block, text=save_files + block.text))
+            save_files = ""
+    return to_run
+
+
+def _all_blocks(page: Path) -> list[Block]:
     text = page.read_text()
     whole = _WHOLE_PAGE.match(text)
-    found = []
+    found: list[Block] = []
     for fence in sorted([*_FENCE.finditer(text), *_LIST_FENCE.finditer(text)], key=lambda each: each.start()):
-        if fence["lang"].strip() != language:
-            continue
         marker = _MARKER.search(text[: fence.start()])
         excused = whole["why"] if whole else marker and (marker["why"] or marker["word"])
         line = text.count("\n", 0, fence.start()) + 1
         indent = fence.groupdict().get("indent") or ""
         body = re.sub(f"^{indent}", "", fence["text"], flags=re.M)
-        for_platform = text[: fence.start()].endswith(_FOR_PLATFORM)
-        found.append(Block(page, line, language, body, excused, for_platform))
+        block = Block(page, line, fence["lang"].strip(), body, excused)
+        if block.language == "text" and found and found[-1].language == "sh":
+            found[-1] = replace(found[-1], output=block)
+        found.append(block)
     return found
 
 

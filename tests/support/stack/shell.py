@@ -5,7 +5,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import shlex
 import signal
+import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
@@ -14,6 +17,8 @@ from deploy.local import kube
 from deploy.local.environment import write_command
 from deploy.local.parts import external_plane, openbao, temporal
 from tests import ROOT
+from tests.support import shown
+from tests.support.pages import Block
 from tests.support.stack.stage import Stage
 
 SECONDS = 180.0
@@ -40,6 +45,15 @@ class Shell:
             "OS_CLIENT_CONFIG_FILE": str(external_plane.admin_file(stage.stack)),
             **variables,
         }
+
+    async def follow(self, blocks: Sequence[Block]) -> str:
+        """Runs the blocks in one shell and returns their output. Fails if the page shows another output."""
+        with tempfile.TemporaryDirectory() as folder:
+            workplace = shlex.quote(str(shown.workplace(Path(folder))))
+            outputs = shown.split(await self.run(f"cd {workplace}\n{shown.script(blocks)}"))
+        differences = shown.differences(blocks, outputs)
+        assert not differences, "\n".join(differences)
+        return "".join(outputs)
 
     async def run(self, text: str, stdin: str = "") -> str:
         """Returns the output. Fails with the output if a command fails or times out."""
