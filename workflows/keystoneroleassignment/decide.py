@@ -16,7 +16,7 @@ from workflows.children.removal import decide_removal
 from workflows.children.state import Phase, blocking, writes_of
 from workflows.keystone import binding, membership
 from workflows.keystone.answers import PROBE
-from workflows.keystone.child import blocked, decide_child, reasons_by_phase
+from workflows.keystone.child import blocked, decide_child
 from workflows.keystone.declared import ASSIGNMENTS, GROUPS, PROOFS
 from workflows.keystone.membership import GroupMembership, Membership
 from workflows.keystone.revocation import revocations
@@ -38,10 +38,9 @@ CHILDREN = (ASSIGNMENTS, GROUPS, *PROOFS)
 
 _SUFFIXES = {KORC_ROLE: "role", KORC_DOMAIN: "domain", KORC_KEYSTONE_GROUP: "group", KORC_ROLE_ASSIGNMENT: "assignment"}
 
-_REASONS = reasons_by_phase(
-    error=reasons.ERROR, collision=reasons.GROUP_MISMATCH, failed=reasons.FAILED, waiting=reasons.WAITING
-)
-_GROUP_REASONS = _REASONS | {Phase.WAITING: reasons.WAITING_FOR_GROUP}
+_REASONS = {Phase.REFUSED: reasons.ERROR, Phase.FAILED: reasons.FAILED, Phase.WAITING: reasons.WAITING}
+"""An assignment has no probe and claims no name, so the other phases do not occur."""
+_GROUP_REASONS = _REASONS | {Phase.WAITING: reasons.WAITING_FOR_GROUP, Phase.COLLISION: reasons.GROUP_MISMATCH}
 
 References = Mapping[str, Sequence[Body]]
 

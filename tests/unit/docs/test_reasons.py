@@ -20,6 +20,7 @@ from tests.support.pages import rows
 from worker.cli.explain.remedies import remedy
 from workflows.delivery import backup
 from workflows.keystone import findings, korc, membership
+from workflows.keystone.child import PROBING
 from workflows.keystone.consumers import AWAIT_CONSUMERS, SECRET_IN_USE
 from workflows.logins.delivery import NOT_PUBLISHED
 from workflows.reconcile import conditions, gates, payloads
@@ -114,6 +115,7 @@ def _in_source(name: str) -> Iterator[tuple[str, str]]:
     of_backup = set(constants(backup).values()) - {backup.DELIVERY_READY}
     known = {f"reasons.{key}": {value} for key, value in own.items() if key not in types} | {
         "blocked": of_korc,
+        "reasons_by_phase": {PROBING},
         "decide_condition": of_korc,
         "catalog.decide_condition": of_korc,
         "Reporting": of_korc,
