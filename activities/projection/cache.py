@@ -13,9 +13,11 @@ from workflows.reconcile.observed import Key, Seen, child_of
 
 
 class Cache:
-    """`Seen` describes the sets. `changed` is set whenever an object is recorded or forgotten.
+    """Collects what the step reads, and hands it to decisions as a `Seen`, which describes most of the fields.
 
-    admit  returns False for an object that is not to be recorded
+    changed  is set whenever an object is recorded or forgotten
+    unread   the children that count as missing although they have not been read (`Projection.expect_missing`)
+    admit    returns False for an object that is not to be recorded
     """
 
     def __init__(
@@ -30,6 +32,7 @@ class Cache:
         self.children: dict[Key, Child] = {}
         self.claims: dict[str, str] = {}
         self.absent: set[Key] = set()
+        self.unread: set[Key] = set()
         self.unserved: set[Kind] = set()
         self.stranded: set[Key] = set()
         self.changed = asyncio.Event()
@@ -56,23 +59,28 @@ class Cache:
         )
 
     def is_newer(self, key: Key, raw: Object) -> bool:
-        """Compares resource versions numerically, which Kubernetes permits within one kind."""
+        """True unless this version or a later one is cached. Versions of one kind may be compared as numbers."""
         known = self.children.get(key)
         return known is None or int(raw["metadata"]["resourceVersion"]) > int(known.metadata.resource_version)
 
     def record(self, kind: Kind, raw: Object, *, partial: bool = False) -> None:
-        """`partial` is True if only the metadata was read."""
+        """Caches the object unless it is outdated or deleted. `partial` is True if only its metadata was read."""
         meta = raw["metadata"]
         key = Key(kind, meta.get("namespace", ""), meta["name"])
         known = self.children.get(key)
-        completes = known is not None and known.partial and not partial
-        if meta.get("uid") not in self._deleted and (completes or self.is_newer(key, raw)):
-            child = child_of(kind, raw, partial=partial)
-            if self._admit is None or self._admit(child):
-                self.children[key] = child
-                self.changed.set()
+        self.unread.discard(key)
+        if meta.get("uid") in self._deleted:
+            return
+        adds_data = known is not None and known.partial and not partial
+        if not (adds_data or self.is_newer(key, raw)):
+            return
+        child = child_of(kind, raw, partial=partial)
+        if self._admit is None or self._admit(child):
+            self.children[key] = child
+            self.changed.set()
 
     def record_absent(self, key: Key) -> None:
+        self.unread.discard(key)
         self.absent.add(key)
         if self.children.pop(key, None) is not None:
             self.changed.set()

@@ -25,6 +25,7 @@ from activities.projection.writes import Fill, Writer
 from workflows.api.child import Child
 from workflows.api.kinds import SECRET, Kind
 from workflows.children.state import undeclared
+from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.decision import Act, Write
 from workflows.reconcile.observed import Body, Key, Seen, mention, reference_to
 from workflows.reconcile.ownership import Marks
@@ -46,7 +47,7 @@ _MOST_ALIKE = 3
 
 
 class Decided(Protocol):
-    """The part of a decision that `Projection.drive` acts on."""
+    """Any decision that `Projection.drive` can act on: it has writes, and may ask the step to wait for an event."""
 
     @property
     def writes(self) -> tuple[Write, ...]: ...
@@ -76,6 +77,7 @@ class Projection:
         self._guard = guard
         self._fill = fill
         self._waker = waker
+        self._is_new_order = not inputs.order.status.get("conditions")
 
     async def __aenter__(self) -> Self:
         return self
@@ -95,6 +97,17 @@ class Projection:
         """Reads those that a list has not found, because a foreign object without the labels may have the name."""
         await self.get(*(body for body in bodies if Key.of(body) not in self._cache.children))
 
+    async def expect_missing(self, *bodies: Body) -> None:
+        """Like `get_missing`, for children that the step is about to create.
+
+        For a new order the reads would answer 404, so they are put off. A creation fails safely on an existing object,
+        and `drive` reads at its end whatever it has not created.
+        """
+        if self._is_new_order and self._guard is not None:
+            self._cache.unread |= {Key.of(body) for body in bodies if not self.seen.has_read(body)}
+        else:
+            await self.get_missing(*bodies)
+
     async def list(
         self, namespace: str, kinds: Iterable[Kind], *, any_owner: bool = False, contents: bool = False
     ) -> None:
@@ -107,7 +120,7 @@ class Projection:
         await asyncio.gather(*(self._reader.list(key, any_owner=any_owner, contents=contents) for key in keys))
 
     async def held(self, namespace: str, names: Collection[str]) -> frozenset[str]:
-        """The claims among `names` that the order holds."""
+        """Reads the claims with these names, and returns the names of those that the order holds."""
         holders = await asyncio.gather(*(claims.holder_of(self._reader.management, namespace, name) for name in names))
         return frozenset(name for name, holder in zip(names, holders, strict=True) if holder == self._ref.workflow_id)
 
@@ -139,25 +152,32 @@ class Projection:
         """Decides and writes until no write is due, waiting briefly for the effect of each round."""
         if self._guard is None:
             return await self._preview(decide)
-        writer = Writer(self._reader, self._ref, self._marks, self._guard, self._fill)
-        rounds = list[tuple[Write, ...]]()
-        until, waited = 0.0, False
+        decision = await self._write_until_settled(decide, self._guard)
+        unread = list(self._cache.unread)
+        await side_by_side(*map(self._reader.get, unread))
+        if any(key in self._cache.children for key in unread):
+            return await self._write_until_settled(decide, self._guard)
+        return decision
+
+    async def _write_until_settled(self, decide: Callable[[Seen], D], guard: WriteGuard) -> D:
+        writer = Writer(self._reader, self._ref, self._marks, guard, self._fill)
+        rounds: list[tuple[Write, ...]] = []
+        until = 0.0  # a step that has written nothing does not wait
+        waited = False
         while True:
             self._cache.changed.clear()
-            decision = decide(self.seen)
+            seen = self.seen
+            decision = decide(seen)
             if len(rounds) >= _MOST_ROUNDS:
                 _log.warning(
                     "write limit of the step reached, continuing later", extra={"order": self._ref.workflow_id}
                 )
                 return decision
-            if decision.writes:
-                if rounds[-_MOST_ALIKE:] == [decision.writes] * _MOST_ALIKE:
-                    self._raise_changed_back(decision.writes)
-                rounds.append(decision.writes)
-                await writer.perform(decision.writes)
-            elif (wake_ups := self._waker.examine(self.seen)) and self._guard.left > _LAST_WAKE_UP_SECONDS:
-                rounds.append(wake_ups)
-                await writer.perform(wake_ups)
+            if rounds[-_MOST_ALIKE:] == [decision.writes] * _MOST_ALIKE:
+                self._raise_changed_back(decision.writes)
+            if writes := decision.writes or self._wake_ups(seen, guard):
+                rounds.append(writes)
+                await writer.perform(writes)
             elif not decision.linger:
                 if waited:
                     slots.completed(self._subscriptions.backend)
@@ -166,13 +186,18 @@ class Projection:
                 waited = True
             else:
                 return decision
-            until = time.monotonic() + min(LINGER_SECONDS, self._guard.left)
+            until = time.monotonic() + min(LINGER_SECONDS, guard.left)
+
+    def _wake_ups(self, seen: Seen, guard: WriteGuard) -> tuple[Write, ...]:
+        wake_ups = self._waker.examine(seen)
+        return wake_ups if guard.left > _LAST_WAKE_UP_SECONDS else ()
 
     async def _preview(self, decide: Callable[[Seen], D]) -> D:
         """Decides without writing. Claims are read instead of taken, so that a collision is still reported."""
         if self._waker.examine(self.seen):
             self._waker.retries.due = True
-        decision, cluster = decide(self.seen), self._reader.management
+        decision = decide(self.seen)
+        cluster = self._reader.management
         wanted = [write for write in decision.writes if write.act is Act.CLAIM]
         for write in wanted:
             holder = await claims.rival_of_all_spellings(cluster, write, self._ref.workflow_id)

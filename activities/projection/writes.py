@@ -26,9 +26,12 @@ _log = logging.getLogger(__name__)
 Fill = Callable[[Object], Object]
 """Adds the values to a Secret's manifest just before the write, so that no decision receives them."""
 
+_NO_VERSION = "1"
+"""A resourceVersion that no child has. An apply with it creates a missing object, and conflicts with any other."""
+
 
 class Writer:
-    """One step's writes. Their responses go into the reader's cache."""
+    """Performs one step's writes, and records their responses in the reader's cache."""
 
     def __init__(self, reader: Reader, ref: OrderRef, marks: Marks, guard: WriteGuard, fill: Fill) -> None:
         self._reader = reader
@@ -37,15 +40,19 @@ class Writer:
         self._marks = marks
         self._guard = guard
         self._fill = fill
+        self._name_was_taken = False
 
     async def perform(self, writes: Iterable[Write]) -> None:
-        """Performs the writes in order. Consecutive creates or applies of one kind run concurrently.
+        """Performs the writes in order. Consecutive creates, applies or deletes of one kind run concurrently.
 
         All of those finish before the first failure is raised. Claims are sequential, because two orders that want the
         same two identities could otherwise get one each.
         """
+        self._name_was_taken = False
         for (act, _), alike in groupby(writes, key=lambda write: (write.act, write.kind)):
-            if act in (Act.CREATE, Act.APPLY):
+            if self._name_was_taken:
+                return  # the decision did not know that object, and a later write could refer to it
+            if act in (Act.CREATE, Act.APPLY, Act.DELETE):
                 await self._guard.check()  # up front, or each concurrent write would read the order
                 await side_by_side(*map(self._perform, alike))
             else:
@@ -60,6 +67,8 @@ class Writer:
                 case Act.CLAIM:
                     await self._claim(write)
                 case Act.CREATE:
+                    await self._create(write)
+                case Act.APPLY if write.key in self._cache.unread:
                     await self._create(write)
                 case Act.APPLY:
                     await self._apply(write, live)
@@ -79,39 +88,47 @@ class Writer:
             self._log(write.log, write, logging.WARNING if write.act is Act.DETACH else logging.INFO)
 
     async def _claim(self, write: Write) -> None:
-        cluster, me = self._reader.management, self._ref.workflow_id
+        cluster = self._reader.management
+        claimant = self._ref.workflow_id
         labels = {**self._marks.labels, **write.body["metadata"].get("labels", {})}
-        holder = await claims.rival_of_all_spellings(cluster, write, me)
-        holder = holder or await claims.claim(cluster, write.namespace, write.name, me, labels)
+        holder = await claims.rival_of_all_spellings(cluster, write, claimant)
+        holder = holder or await claims.claim(cluster, write.namespace, write.name, claimant, labels)
         if holder is not None:
             self._cache.claims[write.name] = holder
-        if holder == me:
+        if holder == claimant:
             self._log("identity claimed", write)
 
     async def _create(self, write: Write) -> None:
-        """An existing object of that name is only read, regardless of its owner."""
+        """Creates the object. If the name is taken, that object is read and not changed, whoever owns it."""
+        cluster = self._reader.cluster_of(write.key)
+        body = self._fill(write.body)
         try:
-            made = await self._reader.cluster_of(write.key).create(write.kind, self._fill(write.body))
+            if write.act is Act.APPLY:
+                # After a POST, later applies could not remove the fields that it has set.
+                created = await cluster.apply(write.kind, _at_version(body, _NO_VERSION), force=False)
+            else:
+                created = await cluster.create(write.kind, body)
         except Conflict:
+            self._name_was_taken = True
             await self._reader.get(write.key)
             return
-        self._reader.written(write.key, made)
+        self._reader.written(write.key, created)
         self._log("child created", write)
 
     async def _apply(self, write: Write, live: Child | None) -> None:
         body = self._fill(write.body)
         if live is not None and write.exact:
-            body = {**body, "metadata": {**body["metadata"], "resourceVersion": live.metadata.resource_version}}
+            body = _at_version(body, live.metadata.resource_version)
         uid = live.metadata.uid if live else None
-        made = await apply_onto(self._reader.cluster_of(write.key), write.kind, body, uid)
-        self._reader.written(write.key, made)
+        applied = await apply_onto(self._reader.cluster_of(write.key), write.kind, body, uid)
+        self._reader.written(write.key, applied)
         if live is None:
             self._log("child created", write)
-        elif made["metadata"]["resourceVersion"] != live.metadata.resource_version:
+        elif applied["metadata"]["resourceVersion"] != live.metadata.resource_version:
             self._log("child changed", write)
 
     async def _delete(self, write: Write, live: Child) -> None:
-        """A child that has changed is not deleted, because its controller may have begun with it meanwhile."""
+        """Deletes the child unless it has changed since it was read. Its controller may have begun with it by then."""
         meta = live.metadata
         if live.deleting or not self._marks.own(meta):
             return
@@ -124,15 +141,16 @@ class Writer:
             self._log("child deleted", write)
 
     async def _unlatch(self, write: Write, live: Child) -> None:
-        """A conflict is left to a later decision."""
-        cluster, meta, more = self._reader.cluster_of(write.key), write.body["metadata"], self._extra(write)
+        """Clears K-ORC's error in the status, then records that in an annotation. A conflict is tried again later."""
+        cluster = self._reader.cluster_of(write.key)
+        meta = write.body["metadata"]
         status = {"metadata": {"resourceVersion": meta["resourceVersion"]}, "status": write.body["status"]}
         try:
             patched = await cluster.patch(*write.key, status, sub="status")
         except ClusterError as error:
             if not error.transient and error.status != 404:
                 raise ApplicationError(str(error), type=TRANSPORT_RETRY_FAILED, non_retryable=True) from None
-            _log.info("a latched transport error is cleared later: %s", error, extra=more)
+            _log.info("a latched transport error is cleared later: %s", error, extra=self._extra(write))
             await self._reader.get(write.key)
             return
         self._log("latched transport error cleared", write)
@@ -140,7 +158,7 @@ class Writer:
         try:
             patched = await cluster.patch(*write.key, stamp)
         except ClusterError as error:
-            _log.info("the clearing could not be stamped: %s", error, extra=more)
+            _log.info("the clearing could not be stamped: %s", error, extra=self._extra(write))
         self._reader.written(write.key, patched)
 
     async def _patch(self, write: Write, live: Child, *, exact: bool) -> None:
@@ -157,11 +175,15 @@ class Writer:
         else:
             self._reader.written(write.key, patched)
 
-    def _log(self, done: str, write: Write, level: int = logging.INFO) -> None:
-        _log.log(level, done, extra=self._extra(write))
+    def _log(self, message: str, write: Write, level: int = logging.INFO) -> None:
+        _log.log(level, message, extra=self._extra(write))
 
     def _extra(self, write: Write) -> dict[str, str]:
         return {"order": self._ref.workflow_id, "child": f"{write.kind} {write.namespace}/{write.name}"}
+
+
+def _at_version(body: Object, version: str) -> Object:
+    return {**body, "metadata": {**body["metadata"], "resourceVersion": version}}
 
 
 async def apply_onto(cluster: Cluster, kind: Kind, body: Object, uid: str | None) -> Object:

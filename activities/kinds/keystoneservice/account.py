@@ -124,7 +124,7 @@ async def _read_declared(ctx: ServiceContext, account: Account, projection: Proj
     found = await ctx.read(projection, ACCOUNT, probed, others)
     await read_shared_user(ctx, projection)
     live = projection.seen.of(user)
-    await projection.get_missing(delivery.password_secret(order, generation_of(live) if live else 1))
+    await projection.expect_missing(delivery.password_secret(order, generation_of(live) if live else 1))
     if of_another_order(order.children, projection.seen):
         await projection.get(delivery.consumer(order.ref))
     if live is not None:

@@ -32,7 +32,7 @@ async def provision_catalog(shared: StepContext) -> Decision:
         else:
             entry = manifests.entry(order, catalog)
             found = await ctx.read(projection, CATALOG, [(entry.service, entry.probe)])
-            await projection.get_missing(*entry.read_by_name(projection.seen))
+            await projection.expect_missing(*entry.read_by_name(projection.seen))
 
         def decide(seen: Seen) -> Decision:
             swept = ctx.decide_sweep(CATALOG.children, found, seen)

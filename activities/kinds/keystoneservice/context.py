@@ -109,7 +109,7 @@ class ServiceContext(StepContext):
             live = seen.of(child)
             if live is None or not live.status.id:  # a probe matters until K-ORC reports the child's id
                 wanted += [child, probe]
-        await projection.get_missing(*wanted)
+        await projection.expect_missing(*wanted)
         begins = any(seen.of(child) is None for child, _ in probed)
         declared = self.spec.catalog if block is CATALOG else self.spec.account
         if begins and declared is not None and declared.adopt:
