@@ -149,6 +149,23 @@ class Management:
             raise NoAnswer("it answers with a 404 that is not RabbitMQ's")
         return None
 
+    async def has_alarm(self) -> bool:
+        """True if a node is short of memory or disk space, so that the broker blocks publishers. Raises NoAnswer."""
+        url = f"{self._url}/api/health/checks/alarms"
+        try:
+            async with self._session.get(
+                url, ssl=self._tls, server_hostname=self._server_name, allow_redirects=False
+            ) as response:
+                if response.status not in (200, 503):
+                    raise NoAnswer(f"it answers with {response.status}")
+                document = await response.json()
+        except (aiohttp.ClientError, OSError, ValueError) as error:
+            raise _refusal_of_tls(error) or NoAnswer(getattr(error, "strerror", "") or type(error).__name__) from None
+        # A proxy may answer 503 too.
+        if not isinstance(document, dict) or document.get("status") not in ("ok", "failed"):
+            raise NoAnswer("its answer is not RabbitMQ's")
+        return bool(document["status"] == "failed")
+
 
 @asynccontextmanager
 async def management(url: str, user: str, password: str, trust: Trust) -> AsyncIterator[Management]:

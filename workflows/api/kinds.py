@@ -16,6 +16,8 @@ class Kind:
     version: str = field(compare=False)
     plural: str = field(compare=False)
     kind: str
+    on_targets: bool = field(default=True, compare=False)
+    """False for a kind of order that exists only on the management cluster."""
 
     def __str__(self) -> str:
         return self.kind
@@ -30,18 +32,18 @@ class Kind:
         return "/".join([*parts, *(part for part in (name, sub) if part)])
 
 
-CONTROL_PLANE = Kind("c5c3.io", "v1alpha1", "controlplanes", "ControlPlane")
+CONTROL_PLANE = Kind("c5c3.io", "v1alpha1", "controlplanes", "ControlPlane", on_targets=False)
 KEYSTONE_PROJECT = Kind("c5c3.io", "v1alpha1", "keystoneprojects", "KeystoneProject")
 KEYSTONE_ROLE_ASSIGNMENT = Kind("c5c3.io", "v1alpha1", "keystoneroleassignments", "KeystoneRoleAssignment")
 KEYSTONE_APPLICATION_CREDENTIAL = Kind(
     "c5c3.io", "v1alpha1", "keystoneapplicationcredentials", "KeystoneApplicationCredential"
 )
 KEYSTONE_USER = Kind("c5c3.io", "v1alpha1", "keystoneusers", "KeystoneUser")
-KEYSTONE_SERVICE = Kind("c5c3.io", "v1alpha1", "keystoneservices", "KeystoneService")
+KEYSTONE_SERVICE = Kind("c5c3.io", "v1alpha1", "keystoneservices", "KeystoneService", on_targets=False)
 MARIADB_DATABASE = Kind("c5c3.io", "v1alpha1", "mariadbdatabases", "MariaDBDatabase")
 KEYSTONE_CATALOG_ENTRY = Kind("c5c3.io", "v1alpha1", "keystonecatalogentries", "KeystoneCatalogEntry")
 RABBITMQ_VHOST = Kind("c5c3.io", "v1alpha1", "rabbitmqvhosts", "RabbitMQVhost")
-CREDENTIAL_ROTATION = Kind("c5c3.io", "v1alpha1", "credentialrotations", "CredentialRotation")
+CREDENTIAL_ROTATION = Kind("c5c3.io", "v1alpha1", "credentialrotations", "CredentialRotation", on_targets=False)
 RABBITMQ_CLUSTER = Kind("rabbitmq.com", "v1beta1", "rabbitmqclusters", "RabbitmqCluster")
 BROKER_VHOST = Kind("rabbitmq.com", "v1beta1", "vhosts", "Vhost")
 BROKER_USER = Kind("rabbitmq.com", "v1beta1", "users", "User")

@@ -48,7 +48,6 @@ KIND = OrderKind(
     resource=kinds.CONTROL_PLANE,
     spec=ControlPlaneSpec,
     reasons=reasons,
-    on_targets=False,
     selects=rivals.is_servable,
     plane=PlaneUse(consent=lambda _ref, key, plane: None if plane else plane_not_found(key), secrets=_secrets),
     steps=(PROVISION, PROBE, CHECK_DATABASE),

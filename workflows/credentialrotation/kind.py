@@ -17,7 +17,6 @@ KIND = OrderKind(
     resource=CREDENTIAL_ROTATION,
     spec=CredentialRotationSpec,
     reasons=reasons,
-    on_targets=False,
     plane=None,
     # The service's status ends the wait. After an outage the next poll could be minutes away.
     references=(Reference(CREDENTIAL_ROTATION, ("keystoneService",), KEYSTONE_SERVICE, hold="", noun="their service"),),

@@ -63,7 +63,6 @@ class OrderKind:
     """The declaration of one kind of order.
 
     reasons     the module whose constants are the kind's reasons; metrics report any other as `Other`
-    on_targets  orders may live on target clusters too
     selects     False for an object of the kind that another operator serves
     plane       None if its orders name no ControlPlane
     inspection  None if a resync only runs the steps
@@ -76,7 +75,6 @@ class OrderKind:
     resource: Kind
     spec: type[Model]
     reasons: ModuleType
-    on_targets: bool = True
     selects: Callable[[Body], bool] = lambda _found: True
     plane: PlaneUse | None
     references: tuple[Reference, ...] = ()
@@ -101,6 +99,11 @@ class OrderKind:
     def name(self) -> str:
         """The kind, which is also the type of its workflow."""
         return self.resource.kind
+
+    @property
+    def on_targets(self) -> bool:
+        """True if orders of the kind may live on target clusters too."""
+        return self.resource.on_targets
 
     @property
     def finalizer(self) -> str:

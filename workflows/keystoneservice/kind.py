@@ -42,7 +42,6 @@ KIND = OrderKind(
     resource=kinds.KEYSTONE_SERVICE,
     spec=KeystoneServiceSpec,
     reasons=reasons,
-    on_targets=False,
     plane=replace(
         FOR_LOGINS,
         consent=gates.consent,

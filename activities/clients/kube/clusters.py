@@ -21,7 +21,6 @@ from activities.clients.kube.kubeconfig import BadKubeconfig as BadKubeconfig
 from activities.clients.kube.renewal import Renew
 from activities.clients.kube.transport import Transport
 from workflows.api.kinds import SECRET
-from workflows.reconcile.payloads import POLL_START_TO_CLOSE
 
 REGISTRATION_LABEL = {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}
 """Label of a registration Secret. The Secret is named after the cluster and has the key `kubeconfig`."""
@@ -29,8 +28,8 @@ REGISTRATION_LABEL = {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}
 _PLACED, _ASSIGNED = "namespaces", "assignedNamespaces"
 
 _RECHECK_SECONDS = 30.0
-_LEFT_SECONDS = POLL_START_TO_CLOSE.total_seconds()
-"""How long a replaced client stays open for the steps that still use it."""
+_LEFT_SECONDS = 30.0
+"""How long a replaced client stays open for the steps that still use it. No activity's attempt takes longer."""
 
 
 class Unregistered(Exception):

@@ -11,8 +11,6 @@ import time
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from temporalio import activity
-
 from workflows.api.kinds import Kind
 
 KEPT_SECONDS = 5.0
@@ -54,6 +52,8 @@ class SharedReads:
 
         Only for objects that the watcher watches: a later change signals the order, which is then reconciled again.
         """
+        from temporalio import activity  # slow to import, and the command line does not need it
+
         queued = 0.0
         if activity.in_activity():
             info = activity.info()  # both times are the server's

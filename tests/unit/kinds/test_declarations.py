@@ -78,7 +78,7 @@ def test_shared_fields_link_orders_in_one_namespace_of_one_cluster() -> None:
 
 def test_children_of_one_kind_on_two_clusters_need_a_name() -> None:
     children = (Children(SECRET), Children(SECRET, Beside.ORDER))
-    assert replace(KIND, children=children, on_targets=False).delivers
+    assert replace(KIND, children=children, resource=replace(KIND.resource, on_targets=False)).delivers
     with pytest.raises(ValueError, match="needs a `name`"):
         replace(KIND, children=children)
 
