@@ -30,10 +30,10 @@ VALUE = "secret-v"
 
 @dataclass(frozen=True, kw_only=True)
 class Terms:
-    """What an order declares about its generations.
+    """The parts of an order that govern its rotation.
 
-    delivered  the Secret beside the order
-    declared   the lowest generation to hold
+    delivered  the Secret in the order's namespace, which clients read
+    declared   the generation in the spec. It is a minimum: a higher one stays
     """
 
     children: Manifests
@@ -45,12 +45,14 @@ class Terms:
 
 @dataclass(frozen=True)
 class Overlap:
-    """An order's generations, from its status and its observed children. Generation 0 means that there is none.
+    """Answers questions about an order's generations, from its status and its children. Generation 0 means "none".
 
-    kind       of the children
-    stems      of the names of the children and of their Secrets, if they differ from the usual ones
-    id_key     the key of the delivered Secret that has the id of its credential
-    value_key  the key of a generation's Secret that has its value
+    A subclass sets:
+
+    kind       the Kubernetes kind of a generation's child
+    stems      what precedes the number in the names of that child and of its Secret, such as `credential-v`
+    id_key     the key under which the delivered Secret has the credential's id
+    value_key  the key under which a generation's Secret has its password or secret
     """
 
     kind: ClassVar[Kind]
@@ -63,19 +65,19 @@ class Overlap:
     seen: Seen
 
     def id_of(self, number: int) -> str:
-        """The id by which clients use an existing generation; empty while it is unknown."""
+        """Returns the id or user name with which clients log in. It is empty until the controller reports it."""
         return self.credentials[number].metadata.name
 
     def expiry_of(self, number: int) -> datetime | None:
-        """When an existing generation stops working by itself."""
+        """Returns the time at which the generation expires, or None if it never does."""
         return None
 
     def failed(self, number: int) -> bool:
-        """True if an existing generation was refused, so that only a higher one helps."""
+        """True if the external system has refused the generation for good, so that only a higher one can work."""
         return False
 
     def ended(self, number: int) -> str:
-        """Why the generation no longer works, as the rest of a sentence; empty if it does."""
+        """Says why the generation no longer works, such as "has expired". Empty if it works."""
         child = self.credentials.get(number)
         if child is None or child.deleting:
             return "is gone"
@@ -83,25 +85,30 @@ class Overlap:
 
     @property
     def defect(self) -> str:
-        """Why the live generation has to be replaced at once; empty if it gives the declared access."""
+        """Says why the live generation has to be replaced at once. Empty if it gives the access that was ordered."""
         return self.ended(self.live)
 
     @property
-    def spent(self) -> int:
-        """The highest number that was used before a restore. The status may not have it, and the next one skips it."""
+    def highest_restored(self) -> int:
+        """Returns the highest generation that existed before the cluster was restored from a backup, or 0.
+
+        The restored status may have a lower number. New generations are numbered above this one.
+        """
         return 0
 
     @property
     def revoked(self) -> int:
-        """The highest generation that gets no grace period."""
+        """Returns the highest generation that `rotate --now` has ended. Those up to it get no grace period."""
         return 0
 
     @cached_property
     def credentials(self) -> dict[int, Child]:
+        """Maps the number of each existing generation to its child."""
         return self.terms.children.generations(self.kind, self.stems[0], self.seen)
 
     @property
     def live(self) -> int:
+        """Returns the generation that the status reports as the current one."""
         return self.status.generation or 0
 
     @property
@@ -110,7 +117,7 @@ class Overlap:
 
     @cached_property
     def delivered(self) -> int:
-        """The generation in the delivered Secret, if it still works."""
+        """Returns the generation that the delivered Secret holds, or 0 if that one no longer works."""
         for number in self.credentials:
             if self.is_delivered(number) and not self.ended(number):
                 return number
@@ -122,18 +129,22 @@ class Overlap:
 
     @property
     def replace_at(self) -> datetime | None:
-        """The schedule's time, but at least one grace period before the expiry, even without a schedule."""
-        schedule, expiry = self.terms.schedule, self.status.expires_at
-        times = (schedule.after(self.status.last_rotation), expiry - schedule.grace_period if expiry else None)
+        """Returns the time of the next rotation, or None if there is neither a schedule nor an expiry."""
+        schedule = self.terms.schedule
+        times = [schedule.after(self.status.last_rotation)]
+        if self.status.expires_at:
+            # Even without a schedule, clients get a whole grace period before the credential expires.
+            times.append(self.status.expires_at - schedule.grace_period)
         return min(filter(None, times), default=None)
 
     @property
     def next_date(self) -> datetime | None:
-        """When the generations change without any event."""
+        """Returns the time of the next rotation, expiry or end of a grace period, whichever comes first."""
         return nearest(self.seen.now, self.replace_at, self.status.previous_delete_at, self.status.expires_at)
 
     @property
     def due(self) -> bool:
+        """True if the schedule, a raised generation or a lost Secret calls for a rotation."""
         scheduled = self.replace_at is not None and self.replace_at <= self.seen.now
         return scheduled or self.declared > self.live or not self.has_secret(self.live)
 
@@ -144,7 +155,7 @@ class Overlap:
 
     @property
     def wanted(self) -> int:
-        """The generation to work towards: the live one, or its successor."""
+        """Returns the generation to work towards: the live one, or its successor."""
         if not self.live:
             return max(self._next_unused, self._newest_child)
         if self.terms.paused:
@@ -159,7 +170,7 @@ class Overlap:
 
     @property
     def _next_unused(self) -> int:
-        return max(self.declared, self.live + 1, self.previous + 1, self.spent + 1)
+        return max(self.declared, self.live + 1, self.previous + 1, self.highest_restored + 1)
 
     @property
     def _newest_child(self) -> int:
@@ -169,7 +180,7 @@ class Overlap:
     def _successor_is_under_way(self) -> bool:
         """True if a later generation exists. A failed one counts until the order declares a higher one."""
         newest = self._newest_child
-        if newest <= max(self.live, self.spent):
+        if newest <= max(self.live, self.highest_restored):
             return False
         is_given_up = self.failed(newest) and self.declared > newest
         return not is_given_up
@@ -177,15 +188,15 @@ class Overlap:
     @property
     def _must_be_replaced_now(self) -> bool:
         """True if the successor cannot wait for the end of a grace period."""
-        if self.defect or self.spent > self.live:
+        if self.defect or self.highest_restored > self.live:
             return True
         # The previous generation stays while it is delivered, so waiting for its end would never deliver another.
         return self.delivered == self.previous and not self.has_secret(self.live)
 
     def kept(self, wanted: int) -> set[int]:
-        """The generations that stay: live, wanted, delivered, and the previous one during its grace period."""
+        """Returns the generations that stay: live, wanted, delivered, and the previous one during its grace period."""
         kept = {self.live, self.delivered}
-        if not self.spoiled(wanted):
+        if not self.is_unusable(wanted):
             kept.add(wanted)
         if self.in_grace:
             kept.add(self.previous)
@@ -196,58 +207,75 @@ class Overlap:
         return secret is not None and bool(secret.data.get(self.value_key))
 
     def is_delivered(self, number: int) -> bool:
-        secret, id_ = self.seen.of(self.terms.delivered), self.id_of(number)
-        return bool(id_) and secret is not None and secret.data.get(self.id_key) == fingerprint(id_.encode())
+        secret = self.seen.of(self.terms.delivered)
+        id_ = self.id_of(number)
+        if secret is None or not id_:
+            return False
+        return secret.data.get(self.id_key) == fingerprint(id_.encode())
 
     def expired(self, number: int) -> bool:
-        reported = self.status.expires_at if number == self.live else None
-        expiry = reported or self.expiry_of(number)
+        if number == self.live and self.status.expires_at:
+            expiry: datetime | None = self.status.expires_at
+        else:
+            expiry = self.expiry_of(number)
         return expiry is not None and expiry <= self.seen.now
 
-    def spoiled(self, number: int) -> bool:
-        """True if a generation that was begun can never be delivered. It is removed like a stray, and made again."""
+    def is_unusable(self, number: int) -> bool:
+        """True if the generation has lost its Secret or has expired. A successor is then deleted and made again."""
         if number not in self.credentials or self.failed(number):
             return False
         return not self.has_secret(number) or self.expired(number)
 
     def deserves_grace(self, number: int) -> bool:
+        """True if the generation stays for a grace period when it is replaced."""
         return number in self.credentials
 
     def recovered(self) -> Self:
-        """Restores a lost status from the delivered Secret, and forgets a previous generation that is gone."""
-        if self.delivered > max(self.live, self.previous):
-            working = (number for number in self.credentials if number < self.delivered and not self.ended(number))
-            made = None if self.live else self.credentials[self.delivered].metadata.creation_timestamp
-            return self._with(generation=max(working, default=0)).switched(self.delivered, made or self.seen.now)
+        """Returns a copy whose status is corrected by the children and the delivered Secret."""
+        if self.delivered > max(self.live, self.previous):  # the status was lost, or is older than the delivery
+            return self._with_delivered_as_live()
         if self.previous not in self.credentials:
             return self._superseding(0, self.seen.now)
         # A lowered grace period applies to the running one too, so that a leaked credential can be ended.
         latest = self.seen.now + self._grace_of(self.previous)
         return self._with(previous_delete_at=min(self.status.previous_delete_at or latest, latest))
 
+    def _with_delivered_as_live(self) -> Self:
+        """Repeats the switch that the status has missed. The newest older generation that works gets a grace period."""
+        older = [number for number in self.credentials if number < self.delivered and not self.ended(number)]
+        switched_at = self.seen.now
+        if not self.live:  # the status has lost the time of the last rotation too
+            switched_at = self.credentials[self.delivered].metadata.creation_timestamp or self.seen.now
+        return self._with(generation=max(older, default=0)).switched(self.delivered, switched_at)
+
     def switched(self, number: int, at: datetime) -> Self:
-        """With this generation as the live one. The old one's grace period begins, unless it was never delivered."""
-        undelivered = self.previous and (self.delivered == self.previous or not self.live)
-        kept = self if undelivered else self._superseding(self.live, at)
+        """Returns a copy in which generation `number` is live since `at`. With 0, no generation is live."""
+        # If clients never got the live generation, the grace period remains that of the one before it.
+        keeps_previous = bool(self.previous) and (self.delivered == self.previous or not self.live)
+        base = self if keeps_previous else self._superseding(self.live, at)
         if not number:
-            return kept._with(generation=None, id=None, expires_at=None, last_rotation=None)
-        return kept._with(generation=number, id=self.id_of(number), expires_at=self.expiry_of(number), last_rotation=at)
+            return base._with(generation=None, id=None, expires_at=None, last_rotation=None)
+        return base._with(generation=number, id=self.id_of(number), expires_at=self.expiry_of(number), last_rotation=at)
 
     def with_revocation_confirmed(self) -> Self:
-        """Records `revoked` if its generations are gone. Call it only while no removal is under way."""
+        """Returns a copy whose status confirms a `rotate --now`, if all generations that it has ended are gone.
+
+        Call it only while no removal is under way.
+        """
         remain = any(number <= self.revoked for number in self.credentials)
         if remain or not 0 < self.revoked < self.live:
             return self
         return self._with(revoked_generation=self.revoked)
 
     def reported(self) -> CredentialStatus:
-        """The status to write."""
+        """Returns the status to write, with the time of the next scheduled rotation."""
         return self._with(next_rotation=self.replace_at if self.terms.schedule.interval else None).status
 
     def _grace_of(self, number: int) -> timedelta:
         return timedelta() if number <= self.revoked else self.terms.schedule.grace_period
 
     def _superseding(self, number: int, at: datetime) -> Self:
+        """Returns a copy in which the grace period of generation `number` begins at `at`. With 0, none is running."""
         if not self.deserves_grace(number):
             return self._with(previous_generation=None, previous_id=None, previous_delete_at=None)
         end = at + self._grace_of(number)

@@ -156,7 +156,7 @@ def _made(generations: Generations, number: int, access: ChildState) -> ChildSta
 
 def _begun(generations: Generations, number: int, access: ChildState) -> ChildState:
     """The state of a successor whose child exists."""
-    if generations.spoiled(number):
+    if generations.is_unusable(number):
         return ChildState(phase=Phase.WAITING, message=f"Generation {number} is unusable and is made again.")
     state = _observed(generations, number, access)
     restored = next(filter(generations.undecided, generations.credentials), 0)

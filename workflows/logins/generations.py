@@ -125,7 +125,7 @@ class Generations(Overlap):
         return "" if scope in (None, self.terms.scope_digest) else "was made for another user, project or set of roles"
 
     @property
-    def spent(self) -> int:
+    def highest_restored(self) -> int:
         return max((number for number in self.credentials if self.taken(number) or self.restored(number)), default=0)
 
     @property
@@ -164,8 +164,8 @@ class Generations(Overlap):
                 kept.add(number)
         return kept
 
-    def spoiled(self, number: int) -> bool:
-        return super().spoiled(number) or (number in self.credentials and korc.vanished(self.credentials[number]))
+    def is_unusable(self, number: int) -> bool:
+        return super().is_unusable(number) or (number in self.credentials and korc.vanished(self.credentials[number]))
 
     def deserves_grace(self, number: int) -> bool:
         return super().deserves_grace(number) and not self.resurrected(number)

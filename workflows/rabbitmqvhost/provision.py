@@ -135,7 +135,7 @@ def _generation(users: Users, number: int) -> _Stop | None:
     """Makes a generation: its Secret, its User, and its Permission once the broker has the user."""
     made, seen = users.terms.topology, users.seen
     marks, secret = made.children.marks, made.secret(number)
-    if users.spoiled(number):
+    if users.is_unusable(number):
         return _Stop(reasons.WAITING_FOR_USER, f"Generation {number} has lost its password, and is made again.")
     live = seen.of(secret)
     if live is not None and (obstacle := foreign_or_deleting(live, marks)):

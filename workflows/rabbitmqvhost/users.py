@@ -89,7 +89,7 @@ class Users(Overlap):
         return revoked(self.terms.children.own(BROKER_VHOST, "vhost", self.seen))
 
     @property
-    def spent(self) -> int:
+    def highest_restored(self) -> int:
         """A user that has come out of a backup may have been revoked since, so it is replaced at once."""
         made_for = {number: child.metadata.annotations.get(MADE_FOR) for number, child in self.credentials.items()}
         restored = [number for number, uid in made_for.items() if uid not in (None, self.seen.uid)]
@@ -97,7 +97,7 @@ class Users(Overlap):
 
     @property
     def due(self) -> bool:
-        return super().due or self.spent >= self.live
+        return super().due or self.highest_restored >= self.live
 
     @property
     def wanted(self) -> int:
@@ -120,15 +120,17 @@ class Users(Overlap):
     @property
     def spared(self) -> frozenset[int]:
         """After a restore, clients may use a later user than the children have. It stays until the next delivery."""
-        if not self.spent or self.delivered > self.spent:
+        if not self.highest_restored or self.delivered > self.highest_restored:
             return frozenset()
         return frozenset(
-            number for number in self.terms.answers.permitted - self.credentials.keys() if number > self.spent
+            number
+            for number in self.terms.answers.permitted - self.credentials.keys()
+            if number > self.highest_restored
         )
 
     def deserves_grace(self, number: int) -> bool:
         """A restored user had been revoked if a later one exists."""
-        return super().deserves_grace(number) and not (number <= self.spent and self.spared)
+        return super().deserves_grace(number) and not (number <= self.highest_restored and self.spared)
 
     def recovered(self) -> Self:
         """Also ends a grace period that is over, unless its user is still the delivered one."""
@@ -188,7 +190,7 @@ class Users(Overlap):
             key = _CHECKED
             pause = min(RECHECK, self.terms.schedule.grace_period)  # a short grace period asks for a quick end
             # A user that was replaced by hand, or has come out of a backup, may have leaked.
-            if not pause or number < self.declared or number <= self.spent:
+            if not pause or number < self.declared or number <= self.highest_restored:
                 return Replaced(keep=False)
 
         first_check = parsed(permission.metadata.annotations.get(key, ""))
