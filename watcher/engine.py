@@ -27,15 +27,15 @@ from activities.clients.kube.clusters import (
     placed_namespaces_of,
 )
 from watcher.events.handler import EventHandler
-from watcher.events.mapping import Source
+from watcher.events.mapping import EventSource
 from watcher.events.named import remember_named_secrets
 from watcher.events.sources import sources_of
 from watcher.index.orders import Index
 from watcher.informer.registrations import Registrations
 from watcher.informer.stream import Pace, Stream
-from watcher.metrics import Snapshot
+from watcher.metrics import GaugeValues
 from watcher.queue.checkpoint import Checkpoint
-from watcher.queue.lockouts import Lockouts
+from watcher.queue.lockouts import LockoutListener
 from watcher.queue.probes import Probes
 from watcher.queue.recovery import Recovery
 from watcher.queue.signals import Signaller
@@ -76,7 +76,7 @@ class Engine:
         self._checkpoint = Checkpoint(management, namespace, release, self.index, self.queue)
         self._start = Start(self.index, self.queue, self._checkpoint)
         self._recovery = Recovery(signaller, self.index, self.queue)
-        self._lockouts = Lockouts(signaller, self.index, self.queue)
+        self._lockouts = LockoutListener(signaller, self.index, self.queue)
         self._clusters_namespace = clusters_namespace
         self._pace = pace or Pace()
 
@@ -118,7 +118,7 @@ class Engine:
             if stream.counts and (stream.served is None or stream.age > seconds)
         ]
 
-    def snapshot(self) -> Snapshot:
+    def snapshot(self) -> GaugeValues:
         """`status`, and the counts that go through all orders and children."""
         statistics = self.index.statistics
         return replace(
@@ -131,14 +131,14 @@ class Engine:
             orphans=self._orphans(),
         )
 
-    def status(self) -> Snapshot:
+    def status(self) -> GaugeValues:
         """Streams, clusters and work queue. It is cheap enough for every readiness probe."""
         ages: dict[tuple[str, str], float] = {}
         for stream in self.streams:
             key = (stream.cluster.name, stream.kind.kind)
             if stream.served is not False:
                 ages[key] = max(ages.get(key, 0.0), stream.age)
-        return Snapshot(
+        return GaugeValues(
             stream_ages=ages,
             clusters=dict(self.engaged),
             doubles=self.index.names.doubles(),
@@ -179,7 +179,7 @@ class Engine:
         self._start.begin(cluster.name)
         return made
 
-    def _stream(self, source: Source, cluster: Cluster, namespace: str | None) -> Stream:
+    def _stream(self, source: EventSource, cluster: Cluster, namespace: str | None) -> Stream:
         def cold(unconverged: Sequence[OrderRef]) -> None:
             self._start.listed(cluster.name, unconverged)
             if self._start.is_over(cluster.name):  # the kind was not served at the start

@@ -13,7 +13,7 @@ from aiohttp import web
 
 from watcher.engine import Engine
 from watcher.leader import Leader
-from watcher.metrics import Snapshot
+from watcher.metrics import GaugeValues
 from worker.runtime import serving
 from worker.runtime.serving import Metrics
 
@@ -49,8 +49,8 @@ class Health:
             why.append(f"a signal has waited for {oldest:.0f} s: Temporal does not accept it")
         return why
 
-    def snapshot(self) -> Snapshot:
-        return self.engine.snapshot() if self.engine else Snapshot()
+    def snapshot(self) -> GaugeValues:
+        return self.engine.snapshot() if self.engine else GaugeValues()
 
 
 async def serve(bind: tuple[str | None, int], health: Health, metrics: Metrics) -> web.AppRunner:
@@ -58,7 +58,7 @@ async def serve(bind: tuple[str | None, int], health: Health, metrics: Metrics) 
 
     async def readyz(_: web.Request) -> web.Response:
         why = health.why_not_ready()
-        snapshot = health.engine.status() if health.engine else Snapshot()
+        snapshot = health.engine.status() if health.engine else GaugeValues()
         body = {
             "ready": not why,
             "why": why,

@@ -19,6 +19,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from worker.runtime.installation import Installation
 from workflows.api.kinds import LEASE
 from workflows.reconcile.naming import WATCHER_LEASE
+from workflows.reconcile.times import micro_time
 
 NAME = WATCHER_LEASE
 
@@ -168,7 +169,7 @@ class Leader:
 
     def _written(self, lease: Object, holder: str) -> Object:
         spec = lease.get("spec") or {}
-        now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        now = micro_time(datetime.now(UTC))
         taken = spec.get("holderIdentity") != holder
         written = {
             **lease,

@@ -35,7 +35,7 @@ _ONE_SCRAPE_SECONDS = 0.1
 
 
 @dataclass
-class Snapshot:
+class GaugeValues:
     """The values of the gauges. A standby reports the defaults."""
 
     stream_ages: dict[tuple[str, str], float] = field(default_factory=dict)
@@ -53,14 +53,14 @@ class Snapshot:
     leading: bool = False
 
 
-_observe: Callable[[], Snapshot] = Snapshot
-_seen: tuple[float, Snapshot] = (0.0, Snapshot())
+_observe: Callable[[], GaugeValues] = GaugeValues
+_seen: tuple[float, GaugeValues] = (0.0, GaugeValues())
 
 
-def expose(query: Callable[[], Snapshot]) -> None:
+def expose(query: Callable[[], GaugeValues]) -> None:
     """Makes `query` the source of the gauges."""
     global _observe, _seen
-    _observe, _seen = query, (0.0, Snapshot())
+    _observe, _seen = query, (0.0, GaugeValues())
 
 
 def cluster_label(name: str) -> str:
@@ -68,7 +68,7 @@ def cluster_label(name: str) -> str:
     return name or MANAGEMENT
 
 
-def _snapshot() -> Snapshot:
+def _snapshot() -> GaugeValues:
     """One snapshot serves all gauges of a scrape, because it may count thousands of objects."""
     global _seen
     if time.monotonic() - _seen[0] > _ONE_SCRAPE_SECONDS:
@@ -77,7 +77,7 @@ def _snapshot() -> Snapshot:
     return _seen[1]
 
 
-def _gauge(name: str, description: str, values: Callable[[Snapshot], Iterable[Observation]]) -> None:
+def _gauge(name: str, description: str, values: Callable[[GaugeValues], Iterable[Observation]]) -> None:
     def observe(_: CallbackOptions) -> Iterable[Observation]:
         return list(values(_snapshot()))
 

@@ -203,7 +203,7 @@ def _options(settings: WorkerSettings) -> Options:
         backup=settings.backup,
         reference_namespace=settings.reference_namespace,
         openbao_url=settings.planes_openbao_url or "",
-        shared_types=frozenset(settings.shared_service_types.replace(",", " ").split()),
+        shared_types=settings.shared_types,
         vhost_limits={name: limit for name, limit in limits.items() if limit},
         target_check=settings.target_check_seconds,
     )

@@ -37,6 +37,12 @@ _NOT_OURS = "C5C3_STACK_"  # the local stack's own settings, set beside ours on 
 WATCHER_ONLY = frozenset({"leader_election", "rings_per_second", "cold_rings_per_second", "ring_concurrency"})
 """The watcher's own settings. They are repeated here, because the worker does not import the watcher."""
 
+TEMPORAL_LOGIN = (
+    "temporal_tls", "temporal_tls_ca", "temporal_tls_cert", "temporal_tls_key", "temporal_tls_server_name",
+    "temporal_api_key", "temporal_api_key_file",
+)  # fmt: skip
+"""The settings for TLS and the API key. The Temporal of `c5c3-orders run` takes none of them."""
+
 LONGEST_STEP_SECONDS = 25
 """The longest start-to-close time of a step: a shutdown that waits less cuts steps short."""
 
@@ -58,8 +64,13 @@ def _http_url(value: str) -> str:
     return value
 
 
+def _items(value: str) -> list[str]:
+    """Splits a list at commas and blanks."""
+    return value.replace(",", " ").split()
+
+
 def _namespaces(value: str) -> str:
-    names = value.replace(",", " ").split()
+    names = _items(value)
     if not all(map(saved.NAMESPACE.fullmatch, names)):
         raise ValueError("it is a list of namespaces, as in my-cloud,staging")
     return ",".join(names)
@@ -235,6 +246,10 @@ class WorkerSettings(ConnectionSettings):
     def serves_rotations(self) -> bool:
         """A build of CobaltCore without the order kinds still has its reconciler for this kind."""
         return super().serves_rotations and (self.serve_credential_rotations or not self.serve_beside_reference)
+
+    @property
+    def shared_types(self) -> frozenset[str]:
+        return frozenset(_items(self.shared_service_types))
 
     @model_validator(mode="after")
     def _one_operator_for_planes(self) -> Self:

@@ -13,7 +13,7 @@ from activities.clients.errors import ClusterError, Failure, NotServed
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.lockout.passes import Passes
-from activities.orders.cluster_names import Registered
+from activities.orders.cluster_names import ClusterNames
 from activities.orders.planes import plane_of_tenant
 from activities.projection.errors import Moved
 from activities.step.errors import at_boundary
@@ -38,7 +38,7 @@ class Enforcer:
     def __init__(self, clusters: Clusters, registry: Registry, passes: Passes) -> None:
         self._clusters = clusters
         self._registry = registry
-        self._registered = Registered(clusters, registry)
+        self._registered = ClusterNames(clusters, registry)
         self._passes = passes
 
     @activity.defn(name=contract.ACTIVITY)

@@ -32,7 +32,7 @@ _ANSWER_SECONDS = 2.0
 _LISTED_SECONDS = 30.0
 
 
-class Reach(Enum):
+class Match(Enum):
     """Whether a registration reaches an order."""
 
     SAME = "it does"
@@ -45,7 +45,7 @@ class AnotherName(Exception):
     """An order may be served under another name of its cluster. The message gives the remedy."""
 
 
-class Registered:
+class ClusterNames:
     """Resolves the names of target clusters for the steps."""
 
     def __init__(self, clusters: Clusters, registry: Registry) -> None:
@@ -64,7 +64,7 @@ class Registered:
         if own is None:
             return (ref.cluster,)
         reached = await asyncio.gather(*(self._reach(own, each, ref, uid) for each in every))
-        return tuple(each.name for each, reach in zip(every, reached, strict=True) if reach is Reach.SAME)
+        return tuple(each.name for each, reach in zip(every, reached, strict=True) if reach is Match.SAME)
 
     async def with_children(self, ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> OrderRef:
         """The order's reference with the cluster name that its children carry.
@@ -110,38 +110,38 @@ class Registered:
         if other is None or own is None:
             return True
         reach = await self._reach(own, other, ref, uid)
-        if reach is Reach.UNKNOWN:
+        if reach is Match.UNKNOWN:
             raise AnotherName(
                 f"{holder.workflow_id} claims what this order's status reports, and cluster {holder.cluster} does not"
                 f" answer, so nothing is written: if {ref.cluster} is the same cluster under another name, delete the"
                 f" Secret that registers {holder.cluster}."
             )
-        return reach is not Reach.APART
+        return reach is not Match.APART
 
-    async def _reach(self, own: Registration, other: Registration, ref: OrderRef, uid: str) -> Reach:
+    async def _reach(self, own: Registration, other: Registration, ref: OrderRef, uid: str) -> Match:
         if own.name == other.name:
-            return Reach.SAME
+            return Match.SAME
         now, pair = time.monotonic(), frozenset({own, other})
         if now < self._apart.get(pair, 0.0):
-            return Reach.APART
+            return Match.APART
         if now < self._silent.get(other, 0.0):
-            return Reach.UNKNOWN
+            return Match.UNKNOWN
         try:
             async with asyncio.timeout(_ANSWER_SECONDS):
                 limits = namespaces_of(await self._clusters.registration(other.name))
                 if limits and ref.namespace not in limits:
-                    return Reach.OUTSIDE
+                    return Match.OUTSIDE
                 found = await (await self._clusters.get(other.name)).get(
                     self._registry[ref.kind].resource, ref.namespace, ref.name
                 )
         except (ClusterError, BadKubeconfig, Unregistered, TimeoutError):
             self._silent[other] = now + _SILENT_SECONDS
-            return Reach.UNKNOWN
+            return Match.UNKNOWN
         if found is not None and found["metadata"]["uid"] == uid:
-            return Reach.SAME
+            return Match.SAME
         self._apart = {each: until for each, until in self._apart.items() if now < until}
         self._apart[pair] = now + _APART_SECONDS
-        return Reach.APART
+        return Match.APART
 
     async def _registrations(self) -> list[Registration]:
         read, known = self._listed

@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from activities.clients.kube.clusters import Clusters
-from activities.orders.cluster_names import AnotherName, Registered
+from activities.orders.cluster_names import AnotherName, ClusterNames
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import CONTROL_PLANE, LEASE
 from workflows.api.lockout import NAMESPACE_LABEL, Lockout, lease_name
@@ -17,10 +17,10 @@ from workflows.reconcile.order import OrderRef
 from workflows.reconcile.payloads import OrderSeen
 
 
-class Lockouts:
-    def __init__(self, clusters: Clusters, registered: Registered) -> None:
+class LockoutReader:
+    def __init__(self, clusters: Clusters, cluster_names: ClusterNames) -> None:
         self._clusters = clusters
-        self._registered = registered
+        self._cluster_names = cluster_names
 
     async def of(self, ref: OrderRef, order: OrderSeen, plane: ControlPlane | None) -> list[Lockout]:
         """There can be several, because a target cluster can have several names."""
@@ -41,9 +41,9 @@ class Lockouts:
             return []
         # This moves the order's claim to the cluster's present name, which links that name to the children's.
         with suppress(AnotherName):  # the admission reports it, and writes nothing either
-            await self._registered.with_children(ref, order.model_copy(update={"paused": ""}), plane)
+            await self._cluster_names.with_children(ref, order.model_copy(update={"paused": ""}), plane)
         if all(each.cluster == ref.cluster for each in lockouts):
             return lockouts
-        names = await self._registered.linked(plane.namespace, ref.namespace, ref.cluster)
-        names.update(await self._registered.names(ref, order.uid))
+        names = await self._cluster_names.linked(plane.namespace, ref.namespace, ref.cluster)
+        names.update(await self._cluster_names.names(ref, order.uid))
         return [each for each in lockouts if each.cluster in names]

@@ -16,8 +16,8 @@ from activities.clients.errors import ClusterError, Conflict, OpenBaoError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
 from activities.clients.kube.namespaces import Namespaces
-from activities.orders.cluster_names import AnotherName, Registered
-from activities.orders.lockouts import Lockouts
+from activities.orders.cluster_names import AnotherName, ClusterNames
+from activities.orders.lockouts import LockoutReader
 from activities.orders.planes import plane_of_tenant
 from activities.step.errors import another_attempt, at_boundary
 from activities.step.instrument import observe
@@ -32,7 +32,7 @@ from workflows.reconcile import conditions, gates, pace
 from workflows.reconcile.inherited import Inherited
 from workflows.reconcile.observed import fingerprint
 from workflows.reconcile.order import OrderRef, plane_of
-from workflows.reconcile.payloads import Admitted, OrderSeen, Report, State, StepInput, Wait
+from workflows.reconcile.payloads import Admitted, OrderSeen, State, StatusPatch, StepInput, Wait
 
 _log = logging.getLogger(__name__)
 
@@ -45,8 +45,8 @@ class Orders:
 
     def __init__(self, clusters: Clusters, runner: StepRunner) -> None:
         self._clusters = clusters
-        self._registered = Registered(clusters, runner.registry)
-        self._lockouts = Lockouts(clusters, self._registered)
+        self._cluster_names = ClusterNames(clusters, runner.registry)
+        self._lockouts = LockoutReader(clusters, self._cluster_names)
         self._runner = runner
         self._kinds = runner.registry
         self._namespaces = Namespaces()
@@ -85,15 +85,15 @@ class Orders:
             if not (ref.cluster and admitted.state is State.DELETING and admitted.order.finalized) or admitted.trouble:
                 return admitted
             try:
-                made = await self._registered.with_children(ref, admitted.order, admitted.plane)
+                made = await self._cluster_names.with_children(ref, admitted.order, admitted.plane)
             except AnotherName as error:
                 return admitted.model_copy(update={"trouble": str(error)})
-            names = await self._registered.names(ref, admitted.order.uid)
+            names = await self._cluster_names.names(ref, admitted.order.uid)
             others = tuple(name for name in (ref.cluster, *names) if name != made.labelled_cluster)
             return admitted.model_copy(update={"made_on": made.made_on, "names": tuple(dict.fromkeys(others))})
 
     @activity.defn(name="report")
-    async def report(self, report: Report) -> bool:
+    async def report(self, report: StatusPatch) -> bool:
         """Writes the status. Returns False if the order has changed since it was read."""
         with at_boundary():
             ref, home = report.ref, await self._home(report.ref)
@@ -136,14 +136,14 @@ class Orders:
         age = (info.started_time - info.scheduled_time).total_seconds()
         due = wait.refresh is not None and age > wait.refresh - 1
         # The preceding reconciliation has just read everything, so the first attempt only schedules the next.
-        if due or (info.attempt > 1 and (wait.blind or await self._moved_on(wait))):
+        if due or (info.attempt > 1 and (wait.is_backoff or await self._moved_on(wait))):
             return
         # The age of a first attempt is its time in the task queue.
         every = pace.interval(wait.every, age) if info.attempt > 1 else wait.every
         delay = every if wait.refresh is None else max(1.0, min(every, wait.refresh - age))
         raise ApplicationError(
-            f"{wait.words} (next look in {delay:.0f} s)",
-            wait.words,
+            f"{wait.summary} (next look in {delay:.0f} s)",
+            wait.summary,
             type="Settling",
             category=ApplicationErrorCategory.BENIGN,
             next_retry_delay=timedelta(seconds=delay),
@@ -183,7 +183,7 @@ class Orders:
         checked = await self._checked(ref, admitted)
         if checked.found is None and ref.cluster and not admitted.refused:
             try:
-                made = await self._registered.with_children(ref, admitted.order, admitted.plane)
+                made = await self._cluster_names.with_children(ref, admitted.order, admitted.plane)
             except AnotherName as error:
                 return admitted.model_copy(update={"trouble": str(error)})
             if made != ref:
@@ -224,7 +224,7 @@ class Orders:
             _log.info("skipped: it is not served by this installation", extra={"order": ref.workflow_id})
             return Admitted(state=State.GONE, unknown=True), None, home
         order = _with_rotation(_seen(raw, kind.finalizer, self._runner.options.target_check), kind, raw)
-        names = await self._registered.names(ref, order.uid) if ref.cluster else [ref.cluster]
+        names = await self._cluster_names.names(ref, order.uid) if ref.cluster else [ref.cluster]
         served = names[0]
         if served != ref.cluster:
             text = "skipped: cluster %s was first registered as %s, and the order is served under that name"

@@ -51,7 +51,7 @@ from workflows.declaration.steps import Step
 from workflows.keystoneproject import reasons
 from workflows.reconcile import conditions
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import Admitted, Remains, Report, State, StepInput
+from workflows.reconcile.payloads import Admitted, Remains, State, StatusPatch, StepInput
 from workflows.reconcile.question import Inspecting, Question
 from workflows.reconcile.verdict import Outcome, Verdict
 from workflows.registry import REGISTRY, with_planes
@@ -364,7 +364,7 @@ class World:
         )  # fmt: skip
         if patch is None:
             return None
-        report = Report(ref=ref, uid=order.uid, resource_version=order.resource_version, status=patch)
+        report = StatusPatch(ref=ref, uid=order.uid, resource_version=order.resource_version, status=patch)
         return await run(self.orders.report, report)
 
     async def ready(self, name: str = "reporting", project: str | None = None, *, cluster: str = "") -> OrderRef:

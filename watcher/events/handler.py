@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 
 from activities.clients.kube.cluster import Object
 from watcher import changes, metrics
-from watcher.events.mapping import Source, keystone_of, nested_secrets, references_of, wants_us
+from watcher.events.mapping import EventSource, keystone_of, nested_secrets, references_of, wants_us
 from watcher.events.snapshots import Name, Snapshot, is_routine
 from watcher.index.orders import Index
 from watcher.index.tally import Total
@@ -61,7 +61,7 @@ class EventHandler:
 
     def __init__(
         self,
-        source: Source,
+        source: EventSource,
         cluster: str,
         index: Index,
         enqueue: Enqueue,

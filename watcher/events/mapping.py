@@ -64,7 +64,7 @@ def keeps_all(_: OrderRef, __: Object) -> Keeps | None:
 
 
 @dataclass(frozen=True)
-class Source:
+class EventSource:
     """One watched kind: which changes count, and which orders they affect.
 
     facts                  the fields that count as a change

@@ -52,6 +52,6 @@ def is_routine(type_: str, found: Object, before: Snapshot | None, now: Snapshot
         return False
     if now.written == before.written:
         return True
-    # Our own write gives a child its real name. `Source.irrelevant_when_ready` decides on a deletion.
+    # Our own write gives a child its real name. `EventSource.irrelevant_when_ready` decides on a deletion.
     named_by_us = before.unnamed and KEYSTONE_ID in (found["metadata"].get("annotations") or {})
     return named_by_us or not changes.not_deleted(found)

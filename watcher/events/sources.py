@@ -9,7 +9,7 @@ from functools import partial
 from activities.clients.kube.cluster import Object
 from watcher import changes
 from watcher.events import mapping
-from watcher.events.mapping import Mapper, Source
+from watcher.events.mapping import EventSource, Mapper
 from workflows.api import kinds
 from workflows.api.kinds import KORC_GROUP, Kind
 from workflows.children.controller import Keeps
@@ -28,13 +28,13 @@ _SPECIAL: dict[Kind, tuple[Callable[[Object], object], Callable[[Object], bool]]
 """The fields that count as a change, and the test for a healthy child, of kinds that differ from the default."""
 
 
-def sources_of(registry: Registry) -> tuple[Source, ...]:
+def sources_of(registry: Registry) -> tuple[EventSource, ...]:
     """Orders, planes, the objects that planes name, and children."""
     return (
         *(_orders(registry, kind) for kind in registry),
-        Source(kinds.CONTROL_PLANE, changes.plane, looked_up=mapping.by_plane, kept=lambda _: True),
+        EventSource(kinds.CONTROL_PLANE, changes.plane, looked_up=mapping.by_plane, kept=lambda _: True),
         *(
-            Source(
+            EventSource(
                 store,
                 changes.declared,
                 looked_up=mapping.by_store(store),
@@ -48,15 +48,15 @@ def sources_of(registry: Registry) -> tuple[Source, ...]:
     )
 
 
-def _orders(registry: Registry, kind: OrderKind) -> Source:
+def _orders(registry: Registry, kind: OrderKind) -> EventSource:
     names, keeps = mapping.itself(kind.resource, partial(registry.serves, kind.name)), partial(_keeps, kind)
-    return Source(kind.resource, changes.order, names, on_targets=kind.on_targets, is_order=True, keeps=keeps)
+    return EventSource(kind.resource, changes.order, names, on_targets=kind.on_targets, is_order=True, keeps=keeps)
 
 
-def _followed(registry: Registry, resource: Kind) -> Source:
+def _followed(registry: Registry, resource: Kind) -> EventSource:
     following = [kind.name for kind in registry if kind.plane and resource in kind.plane.follows]
     lookup = mapping.of_kinds(following, mapping.by_reference(resource))
-    return Source(resource, changes.followed, looked_up=lookup, kept=lambda _: True, is_followed=True)
+    return EventSource(resource, changes.followed, looked_up=lookup, kept=lambda _: True, is_followed=True)
 
 
 def _keeps(kind: OrderKind, ref: OrderRef, found: Object) -> Keeps | None:
@@ -69,7 +69,7 @@ def _keeps(kind: OrderKind, ref: OrderRef, found: Object) -> Keeps | None:
     return lambda name: declared(name) or not (name.startswith(prefix) or name in others)
 
 
-def _children(registry: Registry, resource: Kind) -> Source:
+def _children(registry: Registry, resource: Kind) -> EventSource:
     declared = [(kind, each) for kind in registry for each in kind.children if each.resource == resource]
     default = (changes.child, changes.healthy) if resource.group == KORC_GROUP else (changes.served, changes.delivered)
     facts, healthy = _SPECIAL.get(resource, default)
@@ -78,7 +78,7 @@ def _children(registry: Registry, resource: Kind) -> Source:
         mapping.beside_keystone if each.beside is Beside.KEYSTONE else mapping.beside_plane_or_order
         for _, each in declared
     }
-    source = Source(
+    source = EventSource(
         resource,
         facts,
         mapping.either(*(one for kind, each in declared for one in _mappings(kind, each))),

@@ -14,7 +14,7 @@ from contextlib import suppress
 
 from activities.clients.kube.cluster import Object
 from watcher.index.orders import Index
-from watcher.queue.signals import NotTaken, Signaller
+from watcher.queue.signals import NotAccepted, Signaller
 from watcher.queue.workqueue import WorkQueue
 from workflows.api.lockout import Lockout
 from workflows.reconcile.gates import ACCESS_REVOKED
@@ -31,7 +31,7 @@ _Key = tuple[str, str]
 """Namespace and name of a Lease."""
 
 
-class Lockouts:
+class LockoutListener:
     """The listener of the Leases' stream. `run` sends the signals."""
 
     def __init__(self, signaller: Signaller, index: Index, queue: WorkQueue) -> None:
@@ -102,7 +102,7 @@ class Lockouts:
             self._queue.enqueue(ref for ref in here if not self._index.reports(ref, ACCESS_REVOKED))
         try:
             await self._signaller.signal_lockout(lockout)
-        except NotTaken as error:
+        except NotAccepted as error:
             _log.warning("the signal for Lease %s/%s was not accepted and is retried: %s", *key, error)
             if key in self._due:
                 self._due[key] = time.monotonic() + _RETRY_SECONDS

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from watcher.index.orders import Index
-from watcher.queue.signals import NotTaken, Signaller
+from watcher.queue.signals import NotAccepted, Signaller
 from watcher.queue.stranded import Stranded
 from watcher.queue.workqueue import WorkQueue
 from workflows.reconcile.order import OrderRef
@@ -68,7 +68,7 @@ class Recovery:
                         if listed and ref not in self._index:
                             self._queue.enqueue([ref])
                 pause = 0.5
-            except NotTaken as error:
+            except NotAccepted as error:
                 _log.warning("the open runs cannot be listed yet: %s", error)
                 for each in lists:
                     self._first_lists.put_nowait(each)
@@ -86,7 +86,7 @@ class Recovery:
             await asyncio.sleep(STOPPED_SECONDS)
             try:
                 stopped = [ref for ref in await self._signaller.stopped_runs() if ref in self._index]
-            except NotTaken as error:
+            except NotAccepted as error:
                 _log.log(level, "cancelled and terminated runs cannot be listed: %s", error)
                 level = logging.DEBUG
                 continue
@@ -135,6 +135,6 @@ class Recovery:
                 continue
             try:
                 missing |= orders - {ref async for ref in self._signaller.open_runs(kind)}
-            except NotTaken as error:
+            except NotAccepted as error:
                 _log.warning("the open runs of %s cannot be listed: %s", kind, error)
         return missing

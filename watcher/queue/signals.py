@@ -6,7 +6,6 @@ argument because they read their state from the cluster.
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
@@ -50,38 +49,38 @@ _DETAILS = f"A cancelled or terminated run is started again. To stop the order, 
 _tracer = trace.get_tracer("c5c3.watcher")
 
 
-class NotTaken(Exception):
-    """Temporal did not accept a request. `everybody` is True if the cause may affect other orders too."""
+class NotAccepted(Exception):
+    """Temporal did not accept a request. `affects_all` is True if the cause may affect other orders too."""
 
-    def __init__(self, text: str, *, everybody: bool) -> None:
+    def __init__(self, text: str, *, affects_all: bool) -> None:
         super().__init__(text)
-        self.everybody = everybody
+        self.affects_all = affects_all
 
 
 class Signaller(Protocol):
     async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
-        """Signals the order's run and returns the metric's `outcome` label. Raises `NotTaken`.
+        """Signals the order's run and returns the metric's `outcome` label. Raises `NotAccepted`.
 
         `plane` is the order's plane. None means that the order is not known to exist, so no run is started.
         """
 
     async def signal_lockout(self, lockout: Lockout) -> None:
-        """Signals the lockout's run, and starts one if none is open. Raises `NotTaken`."""
+        """Signals the lockout's run, and starts one if none is open. Raises `NotAccepted`."""
 
     def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
-        """The orders of a kind that have a run open. Raises NotTaken."""
+        """The orders of a kind that have a run open. Raises NotAccepted."""
 
     async def count_open_runs(self, kind: str = "") -> int | None:
         """The number of open runs, of one kind or of all, or None if it is unknown."""
 
     async def stopped_runs(self) -> list[OrderRef]:
-        """The orders with a run that was cancelled or terminated since the last call. Raises NotTaken."""
+        """The orders with a run that was cancelled or terminated since the last call. Raises NotAccepted."""
 
     async def stranded_runs(self) -> list[OrderRef]:
-        """The orders with a run that is open on another task queue. Raises NotTaken."""
+        """The orders with a run that is open on another task queue. Raises NotAccepted."""
 
     async def end_stranded_run(self, ref: OrderRef) -> bool:
-        """Terminates the order's run, and returns True, if it is open on another task queue. Raises NotTaken."""
+        """Terminates the order's run, and returns True, if it is open on another task queue. Raises NotAccepted."""
 
     async def queued_tasks(self) -> int:
         """The number of tasks that wait for a busy worker. Zero if it is unknown, or if no worker polls."""
@@ -103,7 +102,7 @@ class TemporalSignaller:
     async def send_signal(self, ref: OrderRef, plane: Plane | None) -> str:
         if len(ref.workflow_id) > LONGEST_ID:
             text = f"its workflow id is longer than {LONGEST_ID} characters; delete it and order under a shorter name"
-            raise NotTaken(text, everybody=False)
+            raise NotAccepted(text, affects_all=False)
         attributes: dict[str, str | bool] = {"c5c3.order": ref.workflow_id, "c5c3.start": plane is not None}
         with _tracer.start_as_current_span("ring", attributes=attributes):
             try:
@@ -115,9 +114,9 @@ class TemporalSignaller:
             except RPCError as error:
                 if plane is None and error.status == RPCStatusCode.NOT_FOUND and not _lacks_namespace(error):
                     return "nobody"
-                raise NotTaken(_text(error), everybody=error.status not in OF_ONE_ORDER) from None
+                raise NotAccepted(_text(error), affects_all=error.status not in OF_ONE_ORDER) from None
             except Exception as error:  # one order's failure must not stop the other signals
-                raise NotTaken(f"{type(error).__name__}: {error}", everybody=False) from None
+                raise NotAccepted(f"{type(error).__name__}: {error}", affects_all=False) from None
 
     async def _start(self, ref: OrderRef, plane: Plane) -> None:
         await self._client.start_workflow(
@@ -155,15 +154,15 @@ class TemporalSignaller:
                 rpc_timeout=RPC_TIMEOUT,
             )
         except RPCError as error:
-            raise NotTaken(_text(error), everybody=error.status not in OF_ONE_ORDER) from None
+            raise NotAccepted(_text(error), affects_all=error.status not in OF_ONE_ORDER) from None
 
     async def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
-        async for ref, _ in self._runs(_open(kind)):
+        async for ref, _ in self._runs(search.open_query(kind)):
             yield ref
 
     async def count_open_runs(self, kind: str = "") -> int | None:
         try:
-            return (await self._client.count_workflows(_open(kind), rpc_timeout=RPC_TIMEOUT)).count
+            return (await self._client.count_workflows(search.open_query(kind), rpc_timeout=RPC_TIMEOUT)).count
         except RPCError:
             return None
 
@@ -179,8 +178,7 @@ class TemporalSignaller:
         return new
 
     async def stranded_runs(self) -> list[OrderRef]:
-        ours = json.dumps(self._task_queue, ensure_ascii=False)
-        return [ref async for ref, _ in self._runs(f"{_open('')} AND TaskQueue != {ours}")]
+        return [ref async for ref, _ in self._runs(search.stranded_query(self._task_queue))]
 
     async def end_stranded_run(self, ref: OrderRef) -> bool:
         try:
@@ -194,7 +192,7 @@ class TemporalSignaller:
         except RPCError as error:
             if error.status == RPCStatusCode.NOT_FOUND:
                 return False  # it has just ended. If it has continued as new, the next search finds it
-            raise NotTaken(_text(error), everybody=error.status not in OF_ONE_ORDER) from None
+            raise NotAccepted(_text(error), affects_all=error.status not in OF_ONE_ORDER) from None
         return True
 
     async def queued_tasks(self) -> int:
@@ -221,12 +219,7 @@ class TemporalSignaller:
                 except ValueError:
                     continue  # not our workflow, despite its search attributes
         except RPCError as error:
-            raise NotTaken(_text(error), everybody=error.status not in OF_ONE_ORDER) from None
-
-
-def _open(kind: str) -> str:
-    which = f'= "{kind}"' if kind else "IS NOT NULL"
-    return f'{search.KIND.name} {which} AND ExecutionStatus = "Running"'
+            raise NotAccepted(_text(error), affects_all=error.status not in OF_ONE_ORDER) from None
 
 
 def _lacks_namespace(error: RPCError) -> bool:

@@ -11,7 +11,7 @@ import logging
 import time
 
 from watcher.index.orders import Index
-from watcher.queue.signals import VISIBILITY_LAG, NotTaken, Signaller
+from watcher.queue.signals import VISIBILITY_LAG, NotAccepted, Signaller
 from watcher.queue.workqueue import WorkQueue
 from workflows.reconcile.order import OrderRef
 
@@ -37,7 +37,7 @@ class Stranded:
         while True:
             try:
                 await self._search_and_move(seconds)
-            except NotTaken as error:
+            except NotAccepted as error:
                 _log.log(level, "the runs on other task queues cannot be checked, retrying: %s", error)
                 level = logging.DEBUG
                 await asyncio.sleep(10)

@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 from watcher import metrics
 from watcher.index.orders import Index
 from watcher.queue.backlog import Backlog, Turns
-from watcher.queue.signals import NotTaken, Signaller
+from watcher.queue.signals import NotAccepted, Signaller
 from workflows.reconcile.order import OrderRef
 from workflows.reconcile.times import doubled
 
@@ -236,7 +236,7 @@ class WorkQueue:
         signalled_at = time.monotonic()
         try:
             outcome = await self._signaller.send_signal(ref, self._index.plane(ref))
-        except NotTaken as error:
+        except NotAccepted as error:
             self._keep(ref, wanted, error)
         else:
             metrics.SIGNAL_LATENCY.record(time.monotonic() - wanted.since)
@@ -255,12 +255,12 @@ class WorkQueue:
             heapq.heappush(self._queue, (wanted.due, next(self._count), ref))
             self._wake.set()
 
-    def _keep(self, ref: OrderRef, wanted: _Wanted, error: NotTaken) -> None:
+    def _keep(self, ref: OrderRef, wanted: _Wanted, error: NotAccepted) -> None:
         limit, now = doubled(self._rates.first_pause, wanted.attempts, self._rates.longest_pause), time.monotonic()
         if meanwhile := self._wanted.get(ref):
             wanted.merge(meanwhile)
         # If other signals were accepted since the last rejection, the cause is this order, regardless of the error.
-        wanted.alone = wanted.alone or not error.everybody or 0 < wanted.refused_at < self._taken_at
+        wanted.alone = wanted.alone or not error.affects_all or 0 < wanted.refused_at < self._taken_at
         wanted.due, wanted.attempts, wanted.refused_at = now + limit * random.uniform(0.5, 1), wanted.attempts + 1, now
         self._wanted[ref] = wanted
         metrics.SIGNALS.add(1, {"outcome": "refused"})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NoReturn
 
-from watcher.standalone.settings import HTTP_PORT, UNUSED, Options, RunSettings, add_options, drop_unused
+from watcher.standalone.settings import HTTP_PORT, UNUSED, RunOptions, RunSettings, add_options, drop_unused
 from worker.runtime import start
 
 _PURPOSE = f"""\
@@ -21,7 +21,7 @@ def main(argv: Sequence[str] | None = None, *, prog: str = "python -m watcher.st
     """Runs all parts and exits: 0 after a requested stop, 1 with a message after a failure."""
     parser = start.parser_for(RunSettings, prog, _PURPOSE, without=UNUSED)
     add_options(parser)
-    options = Options(**vars(start.arguments(parser, argv)), ignored=drop_unused())
+    options = RunOptions(**vars(start.arguments(parser, argv)), ignored=drop_unused())
     settings = start.loaded(RunSettings, parser)
     with start.importing():
         from watcher.standalone.program import run

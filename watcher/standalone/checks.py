@@ -10,7 +10,7 @@ from contextlib import suppress
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from watcher.leader import NAME
-from watcher.standalone.lease import refusal
+from watcher.standalone.lease import beside_external_message
 from worker.checks import CannotStart, renewal
 from worker.cli import FILES
 from worker.runtime.installation import Installation
@@ -89,7 +89,9 @@ class Others:
         for lease in await self._leases():
             namespace = lease["metadata"]["namespace"]
             if not Installation.of(lease).is_run and not take_over:
-                raise CannotStart(f"{refusal(lease)}. If that installation is gone for good, delete its Lease")
+                raise CannotStart(
+                    f"{beside_external_message(lease)}. If that installation is gone for good, delete its Lease"
+                )
             holder, renewed = await renewal(self._cluster, namespace, NAME)
             if renewed:
                 raise CannotStart(

@@ -95,11 +95,11 @@ class SoleLeader(Leader):
             return False  # another process has served the orders meanwhile
         self._previous = lease
         if not Installation.of(lease).is_run and not self._take_over:
-            raise CannotStart(refusal(lease))
+            raise CannotStart(beside_external_message(lease))
         return free
 
 
-def refusal(lease: Object) -> str:
+def beside_external_message(lease: Object) -> str:
     """Why `run` does not start beside the installation of this Lease, which has an external Temporal."""
     address = Installation.of(lease).temporal_address
     temporal = f"the Temporal at {address}" if address else "an external Temporal"

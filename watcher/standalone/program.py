@@ -31,8 +31,8 @@ from watcher.health import Health
 from watcher.queue.signals import TemporalSignaller
 from watcher.standalone.checks import Others, check_prepared
 from watcher.standalone.lease import SoleLeader
-from watcher.standalone.server import HOST, Server, choose_port, find_program, shorten_retention
-from watcher.standalone.settings import HTTP_PORT, Options, RunSettings
+from watcher.standalone.server import HOST, TemporalServer, choose_port, find_program, shorten_retention
+from watcher.standalone.settings import HTTP_PORT, RunOptions, RunSettings
 from worker import checks as worker_checks
 from worker import health
 from worker import program as worker
@@ -50,7 +50,7 @@ _log = logging.getLogger("run")
 _EXPECTED = (CannotStart, watcher_checks.CannotStart, BadKubeconfig, ClusterError, temporal.TemporalUnusable, RPCError)
 
 
-def run(settings: RunSettings, options: Options) -> NoReturn:
+def run(settings: RunSettings, options: RunOptions) -> NoReturn:
     """Runs until it is stopped or a part ends, and exits."""
     watcher.raise_file_limit()
     telemetry = providers.start(settings, "c5c3-run", programs=("worker", "watcher"))
@@ -63,7 +63,7 @@ def run(settings: RunSettings, options: Options) -> NoReturn:
 
 
 class _Run:
-    def __init__(self, settings: RunSettings, options: Options, telemetry: providers.Telemetry) -> None:
+    def __init__(self, settings: RunSettings, options: RunOptions, telemetry: providers.Telemetry) -> None:
         self._settings = settings
         self._options = options
         self._telemetry = telemetry
@@ -72,7 +72,7 @@ class _Run:
         self._worker_readiness = worker.Readiness()
         self._watcher_health = Health()
         self._step = ""
-        self._server: Server | None = None
+        self._server: TemporalServer | None = None
         self._leader: SoleLeader | None = None
         self._parts: list[asyncio.Task[None]] = []
 
@@ -97,7 +97,7 @@ class _Run:
     async def _start(self) -> Clusters:
         """Everything before the worker. Returns the worker's clients."""
         settings = self._settings
-        self._server = Server(find_program())
+        self._server = TemporalServer(find_program())
         await self._serve_http()
 
         self._report_step("checking the cluster")

@@ -23,7 +23,7 @@ from datetime import timedelta
 from temporalio.api.workflowservice.v1 import UpdateNamespaceRequest
 from temporalio.client import Client
 
-from watcher.standalone.settings import TEMPORAL_PORT, UI_PORT, Options
+from watcher.standalone.settings import TEMPORAL_PORT, UI_PORT, RunOptions
 from worker.checks import CannotStart
 from workflows.run import search
 
@@ -77,7 +77,7 @@ def _bound(port: int) -> int:
         return int(listener.getsockname()[1])
 
 
-class Server:
+class TemporalServer:
     """One start of the server. `address` and `ui` are set by `start`."""
 
     def __init__(self, program: str) -> None:
@@ -90,7 +90,7 @@ class Server:
         self._listening = asyncio.Event()
         self._ended = asyncio.Event()
 
-    async def start(self, options: Options, namespace: str) -> None:
+    async def start(self, options: RunOptions, namespace: str) -> None:
         """Returns once the server reports that it listens. Raises CannotStart.
 
         An answer on the port would prove nothing, because another Temporal may have taken it meanwhile.

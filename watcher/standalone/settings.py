@@ -8,17 +8,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from watcher.settings import WatcherSettings
-from worker.settings import PREFIX, WorkerSettings
+from worker.settings import PREFIX, TEMPORAL_LOGIN, WorkerSettings
 
 TEMPORAL_PORT = 7233
 UI_PORT = 8233
 HTTP_PORT = 8080
 
-UNUSED = (
-    "temporal_address", "temporal_tls", "temporal_tls_ca", "temporal_tls_cert", "temporal_tls_key",
-    "temporal_tls_server_name", "temporal_api_key", "temporal_api_key_file", "leader_election", "deployment_name",
-    "build_id",
-)  # fmt: skip
+UNUSED = ("temporal_address", *TEMPORAL_LOGIN, "leader_election", "deployment_name", "build_id")
 _OTHER_NAMES = ("TEMPORAL_DEPLOYMENT_NAME", "TEMPORAL_WORKER_BUILD_ID")
 
 
@@ -27,7 +23,7 @@ class RunSettings(WorkerSettings, WatcherSettings):
 
 
 @dataclass(frozen=True)
-class Options:
+class RunOptions:
     """The command's options. A port is None if it was not given.
 
     ignored  the variables that were set, and that `run` does not use

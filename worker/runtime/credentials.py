@@ -24,12 +24,12 @@ class BadCredentials(Exception):
 
 
 @dataclass(frozen=True)
-class Credentials:
+class TemporalCredentials:
     api_key: str | None = field(repr=False)
     tls: TLSConfig | bool = field(repr=False)
 
 
-def read(settings: ConnectionSettings) -> Credentials:
+def read(settings: ConnectionSettings) -> TemporalCredentials:
     """Reads the current credentials. Certificates or an API key imply TLS."""
     try:
         api_key, ca, (cert, key) = _api_key(settings), _authority(settings.temporal_tls_ca), _pair(settings)
@@ -37,8 +37,8 @@ def read(settings: ConnectionSettings) -> Credentials:
         raise BadCredentials(f"{error.filename} cannot be read ({error.strerror}): mount the Secret with it") from None
     domain = settings.temporal_tls_server_name
     if not (ca or cert or domain):
-        return Credentials(api_key, settings.temporal_tls or api_key is not None)
-    return Credentials(
+        return TemporalCredentials(api_key, settings.temporal_tls or api_key is not None)
+    return TemporalCredentials(
         api_key, TLSConfig(server_root_ca_cert=ca, domain=domain, client_cert=cert, client_private_key=key)
     )
 
@@ -121,7 +121,7 @@ def why_refused(failed: RPCError | RuntimeError, settings: ConnectionSettings) -
     return None
 
 
-def hint(failed: RPCError | RuntimeError, shown: Credentials) -> str:
+def hint(failed: RPCError | RuntimeError, shown: TemporalCredentials) -> str:
     """Suggests a cause when the server drops the connection without a reason, as it also does during startup."""
     if "after connection" not in str(failed):
         return ""

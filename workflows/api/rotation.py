@@ -2,26 +2,30 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
+from workflows.api.durations import total_seconds
 from workflows.api.meta import Model
 from workflows.api.requests import LiveCredential
 
-_SECONDS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
-_PART = rf"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(_SECONDS)})"
+_GO_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 
 
 def _duration(value: Any) -> Any:
-    """Parses Go's notation, such as `1.5h` or `720h0m0s`, to whole seconds. A negative duration counts as zero."""
-    if not isinstance(value, str) or not re.fullmatch(rf"[+-]?(0|({_PART})+)", value):
+    """Parses Go's notation, such as `1.5h` or `720h0m0s`, to whole seconds. Pydantic handles any other value."""
+    if not isinstance(value, str):
         return value
-    total = sum(float(count) * _SECONDS[unit] for count, unit in re.findall(_PART, value))
-    return timedelta(seconds=0 if value.startswith("-") else round(total))
+    unsigned = value[1:] if value.startswith(("+", "-")) else value
+    seconds = 0 if unsigned == "0" else total_seconds(unsigned, _GO_UNITS)
+    if seconds is None:
+        return value
+    if value.startswith("-"):
+        return timedelta()  # a negative duration counts as zero
+    return timedelta(seconds=round(seconds))
 
 
 def whole_seconds(time: datetime) -> datetime:

@@ -181,7 +181,7 @@ class Remains(Model):
     retried: bool = False
 
 
-class Report(Model):
+class StatusPatch(Model):
     """A JSON merge patch of `status`, bound to the resource version on which it was decided."""
 
     ref: OrderRef
@@ -195,7 +195,7 @@ class Wait(Model):
 
     every      seconds between polls
     refresh    seconds until an unconditional reconciliation
-    blind      polling cannot detect progress, so a reconciliation follows after `every`
+    is_backoff      polling cannot detect progress, so a reconciliation follows after `every`
     inspected  the status has the verdicts of an inspection in place of these
     """
 
@@ -207,20 +207,20 @@ class Wait(Model):
     left: tuple[str, ...] = ()
     every: float
     refresh: float | None = None
-    blind: bool = False
+    is_backoff: bool = Field(False, alias="blind")
     inspected: bool = False
-    words: str = ""
+    summary: str = Field("", alias="words")
 
 
-Result = TypeVar("Result")
+Answer = TypeVar("Answer")
 
 
 @dataclass(frozen=True)
-class Activity(Generic[Result]):
+class Activity(Generic[Answer]):
     """An activity type and the type of its result."""
 
     name: str
-    result: type[Result]
+    result: type[Answer]
 
 
 # The activities that all kinds share; `activities.orders.shared` implements them.

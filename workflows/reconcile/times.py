@@ -6,6 +6,8 @@ import hashlib
 import re
 from datetime import UTC, datetime
 
+from workflows.api.durations import total_seconds
+
 _COUNT = "[0-9]{1,15}"
 """Long enough for any duration. Bounded because the input is untrusted and `int` rejects thousands of digits."""
 _UNITS = {"d": 86400, "h": 3600, "m": 60, "s": 1}
@@ -17,12 +19,12 @@ def seconds(value: object) -> int | None:
         return None
     if isinstance(value, int | float):
         return int(value)
-    text = value if isinstance(value, str) else ""
-    if re.fullmatch(_COUNT, text):
-        return int(text)
-    if not re.fullmatch(f"({_COUNT}[dhms])+", text):
+    if not isinstance(value, str):
         return None
-    return sum(int(count) * _UNITS[unit] for count, unit in re.findall("([0-9]+)([dhms])", text))
+    if re.fullmatch(_COUNT, value):
+        return int(value)
+    total = total_seconds(value, _UNITS, _COUNT)
+    return None if total is None else int(total)
 
 
 def doubled(first: float, times: int, longest: float) -> float:
@@ -43,6 +45,11 @@ def nearest(now: datetime, *dates: datetime | None) -> datetime | None:
 def rfc3339(moment: datetime) -> str:
     """The time as Kubernetes writes it, in UTC and whole seconds."""
     return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def micro_time(moment: datetime) -> str:
+    """Formats the time for a Lease's `acquireTime` and `renewTime`, which require microseconds."""
+    return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
 def parsed(text: str) -> datetime | None:

@@ -23,7 +23,7 @@ class StepFailed(Exception):
         self.known = known or {}
 
 
-class Moved(Exception):
+class OrderChanged(Exception):
     """The order changed during the reconciliation, which has to start again."""
 
 
@@ -31,12 +31,12 @@ class Finished(Exception):
     """Nothing is left to do for this order."""
 
 
-def failure_of(error: ActivityError, summary: str) -> StepFailed | Moved:
+def failure_of(error: ActivityError, summary: str) -> StepFailed | OrderChanged:
     """Translates the error of the activity with this summary."""
     cause = error.cause
     if isinstance(cause, ApplicationError):
         if cause.type == MOVED:
-            return Moved()
+            return OrderChanged()
         known = next((detail for detail in cause.details if isinstance(detail, dict)), None)
         return StepFailed(cause.message, cause.type or "", known)
     if isinstance(cause, TemporalTimeout):

@@ -22,7 +22,7 @@ with workflow.unsafe.imports_passed_through():
     from workflows.reconcile.times import rfc3339
     from workflows.reconcile.verdict import Outcome, Verdict
     from workflows.run import display, waiting
-    from workflows.run.failures import Finished, Moved, StepFailed, failure_of
+    from workflows.run.failures import Finished, OrderChanged, StepFailed, failure_of
     from workflows.run.requests import Requests
     from workflows.run.schedule import Attempt, Backoff, NextWait, Result, Woken, next_wait
     from workflows.run.state import Described, RunState
@@ -57,8 +57,8 @@ class Run:
         self.requests.awaits = before.question.is_pending and not self.tearing_down
         self.late_writes = waiting.LateWrites(before.late_until, run_state is None or workflow.info().attempt > 1)
         self._backoff = Backoff(
-            failures=before.troubles,
-            failing_since=before.troubled_since,
+            failures=before.failures,
+            failing_since=before.failing_since,
             stuck_since=before.stuck_since,
             grace_until=before.grace_until,
             reasons=frozenset(verdict.reason for verdict in before.verdicts),
@@ -142,7 +142,7 @@ class Run:
         """Reconciles once. Returns the pause in seconds if the order changed meanwhile or a step failed."""
         try:
             await self.reconcile()
-        except Moved:
+        except OrderChanged:
             self._backoff = replace(self._backoff, moves=self._backoff.moves + 1)
             return self._backoff.pause_after_move
         except StepFailed as failure:
@@ -207,8 +207,8 @@ class Run:
             left=self.result.left,
             every=self._wait.every,
             refresh=self._wait.refresh,
-            blind=self._wait.blind,
-            words=display.waiting_for(self.result),
+            is_backoff=self._wait.is_backoff,
+            summary=display.waiting_for(self.result),
         )
         return await waiting.poll(wait, self._priority(), self.requests)
 
@@ -233,7 +233,7 @@ class Run:
     async def step(
         self, activity: payloads.Activity[Answer], argument: object, summary: str, retry: RetryPolicy | None = None
     ) -> Answer:
-        """Runs one activity. Raises `Moved`, or `StepFailed` with the summary in its text."""
+        """Runs one activity. Raises `OrderChanged`, or `StepFailed` with the summary in its text."""
         begun = workflow.now()
         follows = any(step.name == activity.name and step.after for step in self.kind.steps)
         try:
@@ -290,9 +290,9 @@ class Run:
         )
         if patch is not None:
             version = self.order.resource_version
-            report = payloads.Report(ref=self.ref, uid=self.order.uid, resource_version=version, status=patch)
+            report = payloads.StatusPatch(ref=self.ref, uid=self.order.uid, resource_version=version, status=patch)
             if not await self.step(payloads.REPORT, report, f"report {display.headline(self.result)}"):
-                raise Moved
+                raise OrderChanged
         self.orphaned = None  # the order exists with its finalizer
 
     def outdated(self) -> tuple[Verdict, ...]:
@@ -315,8 +315,8 @@ class Run:
         await self.requests.close()
         run_state = RunState(
             verdicts=self.result.verdicts,
-            troubles=self._backoff.failures,
-            troubled_since=self._backoff.failing_since,
+            failures=self._backoff.failures,
+            failing_since=self._backoff.failing_since,
             late_until=self.late_writes.until,
             grace_until=self._backoff.grace_until,
             stuck_since=self._backoff.stuck_since,
@@ -376,7 +376,7 @@ class Run:
         try:
             # Earlier verdicts are omitted, because the order may have changed or been replaced since.
             await self.report(Outcome(verdicts=(), fields=dict(failure.known)), self.result.note)
-        except (Moved, StepFailed) as error:
+        except (OrderChanged, StepFailed) as error:
             workflow.logger.info("could not report the failure in the status: %s", error)
         finally:
             self.result = replace(self.result, verdicts=known)

@@ -11,7 +11,7 @@ with workflow.unsafe.imports_passed_through():
     from workflows.api.controlplane import ControlPlane
     from workflows.reconcile import payloads
     from workflows.reconcile.verdict import Outcome, Verdict
-    from workflows.run.failures import Moved, StepFailed
+    from workflows.run.failures import OrderChanged, StepFailed
     from workflows.run.state import Rotated
 
 
@@ -92,7 +92,7 @@ class Rotating(Serving):
         before = self._generation
         try:
             await self._request(before)
-        except (StepFailed, Moved) as error:
+        except (StepFailed, OrderChanged) as error:
             raise ApplicationError(f"not rotated: {error}", type="NotRotated") from None
         await self.next_reconcile()
         verdicts = self.credential_verdicts()

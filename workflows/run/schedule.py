@@ -151,12 +151,12 @@ class NextWait:
     """The wait before the next reconciliation.
 
     every    seconds between polls; None waits for a signal or a date
-    blind    a poll cannot detect progress, so a reconciliation follows after `every`
+    is_backoff    a poll cannot detect progress, so a reconciliation follows after `every`
     refresh  seconds until an unconditional reconciliation
     """
 
     every: float | None = None
-    blind: bool = False
+    is_backoff: bool = False
     refresh: float | None = None
 
 
@@ -185,9 +185,9 @@ def next_wait(
     waits = bool(result.unmet) and not result.final and not result.tearing_down
     refresh = UNREADY_REFRESH_SECONDS if waits else None
     if pause is not None:
-        return NextWait(pause, blind=True, refresh=refresh), backoff
+        return NextWait(pause, is_backoff=True, refresh=refresh), backoff
     if result.failed:
-        return NextWait(min(delays), blind=True, refresh=refresh), backoff
+        return NextWait(min(delays), is_backoff=True, refresh=refresh), backoff
     if check_every is not None and not result.final:
         delays.append(check_every)
     backoff = _with_progress(result, backoff, now, woken)

@@ -24,8 +24,8 @@ class RunState(Model):
     """
 
     verdicts: tuple[Verdict, ...] = ()
-    troubles: int = 0
-    troubled_since: datetime | None = None
+    failures: int = Field(0, alias="troubles")
+    failing_since: datetime | None = Field(None, alias="troubledSince")
     late_until: datetime | None = None
     grace_until: datetime | None = None
     stuck_since: datetime | None = Field(None, alias="collidedSince")

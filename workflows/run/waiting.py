@@ -29,7 +29,7 @@ async def poll(wait: payloads.Wait, priority: Priority, requests: Requests) -> W
         start_to_close_timeout=payloads.POLL_START_TO_CLOSE,
         retry_policy=payloads.POLL_RETRY,
         cancellation_type=ActivityCancellationType.TRY_CANCEL,
-        summary=display.plain(wait.words, 180),
+        summary=display.plain(wait.summary, 180),
         priority=priority,
     )
     wakeup = asyncio.create_task(workflow.wait_condition(lambda: requests.pending))
@@ -44,7 +44,7 @@ async def poll(wait: payloads.Wait, priority: Priority, requests: Requests) -> W
             await workflow.wait_condition(lambda: requests.pending, timeout=wait.every)
     if wait.refresh is not None and workflow.now() - begun >= timedelta(seconds=wait.refresh - 1):
         return Woken.REFRESH
-    return Woken.EVENT if wait.blind or requests.pending else Woken.POLL
+    return Woken.EVENT if wait.is_backoff or requests.pending else Woken.POLL
 
 
 class Timer:

@@ -361,7 +361,7 @@ async def waiting(world: World, ref: OrderRef) -> Wait:
         verdicts = (await run(world.steps.provision_project, inputs)).verdicts
     return Wait(
         ref=ref, generation=admitted.order.generation, paused=admitted.order.paused, verdicts=verdicts, every=10,
-        refresh=600 if ref.cluster else None, words="waits for the test",
+        refresh=600 if ref.cluster else None, summary="waits for the test",
     )  # fmt: skip
 
 
@@ -406,9 +406,9 @@ async def test_what_calls_for_a_reconciliation(world: World) -> None:
     assert await looks(world, ref, wait, orders=failing(world, "controlplanes", 503)) is None
     assert await looks(world, ref, wait, orders=failing(world, "projects", 503)) is None
     assert await looks(world, ref, wait, orders=failing(world, "keystoneprojects", 403)) is None
-    blind = wait.model_copy(update={"blind": True})
-    assert await looks(world, ref, blind, attempt=1) is not None
-    assert await looks(world, ref, blind) is None
+    backoff = wait.model_copy(update={"is_backoff": True})
+    assert await looks(world, ref, backoff, attempt=1) is not None
+    assert await looks(world, ref, backoff) is None
     await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"spec": {"projectName": ref.name}})
     assert await looks(world, ref, wait) is None
     await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"metadata": {"finalizers": None}})

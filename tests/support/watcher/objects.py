@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 from watcher.index.orders import Plane
-from watcher.queue.signals import NotTaken
+from watcher.queue.signals import NotAccepted
 from workflows.api.lockout import Lockout
 from workflows.reconcile.order import OrderRef
 
@@ -119,9 +119,9 @@ class Recorder:
         self.signals: list[tuple[float, OrderRef, bool]] = []
         self.lockouts: list[Lockout] = []
         self.tries = 0
-        self.refusing: NotTaken | None = None
+        self.refusing: NotAccepted | None = None
         self.poison: OrderRef | None = None
-        self.poisoned = NotTaken("Temporal answered INVALID_ARGUMENT", everybody=False)
+        self.poisoned = NotAccepted("Temporal answered INVALID_ARGUMENT", affects_all=False)
         self.slow = 0.0
         self.open: list[OrderRef] = []
         self.queued = 0

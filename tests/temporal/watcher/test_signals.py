@@ -17,7 +17,7 @@ from temporalio.testing import WorkflowEnvironment
 from tests.support.flows.server import serving
 from tests.support.flows.world import FakeWorld
 from tests.support.waiting import until
-from watcher.queue.signals import NotTaken, TemporalSignaller
+from watcher.queue.signals import NotAccepted, TemporalSignaller
 from workflows.reconcile.order import OrderRef
 from workflows.run import search
 
@@ -100,7 +100,7 @@ async def test_a_gone_order_in_my_namespace_is_not_taken_for_a_missing_temporal_
     ref = fresh().model_copy(update={"namespace": "my-namespace"})
     assert await TemporalSignaller(temporal_env.client, QUEUE).send_signal(ref, None) == "nobody"
     elsewhere = Client(**{**temporal_env.client.config(), "namespace": "missing"})
-    with pytest.raises(NotTaken):
+    with pytest.raises(NotAccepted):
         await TemporalSignaller(elsewhere, QUEUE).send_signal(ref, None)
 
 
@@ -130,9 +130,9 @@ async def test_open_runs_are_those_of_the_kind_whatever_else_runs(temporal_env: 
 async def test_a_server_that_does_not_take_it_says_whether_it_would_take_any(temporal_env: WorkflowEnvironment) -> None:
     where = temporal_env.client.service_client.config.target_host
     nowhere = await Client.connect(where, namespace="no-such-namespace")
-    with pytest.raises(NotTaken, match="NOT_FOUND"):
+    with pytest.raises(NotAccepted, match="NOT_FOUND"):
         await TemporalSignaller(nowhere, QUEUE).send_signal(fresh(), PLANE)
-    with pytest.raises(NotTaken, match="NOT_FOUND"):
+    with pytest.raises(NotAccepted, match="NOT_FOUND"):
         await TemporalSignaller(nowhere, QUEUE).send_signal(fresh(), None)
 
 
@@ -142,9 +142,9 @@ async def test_temporal_is_never_asked_for_an_id_that_a_database_cannot_store(
     signaller = TemporalSignaller(temporal_env.client, QUEUE)
     ref = fresh().model_copy(update={"name": "x" * 250})
     for plane in (PLANE, None):
-        with pytest.raises(NotTaken, match="order under a shorter name") as caught:
+        with pytest.raises(NotAccepted, match="order under a shorter name") as caught:
             await signaller.send_signal(ref, plane)
-        assert not caught.value.everybody
+        assert not caught.value.affects_all
     with pytest.raises(RPCError):
         await temporal_env.client.get_workflow_handle(ref.workflow_id).describe()
 

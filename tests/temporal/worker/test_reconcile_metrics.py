@@ -24,7 +24,7 @@ from worker.runtime.temporal import connect
 from worker.settings import WorkerSettings
 from workflows.keystoneproject.workflow import KeystoneProject
 from workflows.reconcile.order import OrderRef
-from workflows.reconcile.payloads import Admitted, OrderSeen, Report, State, Wait
+from workflows.reconcile.payloads import Admitted, OrderSeen, State, StatusPatch, Wait
 from workflows.reconcile.question import Inspected, Inspecting
 from workflows.reconcile.verdict import Outcome, Verdict
 
@@ -44,7 +44,7 @@ class Steps:
         return self._answers.pop(0)
 
     @activity.defn(name="report")
-    async def report(self, report: Report) -> bool:
+    async def report(self, report: StatusPatch) -> bool:
         return True
 
     @activity.defn(name="ask_keystone")

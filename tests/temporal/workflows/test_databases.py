@@ -68,7 +68,7 @@ async def test_an_error_of_openbao_reads_as_such_and_a_reconciliation_follows_af
         await flow.settled()
         assert world.reasons == ("OpenBaoError", "WaitingForCredentials")
         assert "403 to GET database/mariadb/roles/x: permission denied" in world.condition("DatabaseReady")["message"]
-        assert {wait.blind for wait in await flow.waits()} == {True}
+        assert {wait.is_backoff for wait in await flow.waits()} == {True}
         world.database = there()
         await flow.pass_time(seconds=11)
         await until(lambda: world.condition("Ready").get("status") == "True")

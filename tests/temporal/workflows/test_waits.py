@@ -175,7 +175,7 @@ async def test_an_old_error_is_tried_once_every_half_hour_until_the_order_is_edi
     world.find = ClusterError("applying Project", 500, "InternalError", "a webhook is down")
     monkeypatch.setattr(payloads, "RETRY", replace(payloads.RETRY, maximum_attempts=2))
     async with serve(world) as flow:
-        await flow.send_signal(run_state=RunState(troubles=9, stuck_since=datetime.now(UTC) - timedelta(days=1)))
+        await flow.send_signal(run_state=RunState(failures=9, stuck_since=datetime.now(UTC) - timedelta(days=1)))
         assert await interval(flow) == pytest.approx(1800, abs=1)
         assert world.count("provision_project") == 2, "after a signal the step is retried"
         await flow.pass_time(minutes=31)
@@ -244,7 +244,7 @@ async def test_trouble_pauses_longer_each_time_and_a_resync_clears_that(serve: S
         await flow.pass_time(minutes=5, seconds=40)
         waits = await flow.waits()
         assert [wait.every for wait in waits] == [10, 20, 40, 60, 60, 60, 60, 60]
-        assert all(wait.blind for wait in waits)
+        assert all(wait.is_backoff for wait in waits)
         assert world.count("provision_project") == 8, "a pass after each pause and none in between"
         assert world.count("report") == 1, "the same trouble is not written again"
 
@@ -269,7 +269,7 @@ async def test_trouble_of_many_days_goes_on_as_it_was(serve: Serve) -> None:
     world = FakeWorld("troubled-for-days")
     world.find = FORBIDDEN
     async with serve(world) as flow:
-        await flow.send_signal(run_state=RunState(troubles=5000))
+        await flow.send_signal(run_state=RunState(failures=5000))
         await flow.settled()
         assert [wait.every for wait in await flow.waits()] == [60]
         world.find = world.provisioned()

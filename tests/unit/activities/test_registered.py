@@ -11,8 +11,8 @@ import pytest
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, Registration, Unregistered
-from activities.orders.cluster_names import AnotherName, Registered
-from activities.orders.lockouts import Lockouts
+from activities.orders.cluster_names import AnotherName, ClusterNames
+from activities.orders.lockouts import LockoutReader
 from tests.support.fakes.apiserver import FakeApiServer
 from workflows.api.controlplane import ControlPlane
 from workflows.api.kinds import KEYSTONE_PROJECT, LEASE, Kind
@@ -87,8 +87,8 @@ class Known:
         self.management.objects[LEASE.plural, CLAIM] = lease
 
 
-def names_of(known: Any) -> Registered:
-    return Registered(cast(Clusters, known), REGISTRY)
+def names_of(known: Any) -> ClusterNames:
+    return ClusterNames(cast(Clusters, known), REGISTRY)
 
 
 async def test_an_order_that_two_registrations_reach_is_served_as_the_older_ones() -> None:
@@ -179,7 +179,7 @@ async def test_a_lockout_holds_under_every_name_of_its_cluster_also_for_a_new_or
     await known.management.create(LEASE, lockout.lease())
     meta = {"name": CLAIM, "namespace": "openstack", "labels": claim["metadata"]["labels"]}
     await known.management.create(LEASE, {**claim, "metadata": meta})
-    lockouts = Lockouts(known, names_of(known))
+    lockouts = LockoutReader(known, names_of(known))
     plane = ControlPlane.model_validate({"metadata": {"name": "cp", "namespace": "openstack"}})
 
     paused = SEEN.model_copy(update={"paused": "by its annotation"})

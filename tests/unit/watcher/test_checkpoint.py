@@ -16,7 +16,7 @@ from tests.support.watcher.objects import Recorder, child, order, plane, ready, 
 from tests.support.watcher.running import running
 from watcher.engine import Engine
 from watcher.queue.checkpoint import FINGERPRINTS, NAME
-from watcher.queue.signals import NotTaken
+from watcher.queue.signals import NotAccepted
 from watcher.queue.workqueue import Rates
 from workflows.registry import REGISTRY
 
@@ -128,7 +128,7 @@ async def test_runs_that_temporal_has_lost_are_started_within_a_minute(installat
         for lose in (1, len(NAMES)):
             await asyncio.sleep(30)
             signaller.signals.clear()
-            signaller.refusing = NotTaken("no answer", everybody=True) if lose == 1 else None
+            signaller.refusing = NotAccepted("no answer", affects_all=True) if lose == 1 else None
             await asyncio.sleep(15)
             lost, signaller.open, signaller.refusing = signaller.open[:lose], signaller.open[lose:], None
             await asyncio.sleep(20)

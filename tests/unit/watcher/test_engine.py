@@ -24,7 +24,7 @@ from watcher.events.sources import sources_of
 from watcher.health import Health
 from watcher.informer.stream import Pace
 from watcher.queue import recovery
-from watcher.queue.signals import NotTaken
+from watcher.queue.signals import NotAccepted
 from watcher.queue.workqueue import Rates
 from workflows.api.kinds import Kind
 from workflows.reconcile.order import OrderRef
@@ -81,7 +81,7 @@ async def test_a_cold_start_signals_every_order_and_every_run_whose_order_is_gon
 @pytest.mark.row("T13")
 @clock.virtual
 async def test_orders_written_while_temporal_is_down_are_signalled_afterwards(rig: Rig) -> None:
-    rig.signaller.refusing = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
+    rig.signaller.refusing = NotAccepted("Temporal answered UNAVAILABLE", affects_all=True)
     rig.signaller.open = [ref("gone")]
     async with running(rig.engine):
         await until(lambda: rig.server.versions)
@@ -412,7 +412,7 @@ async def test_an_order_whose_run_somebody_ended_is_signalled_without_an_event(
         await asyncio.sleep(0.5)
         assert len(rig.signaller.signals) == signals
 
-        rig.signaller.refusing = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
+        rig.signaller.refusing = NotAccepted("Temporal answered UNAVAILABLE", affects_all=True)
         await asyncio.sleep(0.5)
         assert rig.signaller.tries == signals, "who cannot be asked is not missed"
     assert {rig.signaller.signalled.count(each) for each in (ref("served"), ref("waits"))} == {1}

@@ -10,7 +10,7 @@ from tests.support.waiting import until
 from tests.support.watcher.objects import child, order, plane, ready, ref
 from tests.support.watcher.running import running
 from tests.unit.watcher.test_engine import rig  # noqa: F401
-from watcher.queue.signals import NotTaken
+from watcher.queue.signals import NotAccepted
 from workflows.api.lockout import REPORT, Lockout, Phase, Report
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
@@ -51,7 +51,7 @@ async def test_a_request_starts_the_run_and_its_phases_wake_the_namespaces_order
 @clock.virtual
 async def test_a_start_signals_each_lockout_once_temporal_accepts_it(rig):  # noqa: F811
     rig.server.of("leases").objects = [lease(Phase.TAKEN)]
-    rig.signaller.refusing = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
+    rig.signaller.refusing = NotAccepted("Temporal answered UNAVAILABLE", affects_all=True)
     async with running(rig.engine):
         await asyncio.sleep(2)
         rig.signaller.refusing = None

@@ -13,11 +13,11 @@ from tests.support import clock
 from tests.support.waiting import until
 from tests.support.watcher.objects import Recorder, ref
 from watcher.index.orders import Index
-from watcher.queue.signals import NotTaken
+from watcher.queue.signals import NotAccepted
 from watcher.queue.workqueue import Rates, WorkQueue
 from workflows.registry import REGISTRY
 
-DOWN = NotTaken("Temporal answered UNAVAILABLE", everybody=True)
+DOWN = NotAccepted("Temporal answered UNAVAILABLE", affects_all=True)
 
 
 class Tower:
@@ -179,14 +179,14 @@ async def test_one_order_that_temporal_refuses_does_not_hurry_or_hold_the_others
 
 
 @pytest.mark.parametrize("tower", [Rates(first_pause=0.1, longest_pause=10)], indirect=True)
-@pytest.mark.parametrize("everybody", [True, False])
+@pytest.mark.parametrize("affects_all", [True, False])
 @clock.virtual
 async def test_an_order_that_is_refused_alone_keeps_its_growing_pause_and_says_nothing_of_temporal(
-    tower: Tower, everybody: bool
+    tower: Tower, affects_all: bool
 ) -> None:
     """Temporal's database fails for one workflow id as if Temporal were down. Other signals are still accepted."""
     tower.signaller.poison = ref("poison")
-    tower.signaller.poisoned = NotTaken("Temporal answered UNAVAILABLE", everybody=everybody)
+    tower.signaller.poisoned = NotAccepted("Temporal answered UNAVAILABLE", affects_all=affects_all)
     tower.queue.enqueue([ref("poison")])
     for n in range(100):
         tower.queue.enqueue([ref(f"o{n}")])

@@ -33,7 +33,7 @@ def after(seconds):
         pytest.param(waiting(), {"woken": Woken.REFRESH}, NextWait(180, refresh=HALF_A_DAY), id="waiting for hours"),
         pytest.param(waiting(None), {"check_every": 600}, NextWait(), id="refused for good"),
         pytest.param(Result(tearing_down=True, left=("a child",)), {}, NextWait(10), id="a deletion waits"),
-        pytest.param(READY, {"pause": 5}, NextWait(5, blind=True), id="a failure"),
+        pytest.param(READY, {"pause": 5}, NextWait(5, is_backoff=True), id="a failure"),
     ],
 )
 def test_the_wait_after_a_reconciliation(result, circumstances, wait):

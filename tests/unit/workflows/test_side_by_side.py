@@ -8,7 +8,7 @@ import pytest
 
 from tests.support import clock
 from workflows.reconcile.concurrency import side_by_side
-from workflows.run.failures import Moved, StepFailed
+from workflows.run.failures import OrderChanged, StepFailed
 
 
 async def answering(value: str, log: list[str], *, after: float = 0) -> str:
@@ -37,8 +37,8 @@ async def test_answers_come_in_the_order_of_the_blocks() -> None:
 async def test_none_works_on_when_the_reconciliation_is_over(slow: int) -> None:
     log: list[str] = []
     delays = [0.02 if slow == which else 0 for which in (0, 1)]
-    with pytest.raises(Moved):
-        await side_by_side(failing(Moved("moved"), log, after=delays[0]), answering("b", log, after=delays[1]))
+    with pytest.raises(OrderChanged):
+        await side_by_side(failing(OrderChanged("moved"), log, after=delays[0]), answering("b", log, after=delays[1]))
     assert sorted(log) == ["b", "moved"]
 
 
@@ -46,4 +46,4 @@ async def test_none_works_on_when_the_reconciliation_is_over(slow: int) -> None:
 async def test_of_two_failures_the_first_blocks_is_told() -> None:
     log: list[str] = []
     with pytest.raises(StepFailed, match="one"):
-        await side_by_side(failing(StepFailed("one"), log, after=0.02), failing(Moved("two"), log))
+        await side_by_side(failing(StepFailed("one"), log, after=0.02), failing(OrderChanged("two"), log))

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
-from activities.orders.cluster_names import AnotherName, Registered
+from activities.orders.cluster_names import AnotherName, ClusterNames
 from worker.cli import orders
 from worker.cli.audit.finding import Finding, Problem
 from worker.cli.doctor.check import in_batches
@@ -217,7 +217,7 @@ async def _references(
     names = defaultdict[tuple[str, str], set[str]](set)
     for ref in labelled:
         names[ref.kind, ref.key].add(ref.cluster)
-    registered = Registered(clusters, registry)
+    registered = ClusterNames(clusters, registry)
     by_key = {plane.key: plane for plane in planes}
     unread = []
 

@@ -44,7 +44,7 @@ class AccountProject(Model):
     create: bool = False
 
 
-class Rotation(Schedule):
+class AccountRotation(Schedule):
     """`mode` is Manual or Scheduled. Only the latter reads `interval`."""
 
     mode: str = "Manual"
@@ -59,7 +59,7 @@ class Account(Model):
     project: AccountProject
     roles: tuple[str, ...] = ()
     system_roles: tuple[str, ...] = ()
-    rotation: Rotation = Rotation()
+    rotation: AccountRotation = AccountRotation()
     credential_type: str = "Password"
 
     @property
