@@ -164,7 +164,7 @@ class Orders:
                 if order.paused:
                     return False
                 removal = await self._runner.check_removal(inputs)
-                return removal.left != wait.left or removal.held != wait.verdicts
+                return removal.due or removal.left != wait.left or removal.held != wait.verdicts
             if admitted.refused:
                 return admitted.refused != wait.verdicts
             if self._owes_finalizer(wait.ref, admitted):

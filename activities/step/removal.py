@@ -45,7 +45,7 @@ async def remove(ctx: StepContext, registry: Registry, functions: Functions) -> 
         if removing.held:
             return Remains(held=removing.held)
         if removing.left and (removing.writes or ctx.retries.due) and ctx.guard is None:
-            return Remains(left=("a write is due",))
+            return Remains(left=removing.left, due=True)
         if removing.left:
             return Remains(left=removing.left, retried=ctx.retries.going_on)
     return Remains()

@@ -179,6 +179,8 @@ class Remains(Model):
     left: tuple[str, ...] = ()
     held: tuple[Verdict, ...] = ()
     retried: bool = False
+    due: bool = Field(default=False, exclude=True)
+    """True if a read-only check has left out a write. Such a result stays inside its activity."""
 
 
 class StatusPatch(Model):
