@@ -40,8 +40,8 @@ A controller reacts in about a second, and an event received here saves a signal
 """
 _LAST_WAKE_UP_SECONDS = 2.0
 """This close to the step's deadline, a wake-up is left to the next reconciliation."""
-_MOST_ROUNDS = 12
-"""Maximum rounds of writes in one step."""
+_MOST_ROUNDS = 20
+"""Maximum rounds of writes in one step. A new catalog entry needs about fourteen."""
 _MOST_ALIKE = 3
 """Maximum consecutive rounds with identical writes. More mean that the writes are being reverted."""
 

@@ -1,0 +1,148 @@
+"""The number of API requests in the life cycle of each kind, so that a new request is a visible decision.
+
+The controllers are fakes on a virtual clock, and respond while a step waits. Watches are not counted, because orders
+share them. If a change adds a request on purpose, correct the number here and give the reason in the commit.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import asynccontextmanager
+from typing import NamedTuple
+
+import pytest
+from temporalio import activity
+
+from tests.support import clock
+from tests.support.fakes.rules import V2_6
+from tests.support.services import CATALOG
+from tests.support.stories.databases import Databases
+from tests.support.stories.entries import Entries
+from tests.support.stories.story import ready
+from tests.support.stories.tenants import Tenants
+from tests.support.stories.vhosts import Vhosts
+from workflows.registry import REGISTRY
+
+
+class Requests(NamedTuple):
+    until_ready: int
+    without_a_change: int
+    until_deleted: int
+
+
+EXPECTED = {
+    "KeystoneProject": Requests(13, 5, 14),
+    "KeystoneUser": Requests(29, 14, 23),
+    "KeystoneRoleAssignment": Requests(19, 11, 25),
+    "KeystoneApplicationCredential": Requests(36, 22, 39),
+    "KeystoneService": Requests(56, 24, 40),
+    "KeystoneCatalogEntry": Requests(38, 7, 19),
+    "MariaDBDatabase": Requests(38, 13, 24),
+    "RabbitMQVhost": Requests(38, 20, 29),
+}
+
+
+async def project(story):
+    await story.order(ref := story.part("two", "project"))
+    return ref
+
+
+async def user(story):
+    await story.order(ref := story.part("two", "user"))
+    return ref
+
+
+async def assignment(story):
+    ref = story.part("two", "role")
+    await story.order(ref, role="reader", userRef={"name": "one-user"}, projectRef={"name": "one-project"})
+    return ref
+
+
+async def credential(story):
+    ref = story.part("two", "credential")
+    await story.order(ref, userRef={"name": "one-user"}, projectRef={"name": "one-project"})
+    return ref
+
+
+async def service(story):
+    """The order of `make bench`."""
+    account = {"project": {"name": "billing", "create": True}, "roles": ["member", "reader"]}
+    await story.order(story.service, catalog=CATALOG, account=account)
+    return story.service
+
+
+async def first_order(story):
+    await story.place("one")
+    return story.ref("one")
+
+
+ORDERS = {
+    "KeystoneProject": (Tenants, project),
+    "KeystoneUser": (Tenants, user),
+    "KeystoneRoleAssignment": (Tenants, assignment),
+    "KeystoneApplicationCredential": (Tenants, credential),
+    "KeystoneService": (Tenants, service),
+    "KeystoneCatalogEntry": (Entries, first_order),
+    "MariaDBDatabase": (Databases, first_order),
+    "RabbitMQVhost": (Vhosts, first_order),
+}
+
+
+@asynccontextmanager
+async def recording(story):
+    """Runs the controllers, and yields the list to which the product's requests are added."""
+    sent = []
+    send = story.admin._request
+
+    async def record(method, kind, namespace, name=None, **options):
+        if activity.in_activity():
+            sent.append(f"{method} {kind.plural} {name or ''}")
+        return await send(method, kind, namespace, name, **options)
+
+    async def control():
+        while True:
+            await asyncio.sleep(0.1)
+            await story.others_act()
+            story.admin.collect()
+
+    story.admin._request = record
+    controllers = asyncio.create_task(control())
+    try:
+        yield sent
+    finally:
+        controllers.cancel()
+        story.admin._request = send
+
+
+async def life_cycle(story, place):
+    await story.begins()
+    ref = await place(story)
+    async with asyncio.timeout(600):
+        async with recording(story) as until_ready:
+            while not ready(await story.world.live(ref)):
+                await story.world.reconcile(ref)
+                await asyncio.sleep(1)
+        async with recording(story) as without_a_change:
+            await story.world.reconcile(ref)
+        await story.world.delete(ref)
+        async with recording(story) as until_deleted:
+            while await story.world.find(ref) is not None:
+                await story.world.torn_down(ref)
+                await asyncio.sleep(1)
+    await story.close()
+    return until_ready, without_a_change, until_deleted
+
+
+@pytest.mark.parametrize("kind", EXPECTED)
+def test_a_life_cycle_sends_the_expected_number_of_requests(kind):
+    story, place = ORDERS[kind]
+
+    async def play():
+        return await life_cycle(story(V2_6), place)
+
+    phases = clock.run(play())
+    assert Requests(*map(len, phases)) == EXPECTED[kind], "\n\n".join("\n".join(sent) for sent in phases)
+
+
+def test_every_kind_with_a_removal_is_counted():
+    assert {kind.name for kind in REGISTRY if kind.removal} - {"ControlPlane"} == EXPECTED.keys()
