@@ -24,7 +24,8 @@ from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack
 from deploy.local.parts import temporal
 from tests.bench import history
-from tests.bench.__main__ import PARTS, PHASES, Bench
+from tests.bench.__main__ import PARTS
+from tests.bench.rounds import PHASES, Bench
 from tests.bench.services import ServiceDesk
 from tests.support.stack.stage import CP, Stage, condition, unique
 from tests.support.stack.tenants import Ordered

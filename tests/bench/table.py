@@ -1,4 +1,4 @@
-"""The result table: by hand, ordered, ratio and limit."""
+"""The result table: a baseline, the measured value, their ratio and its limit."""
 
 from __future__ import annotations
 
@@ -11,31 +11,32 @@ class Row:
     """One line. A row without a limit is informational."""
 
     what: str
-    by_hand: str
-    ordered: str
+    baseline: str
+    measured: str
     ratio: str
     limit: str
     kept: bool
 
     @classmethod
-    def seconds(cls, what: str, by_hand: float, ordered: float, limit: float | None) -> Row:
-        ratio = ordered / by_hand
-        return cls(
-            what, f"{by_hand:.2f} s", f"{ordered:.2f} s", f"{ratio:.2f}", f"{limit or ''}", ratio <= (limit or ratio)
-        )
+    def seconds(cls, what: str, baseline: float, measured: float, limit: float | None = None) -> Row:
+        ratio = measured / baseline
+        kept = limit is None or ratio <= limit
+        return cls(what, f"{baseline:.2f} s", f"{measured:.2f} s", f"{ratio:.2f}", f"{limit or ''}", kept)
 
     @classmethod
-    def counted(cls, what: str, found: float, limit: int | None = None, by_hand: int | None = None) -> Row:
-        beside = "" if by_hand is None else str(by_hand)
-        return cls(what, beside, f"{found:g}", "", "" if limit is None else str(limit), limit is None or found <= limit)
+    def counted(cls, what: str, measured: float, limit: int | None = None, baseline: float | None = None) -> Row:
+        kept = limit is None or measured <= limit
+        return cls(what, "" if baseline is None else f"{baseline:g}", f"{measured:g}", "", f"{limit or ''}", kept)
 
 
-def printed(rows: Sequence[Row]) -> str:
-    head = ("", "by hand", "ordered", "ratio", "limit", "")
-    lines = [head, *((r.what, r.by_hand, r.ordered, r.ratio, r.limit, "" if r.kept else "MISSED") for r in rows)]
-    widths = [max(len(line[column]) for line in lines) for column in range(len(head))]
-    return "\n".join(
-        "  ".join(text.ljust(width) if column == 0 else text.rjust(width) for column, (text, width) in
-                  enumerate(zip(line, widths, strict=True))).rstrip()
-        for line in lines
-    )  # fmt: skip
+def printed(rows: Sequence[Row], columns: tuple[str, str] = ("by hand", "ordered")) -> str:
+    """The table as text. `columns` are the headings of the baseline and of the measured value."""
+    lines = [("", *columns, "ratio", "limit" if any(row.limit for row in rows) else "", "")]
+    for row in rows:
+        lines.append((row.what, row.baseline, row.measured, row.ratio, row.limit, "" if row.kept else "MISSED"))
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+    text = []
+    for what, *figures in lines:
+        cells = [what.ljust(widths[0]), *map(str.rjust, figures, widths[1:])]
+        text.append("  ".join(cells).rstrip())
+    return "\n".join(text)

@@ -14,7 +14,6 @@ from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
-from unittest import mock
 
 import psutil
 import pytest
@@ -24,12 +23,12 @@ from temporalio.service import RPCError, RPCStatusCode
 
 from activities.clients.kube.cluster import Object
 from deploy.local import kube, processes
-from deploy.local.part import Process
-from deploy.local.parts import keystone, openbao, operator, product
-from deploy.local.parts.crds import load
+from deploy.local.parts import keystone, openbao
 from tests.chaos.clients import DELIVERING
 from tests.prove.client import logging_in, refreshed, replica_down, rotated
+from tests.support import releases
 from tests.support.audit import OPERATOR, WRITES, Audit
+from tests.support.releases import CHECKOUT
 from tests.support.stack.admins import administrator, saved
 from tests.support.stack.databases import Database, Estate, estate
 from tests.support.stack.entries import Entry, endpoints
@@ -45,7 +44,6 @@ from workflows.registry import REGISTRY
 pytestmark = pytest.mark.timeout(1800)
 
 RELEASES = ("f554969", "cd71183", "bfe1838")
-CHECKOUT = product.REPOSITORY
 
 
 class Orders(NamedTuple):
@@ -83,22 +81,13 @@ async def placed(databases: Estate, stem: str, cluster: str = "management", plan
     )
 
 
-def with_known_settings(argv: tuple[str, ...], settings: dict[str, str], tree: Path) -> Process:
-    """A release that serves no planes refuses their settings."""
-    serves_planes = (tree / "workflows" / "controlplane").exists()
-    return Process(argv, {key: value for key, value in settings.items() if serves_planes or "PLANES" not in key}, tree)
-
-
 _KORCS_LOGIN = ("secrets", "openstack-ext", "cp-ext-admin-password-cloud")
 
 
 async def install(stage: Stage, tree: Path, *, definitions: bool = True) -> None:
     """Installs a source tree in the order of the page on upgrades."""
     here = stage.stack
-    for cluster in ("target", "management"):
-        with mock.patch.object(operator, "DEPLOY", tree / "deploy"):
-            files = [file for file in operator.manifests(cluster) if definitions or file.parent.name != "crds"]
-        await kube.apply(here, cluster, load(*filter(Path.exists, files)))
+    await releases.apply_manifests(here, tree, definitions=definitions)
     bao, pair = openbao.connection(here), openbao.client_pair(here)
     command = [
         sys.executable, "-m", "deploy.openbao", "setup-policies", f"--url={bao.url}", "--token-file=-",
@@ -111,7 +100,7 @@ async def install(stage: Stage, tree: Path, *, definitions: bool = True) -> None
         await kube.wait(here, "management", PLANES, "openstack-ext", "cp-ext", kube.condition("Ready", "True"), 180)
         await kube.patch(here, "management", *_KORCS_LOGIN, {"metadata": {"labels": label}})
     for program in ("worker", "watcher"):
-        with mock.patch.object(product, "REPOSITORY", tree), mock.patch.object(product, "Process", with_known_settings):
+        with releases.programs_from(tree):
             await stage.start(program)
         note = processes.running(here, program)
         assert note is not None
@@ -122,8 +111,7 @@ async def install(stage: Stage, tree: Path, *, definitions: bool = True) -> None
 
 @pytest_asyncio.fixture
 async def release(real_stack: Stage, tmp_path: Path, commit: str) -> AsyncIterator[Path]:
-    archive = await asyncio.to_thread(subprocess.check_output, ["git", "archive", commit], cwd=CHECKOUT)
-    await asyncio.to_thread(subprocess.run, ["tar", "x"], cwd=tmp_path, input=archive, check=True)
+    await releases.extract(commit, tmp_path)
     yield tmp_path
     await install(real_stack, CHECKOUT)
 
