@@ -39,7 +39,7 @@ class ClusterError(Failure):
 
     @property
     def transient(self) -> bool:
-        """True if the error is transient."""
+        """True if the same request may succeed later."""
         return self.status == 0 or self.status in _TRANSIENT
 
     @property
@@ -68,7 +68,7 @@ class Conflict(ClusterError):
 
 
 class NotServed(ClusterError):
-    """404 for the kind: the CRD is missing. This does not prove that the object is absent."""
+    """The API server does not know the kind (404), because its CRD is missing. This does not prove that the object is absent."""
 
 
 class OpenBaoError(Failure):
@@ -78,7 +78,7 @@ class OpenBaoError(Failure):
     sql        the database's error number if it rejected OpenBao's statement, otherwise 0
     untrusted  our client certificate and OpenBao's certificate have different authorities
     closed     OpenBao's database connection does not allow the roles of orders
-    transient  the error is transient
+    transient  the same request may succeed later; by default the status decides
     """
 
     def __init__(
@@ -96,7 +96,9 @@ class OpenBaoError(Failure):
         self.sql = sql
         self.untrusted = untrusted
         self.closed = closed
-        self.transient = (status == 0 or status in _TRANSIENT | _STANDBY) if transient is None else transient
+        if transient is None:
+            transient = status == 0 or status in _TRANSIENT | _STANDBY
+        self.transient = transient
 
 
 class UsersStay(OpenBaoError):
@@ -109,5 +111,6 @@ def error_context(purpose: str) -> Iterator[None]:
     try:
         yield
     except ClusterError as error:
-        error.args = (f"{purpose}: {error}",) if purpose else error.args
+        if purpose:
+            error.args = (f"{purpose}: {error}",)
         raise

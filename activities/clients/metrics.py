@@ -1,4 +1,4 @@
-"""The metric of requests to OpenBao, and the buckets of all durations."""
+"""Defines the metric of requests to OpenBao, and the buckets that all histograms of durations use."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ _openbao = metrics.get_meter("c5c3.openbao").create_histogram(
 @contextmanager
 def openbao_request(method: str) -> Iterator[Callable[[int], None]]:
     """Times one request. Yields a function to call with the response's status."""
-    begun, code = time.perf_counter(), "none"
+    begun = time.perf_counter()
+    code = "none"
 
     def answered(status: int) -> None:
         nonlocal code

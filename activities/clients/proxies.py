@@ -29,7 +29,7 @@ def for_server(server: URL, schemes: tuple[str, ...] = ("http", "https")) -> URL
 
 
 def parse(name: str, value: str, schemes: tuple[str, ...] = ("http", "https")) -> URL:
-    """The address in the variable or field `name`. Without a scheme it is http://."""
+    """Parses the proxy address that the variable or field `name` holds. Without a scheme it is http://."""
     with suppress(ValueError):
         url = URL(value if "://" in value else f"http://{value}")
         if url.scheme in schemes and re.fullmatch(r"[\w.:-]+", url.host or "") and "@" not in str(url.relative()):
@@ -40,13 +40,15 @@ def parse(name: str, value: str, schemes: tuple[str, ...] = ("http", "https")) -
 
 
 def _variable(name: str) -> tuple[str, str]:
-    for each in (name.upper(), name):
-        if value := os.environ.get(each, "").strip().strip("\"'"):
-            return each, value
+    """Returns the spelling of the variable that is set, and its value without quotes."""
+    for spelling in (name.upper(), name):
+        if value := os.environ.get(spelling, "").strip().strip("\"'"):
+            return spelling, value
     return name, ""
 
 
 def _covers(entry: str, host: str, port: int | None) -> bool:
+    """True if this entry of NO_PROXY matches the server."""
     if with_port := re.fullmatch(r"(\[.*\]|[^:]*):([0-9]+)", entry):
         return int(with_port[2]) == port and _covers(with_port[1], host, port)
     with suppress(ValueError):

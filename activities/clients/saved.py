@@ -17,7 +17,7 @@ _BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----((?:(?!-----).)*)-----END \1--
 
 
 class Unreadable(ValueError):
-    """The message is a predicate, such as "is empty". The caller puts the file's or field's name before it."""
+    """Content that cannot be used. The message, such as "is empty", follows the name of the file or field."""
 
 
 def text(content: bytes | str, errors: str = "strict") -> str:
@@ -32,15 +32,15 @@ def text(content: bytes | str, errors: str = "strict") -> str:
 
 
 def token(content: bytes | str) -> str:
-    """A token that is valid in an HTTP header."""
-    found = text(content).strip()
-    if not found:
+    """Returns the token without surrounding blanks. Raises `Unreadable` unless an HTTP header can carry it."""
+    value = text(content).strip()
+    if not value:
         raise Unreadable("is empty")
-    if "\n" in found:
+    if "\n" in value:
         raise Unreadable("has more than one line")
-    if not (found.isascii() and found.isprintable()):
+    if not (value.isascii() and value.isprintable()):
         raise Unreadable("has a character that is not printable ASCII")
-    return found
+    return value
 
 
 def from_base64(content: bytes | str) -> bytes:

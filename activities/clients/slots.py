@@ -27,10 +27,10 @@ SLOW_SECONDS = 2.0
 
 @dataclass(eq=False)
 class Running:
-    """A running activity.
+    """A running activity, as `activities.step.window` counts it.
 
-    weight      its share of the window; 0 if it only reads
-    stalled_by  for each backend that it has used, a test for whether that backend stalls it now
+    weight      how many steps it counts as; 0 if it only reads
+    stalled_by  one function for each backend that it has used, which returns True while that backend holds it up
     """
 
     weight: int = 0
@@ -38,6 +38,7 @@ class Running:
 
     @property
     def load(self) -> int:
+        """The weight, or 0 while the activity only waits for a backend that does not respond."""
         return 0 if any(stalls(self) for stalls in self.stalled_by) else self.weight
 
 
@@ -84,7 +85,7 @@ _activity: ContextVar[tuple[defaultdict[str, _Backend], Running]] = ContextVar("
 
 
 class Backends:
-    """The backends of a worker with this many slots."""
+    """Tracks which activities use which backend, for a worker with this many slots."""
 
     def __init__(self, slots: int) -> None:
         self._backends = defaultdict[str, _Backend](lambda: _Backend(max(1, slots // 4)))
@@ -99,12 +100,17 @@ class Backends:
 def writing(*, removal: bool = False) -> None:
     """Marks the current activity as a step that writes. A removal counts twice, because it undoes several steps."""
     if current := _activity.get(None):
-        current[1].weight = 2 if removal else 1
+        _, running = current
+        running.weight = 2 if removal else 1
 
 
 def _lookup(name: str) -> tuple[_Backend, Running]:
+    """Returns the backend of this name and the current activity. Outside an activity both are new and unshared."""
     current = _activity.get(None)
-    return (current[0][name], current[1]) if current else (_Backend(1), Running())
+    if current is None:
+        return _Backend(1), Running()
+    backends, running = current
+    return backends[name], running
 
 
 def using(name: str, busy: Exception) -> AbstractAsyncContextManager[None]:

@@ -1,4 +1,4 @@
-"""The reads of a removal of K-ORC's children, beyond the children themselves."""
+"""Reads what a removal of K-ORC's children needs besides the children themselves."""
 
 from __future__ import annotations
 
@@ -22,8 +22,10 @@ _CHILD_NAME = re.compile("[a-z0-9.-]+-[0-9a-f]{8}-(registration|user)-user")
 
 @implements(AWAIT_CONSUMERS)
 async def await_consumers(ctx: StepContext) -> Removing:
-    """There is no wait if the plane's consent was withdrawn."""
-    ref, order, plane = ctx.inputs.ref, ctx.inputs.order, ctx.inputs.plane
+    """Holds the removal while the delivered Secret is in use, unless the plane has withdrawn its consent."""
+    ref = ctx.inputs.ref
+    order = ctx.inputs.order
+    plane = ctx.inputs.plane
     if plane is None or order.deleted is None or ctx.kind.consent(ref, order.plane_key, plane) is not None:
         return Removing()
     secret = delivered_reference(ref)

@@ -35,7 +35,7 @@ async def holder_of(cluster: Cluster, namespace: str, name: str) -> str | None:
 
 
 async def rival_of_all_spellings(cluster: Cluster, wanted: Write, claimant: str) -> str | None:
-    """Another order whose claim, made by an earlier release, covers every spelling of the wanted name."""
+    """Returns another order that has claimed the name in every spelling, as earlier releases did for services."""
     folded = wanted.body.get("folded", wanted.name)
     live = await cluster.get(LEASE, wanted.namespace, folded) if folded != wanted.name else None
     if live is None or EXACT in (live["metadata"].get("labels") or {}):

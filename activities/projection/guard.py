@@ -21,7 +21,7 @@ from workflows.reconcile.payloads import STEP_DEADLINE
 
 
 class _Expected(NamedTuple):
-    """The order as the step's input has it."""
+    """The state that the order had when the step was scheduled, and must still have for a write."""
 
     uid: str
     generation: int
@@ -30,7 +30,7 @@ class _Expected(NamedTuple):
 
 
 class WriteGuard:
-    """Call `check` before every write.
+    """Stops a step that is late or obsolete. Call `check` before every write.
 
     The first call reads order and plane again. It requires the same uid and deletion state, no pause, and the plane's
     consent. After a pause or a withdrawal of consent, writes therefore stop within `STEP_DEADLINE` plus one request.
@@ -41,7 +41,7 @@ class WriteGuard:
     planes     the plane's cluster
     plane      the plane's key, empty to skip reading it
     consent    the gate for the plane's consent, which a removal does not need
-    restoring  the order's own pause does not count
+    restoring  the order is served although it is paused, as after `revoke --undo`
     """
 
     def __init__(
@@ -104,9 +104,11 @@ class WriteGuard:
             return
         if meta.get("uid") != self._expected.uid:
             raise Moved(f"{self._ref.key} is gone")
-        if not meta.get("deletionTimestamp") and 0 < self._expected.generation < meta.get("generation", 0):
+        deleting = bool(meta.get("deletionTimestamp"))
+        # A deletion raises the generation too.
+        if not deleting and 0 < self._expected.generation < meta.get("generation", 0):
             raise Moved(f"the spec of {self._ref.key} has changed")
-        if bool(meta.get("deletionTimestamp")) != self._expected.deleting:
+        if deleting != self._expected.deleting:
             raise Moved(f"{self._ref.key} is {'not ' if self._expected.deleting else ''}being deleted")
 
     async def _read_plane(self) -> Object | None:

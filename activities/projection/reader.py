@@ -20,7 +20,7 @@ Elsewhere = Mapping[Kind | tuple[Kind, str], Cluster]
 
 
 class Scope(NamedTuple):
-    """The objects of one watch."""
+    """What one watch covers: a kind in one namespace of one cluster."""
 
     cluster: Cluster
     kind: Kind
@@ -28,7 +28,7 @@ class Scope(NamedTuple):
 
 
 class Reader:
-    """One step's reads.
+    """Reads objects for one step, and records them in its cache.
 
     labels         select the order's children
     may_lack       kinds that count as empty if they are not served
@@ -70,17 +70,17 @@ class Reader:
                 self.cache.record(key.kind, raw)
 
     async def list(self, key: Key, *, any_owner: bool = False, contents: bool = False) -> None:
-        """Lists the labelled objects if the key has no name. Unlike a get, a list returns a version for a watch."""
+        """Lists the order's objects, or the one that the key names. Unlike a get, this yields a version to watch."""
         labels = None if any_owner or key.name else self._labels
         partial = key.kind == SECRET and not contents
         with self._unless_unserved(key.kind):
-            found = await self.cluster_of(key).list(
+            listed = await self.cluster_of(key).list(
                 key.kind, key.namespace, labels=labels, name=key.name or None, metadata_only=partial
             )
-            self._note_version(key, found)
-            if key.name and not found["items"]:
+            self._note_version(key, listed)
+            if key.name and not listed["items"]:
                 self.cache.record_absent(key)
-            for item in found["items"]:
+            for item in listed["items"]:
                 self.cache.record(key.kind, item, partial=partial)
 
     def written(self, key: Key, response: Object) -> None:
@@ -89,7 +89,8 @@ class Reader:
         self.cache.record(key.kind, response)
 
     def _note_version(self, key: Key, response: Object) -> None:
-        scope, version = self.scope_of(key), response["metadata"]["resourceVersion"]
+        scope = self.scope_of(key)
+        version = response["metadata"]["resourceVersion"]
         self.since[scope] = min(self.since.get(scope, version), version, key=int)
 
     @contextmanager

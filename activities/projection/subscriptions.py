@@ -25,7 +25,7 @@ _log = logging.getLogger(__name__)
 
 
 class Subscriptions:
-    """One step's subscriptions."""
+    """Subscribes one step to the events of its children, and records them in its cache."""
 
     def __init__(self, reader: Reader, marks: Marks, plane_namespace: str) -> None:
         self._reader = reader
@@ -43,7 +43,7 @@ class Subscriptions:
 
     @property
     def backend(self) -> str:
-        """The controllers that the step waits for. They count once per plane, because each has its own servers."""
+        """Names the controllers that the step waits for, for `slots`. Each plane has its own servers behind them."""
         watched = sorted({scope.kind.group for scope in self._open if scope.kind.group})
         return f"{', '.join(watched) or 'Secrets'} for {self._plane_namespace}"
 
@@ -89,8 +89,10 @@ class Subscriptions:
         known = self._cache.children.get(key)
         labelled = self._marks.labels.items() <= (meta.get("labels") or {}).items()
         was_ours = known is not None and self._marks.own(known.metadata)
-        if not (labelled or was_ours or key in self._by_name) or self._reader.scope_of(key) != scope:
+        if not (labelled or was_ours or key in self._by_name):
             return
+        if self._reader.scope_of(key) != scope:
+            return  # the child of this name is on another cluster
         if event["type"] == "DELETED":
             self._cache.record_deleted(key, meta["uid"])
         else:
@@ -102,11 +104,12 @@ class Subscriptions:
                 self._changed_secrets.add(key)
                 self._cache.changed.set()
 
-        cluster, since = self._reader.cluster_of(key), self._reader.secrets_since.get(key)
+        cluster = self._reader.cluster_of(key)
+        since = self._reader.secrets_since.get(key)
         if not since:
-            found = await cluster.list(SECRET, key.namespace, name=key.name, metadata_only=True)
-            since = found["metadata"]["resourceVersion"]
-            for item in found["items"]:
+            listed = await cluster.list(SECRET, key.namespace, name=key.name, metadata_only=True)
+            since = listed["metadata"]["resourceVersion"]
+            for item in listed["items"]:
                 on_event({"object": item})
         self._open[key] = cluster.watches.subscribe(SECRET, key.namespace, since, on_event)
 

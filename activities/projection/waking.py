@@ -13,10 +13,10 @@ from workflows.reconcile.ownership import Marks
 
 @dataclass
 class Retries:
-    """What the projections of one activity have found.
+    """Collects, for the result of one activity, whether a controller is failing on a child.
 
     going_on  a child is failing, and the order has its controller try again about once a minute
-    due       a read-only check has left out a write for that
+    due       a read-only check would have woken that controller
     """
 
     going_on: bool = False

@@ -42,11 +42,12 @@ BEFORE = "-before-probe"
 
 
 def helper(kind: Kind, name: str, namespace: str, marks: Marks) -> dict[str, Any]:
-    """A manifest without a spec."""
+    """Returns the manifest of one of the order's helper objects, without a spec."""
     return {"kind": kind, "metadata": {"name": name, "namespace": namespace, "labels": marks.labels}}
 
 
 def importing(body: Body, login: Body, what: Body) -> dict[str, Any]:
+    """Makes the manifest an import of `what`, which is an `id` or a `filter`."""
     return {**body, "spec": {"cloudCredentialsRef": login, "managementPolicy": "unmanaged", "import": what}}
 
 
@@ -63,30 +64,32 @@ def proof(name: str, serves: Kind, marks: Marks, plane: ControlPlane, login: Bod
 
 
 def decide_answer(probe: Body, message: str, marks: Marks, seen: Seen) -> ChildState:
-    """READY, with the probe as its child, once this import has resolved recently. An older one is repeated."""
-    found = decide_spec(probe, marks, seen)
-    if not found.ready or found.child is None:
-        return replace(found, message=f"{message}: {found.message}", child=None)
-    live = found.child
+    """Creates the import `probe`, and returns READY once it has resolved. After `TRUST` it is created again."""
+    state = decide_spec(probe, marks, seen)
+    if not state.ready or state.child is None:
+        return replace(state, message=f"{message}: {state.message}", child=None)
+    live = state.child
     drop = (write(Act.DELETE, probe),)
     if not _resolved(live):
         writes = drop if is_given_up(live, seen.now) else ()
         return ChildState(phase=Phase.WAITING, message=f"{message} ({korc.quoted(live)})", child=live, writes=writes)
     if seen.now - (_resolved_at(live) or seen.now) > TRUST:
         return ChildState(phase=Phase.WAITING, message=message, writes=drop)
-    return found
+    return state
 
 
 def decide_absent(searches: Sequence[Body], answer: Body, message: str, seen: Seen, *, empty: bool) -> ChildState:
-    """READY once the searches have found nothing, and the proof `answer` that follows them has resolved.
+    """Returns READY once the searches have found nothing, and the proof `answer` after them has resolved.
 
     empty  each search has reported that it finds nothing
     """
     for body in (*searches, answer):
         live = seen.of(body)
-        if live is not None and (switch := switch_login(live, body["spec"]["cloudCredentialsRef"])):
+        if live is None:
+            continue
+        if switch := switch_login(live, body["spec"]["cloudCredentialsRef"]):
             return waiting(message, live, *switch)
-    searched = [live for search in searches if (live := seen.of(search)) and not live.deleting]
+    searched = [live for live in map(seen.of, searches) if live is not None and not live.deleting]
     answered = seen.of(answer)
     if len(searched) < len(searches):
         return _search_again(searches, answer, message, seen)
@@ -98,15 +101,16 @@ def decide_absent(searches: Sequence[Body], answer: Body, message: str, seen: Se
     if _resolved_at_once(answered) and not answered.deleting:
         return ChildState(phase=Phase.READY)
     if not (answered.status.id or answered.status.conditions):
-        return waiting(message, answered)
+        return waiting(message, answered)  # K-ORC has not tried the proof yet
     # The proof has failed or was late, so the searches may have failed too.
     return waiting(message, answered, *(write(Act.DELETE, search) for search in searches))
 
 
 def waiting(message: str, child: Child | None, *writes: Write) -> ChildState:
-    """A wait, with K-ORC's latest message on the child."""
-    words = f"{message} ({korc.quoted(child)})" if child else message
-    return ChildState(phase=Phase.WAITING, message=words, writes=writes)
+    """Returns a waiting state whose message quotes what K-ORC last reported on the child."""
+    if child is not None:
+        message = f"{message} ({korc.quoted(child)})"
+    return ChildState(phase=Phase.WAITING, message=message, writes=writes)
 
 
 def is_given_up(probe: Child, now: datetime) -> bool:
@@ -115,7 +119,7 @@ def is_given_up(probe: Child, now: datetime) -> bool:
 
 
 def _search_again(searches: Sequence[Body], answer: Body, message: str, seen: Seen) -> ChildState:
-    """The searches begin once the former proof is gone, because they need one that follows them."""
+    """Creates the missing searches. A former proof is deleted first, because the proof must follow the searches."""
     former = seen.of(answer)
     if former is None:
         missing = [search for search in searches if seen.of(search) is None]
@@ -128,21 +132,23 @@ def _search_again(searches: Sequence[Body], answer: Body, message: str, seen: Se
 
 
 def _resolved(probe: Child) -> bool:
-    """An id alone counts, because K-ORC cannot report a resource whose description is longer than its CRD allows."""
+    """True if the import has an id. K-ORC may never report more, as for a description longer than its CRD allows."""
     return bool(probe.status.id) and korc.terminal(probe) is None
 
 
 def _resolved_at(probe: Child) -> datetime | None:
-    """An id has no time of its own. It is no older than the probe."""
+    """Returns when the import resolved. If K-ORC has reported only the id, the import's creation stands for that."""
     return korc.latched_since(probe) if korc.up_to_date(probe) else probe.metadata.creation_timestamp
 
 
 def _resolved_at_once(probe: Child) -> bool:
-    """A late answer may follow an outage in which the search has failed."""
+    """True if the proof resolved without delay. A late answer may follow an outage in which the search failed."""
     if not _resolved(probe):
         return False
     if not korc.up_to_date(probe):
         return not probe.status.conditions  # they would be those of a failed attempt
     created_at = probe.metadata.creation_timestamp
     resolved_at = _resolved_at(probe)
-    return created_at is None or resolved_at is None or resolved_at - created_at <= TRUST
+    if created_at is None or resolved_at is None:
+        return True
+    return resolved_at - created_at <= TRUST

@@ -9,7 +9,7 @@ without an id are detached.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 
 from workflows.api.child import Child
@@ -32,7 +32,7 @@ _READY = ChildState(phase=Phase.READY)
 
 class _Korc(Controller):
     def pending(self, sweep: Sweep) -> Pending:
-        """The revocations that outlast their child, and the children that a search or a credential's deletion needs."""
+        """Continues the revocations whose child is gone, and names the children that must stay for the moment."""
         if sweep.plane is None:
             return Pending()
         writes: list[Write] = []
@@ -46,20 +46,11 @@ class _Korc(Controller):
                 # The other helpers follow the probe that records the revocation.
                 writes += [write(Act.DELETE, revoking.child(answers.PROBE))] if gone.ready else gone.writes
                 left.append(f"{mention(revoking.child())} to be revoked: {gone.message or 'Keystone has confirmed it'}")
-        kinds = {child.kind for child in sweep.leaving} | {revoking.kind for revoking in revocations}
-        for child in sweep.leaving:
-            if KORC_APPLICATION_CREDENTIAL in kinds and revocation.login_needs(child):
-                needs.add(child.metadata.name)
-            if child.kind == KORC_KEYSTONE_GROUP and not child.deleting:
-                needs.add(revocation.domain_of(child))
-            if child.kind == KORC_SERVICE and shared_service.is_searched(child):
-                needs |= shared_service.probes_of(child)
-        if proof := _proof(sweep, sweep.plane):
-            needs.add(proof["metadata"]["name"])
+        needs |= _needed_for_deletions(sweep, sweep.plane, revocations)
         return Pending(writes=tuple(writes), left=tuple(left), needs=frozenset(needs))
 
     def may_delete(self, child: Child, sweep: Sweep) -> ChildState:
-        """The first check that applies decides."""
+        """Returns READY if the child may be deleted now, or else the first obstacle with its writes."""
         return (
             _stands_for_foreign(child, sweep)
             or _finalizers_out_of_order(child, sweep)
@@ -112,7 +103,24 @@ KORC = _Korc("K-ORC")
 KORC_SECRETS = _KorcSecrets("K-ORC")
 
 
+def _needed_for_deletions(sweep: Sweep, plane: ControlPlane, revocations: Sequence[revocation.Revocation]) -> set[str]:
+    """Returns the names of the children that the deletion of other children still uses."""
+    needs: set[str] = set()
+    kinds = {child.kind for child in sweep.leaving} | {revoking.kind for revoking in revocations}
+    for child in sweep.leaving:
+        if KORC_APPLICATION_CREDENTIAL in kinds and revocation.login_needs(child):
+            needs.add(child.metadata.name)  # K-ORC deletes a credential with its user's login
+        if child.kind == KORC_KEYSTONE_GROUP and not child.deleting:
+            needs.add(revocation.domain_of(child))
+        if child.kind == KORC_SERVICE and shared_service.is_searched(child):
+            needs |= shared_service.probes_of(child)
+    if proof := _proof(sweep, plane):
+        needs.add(proof["metadata"]["name"])
+    return needs
+
+
 def _stands_for_foreign(child: Child, sweep: Sweep) -> ChildState | None:
+    """Detaches a child whose resource in Keystone is not the order's."""
     if not _would_delete_foreign(child, sweep.seen):
         return None
     message = f"It has adopted a foreign resource in Keystone, {child.status.id}, which is left alone."
@@ -120,12 +128,14 @@ def _stands_for_foreign(child: Child, sweep: Sweep) -> ChildState | None:
 
 
 def _finalizers_out_of_order(child: Child, sweep: Sweep) -> ChildState | None:
-    """A restore leaves a child with finalizers that K-ORC cannot remove, or without K-ORC's own."""
+    """Repairs a restored child that has finalizers which K-ORC cannot remove, or lacks K-ORC's own."""
     if writes := _without_restored_finalizers(child):
         message = "It was restored from a backup with K-ORC's finalizers, which K-ORC cannot remove."
         return ChildState(phase=Phase.WAITING, message=message, writes=writes, child=child)
+    if sweep.plane is None or adoption.is_kept(child):
+        return None
     has_resource = bool(child.status.id) or korc.available(child)
-    if sweep.plane is not None and has_resource and not korc.has_begun(child) and not adoption.is_kept(child):
+    if has_resource and not korc.has_begun(child):
         # K-ORC skips an object whose status is complete. Its first write after the wake-up restores the finalizer.
         wake = (unlatch(child, sweep.seen.now),) if find(child.status.conditions, "Progressing") else ()
         message = "It has lost K-ORC's finalizer, so its resource would stay. K-ORC has yet to set the finalizer again."
@@ -144,20 +154,22 @@ def _may_find_foreign(child: Child, sweep: Sweep) -> ChildState | None:
         return ChildState(phase=Phase.WAITING, message=unknown, writes=(detach(child),))
     if early := _before_keystone(child, sweep.seen):
         return early
-    found = check_name(_probe_for(child, sweep.marks, sweep.plane), child, sweep.seen, _READY, sweep.since)
-    if found.phase is Phase.COLLISION:
+    probed = check_name(_probe_for(child, sweep.marks, sweep.plane), child, sweep.seen, _READY, sweep.since)
+    if probed.phase is Phase.COLLISION:
         return ChildState(phase=Phase.WAITING, message=unknown, writes=(detach_without_login(child),))
-    return None if found.ready else found
+    return None if probed.ready else probed
 
 
 def _keystone_answers(child: Child, sweep: Sweep) -> ChildState:
-    """READY once Keystone has answered what the deletion of this child depends on."""
+    """Returns READY once the imports that must precede the deletion of this child have their answers."""
     marks = sweep.marks
     plane = sweep.plane
     if child.kind == KORC_SERVICE and shared_service.is_searched(child):
         return shared_service.decide_unshared(child, marks, plane, sweep.seen)
-    proof = _proof(sweep, plane) if plane else None
-    if plane is None or proof is None or not _deletes_resource(child):
+    if plane is None or not _deletes_resource(child):
+        return _READY
+    proof = _proof(sweep, plane)
+    if proof is None:
         return _READY
     message = "it stays in Keystone until Keystone responds"
     if child.kind in revocation.PROBED:
@@ -177,7 +189,7 @@ def _deletes_resource(child: Child) -> bool:
 
 
 def _proof(sweep: Sweep, plane: ControlPlane) -> Body | None:
-    """The proof for the deletions that are due together. Each round has its own, named after its first child."""
+    """Returns the proof that precedes all deletions that are due now. It is named after the first of them."""
     for child in sweep.leaving:
         if child.kind.group == KORC_GROUP and _deletes_resource(child):
             name = child.metadata.name + answers.BEFORE
@@ -186,7 +198,7 @@ def _proof(sweep: Sweep, plane: ControlPlane) -> Body | None:
 
 
 def _revocations(sweep: Sweep) -> list[revocation.Revocation]:
-    """The revocations that go on. One is given up if its child is to stay after all, or its user goes anyway."""
+    """Returns the open revocations. One is given up if its child is to stay after all, or its user is deleted."""
     leaving = {child.metadata.name for child in sweep.leaving}
     going_on = []
     for revoking in revocation.revocations(sweep.marks, sweep.seen):
@@ -198,7 +210,10 @@ def _revocations(sweep: Sweep) -> list[revocation.Revocation]:
 
 
 def _user_stays(references: Mapping[str, str], sweep: Sweep) -> bool:
-    """Keystone removes the assignments and credentials of a deleted user by itself. A group always stays."""
+    """True unless this removal also deletes the user, whose roles and credentials Keystone then removes by itself.
+
+    A group always stays.
+    """
     user = references.get("userRef", "")
     return sweep.keeps(user) or not user.startswith(sweep.marks.prefix)
 
@@ -233,19 +248,21 @@ def _before_keystone(child: Child, seen: Seen) -> ChildState | None:
         return ChildState(
             phase=Phase.WAITING, message="It never reached Keystone.", writes=(detach_without_login(child),)
         )
-    made = child.metadata.creation_timestamp
-    if made is None or seen.now - made < CREATE_GRACE:
+    created_at = child.metadata.creation_timestamp
+    if created_at is None or seen.now - created_at < CREATE_GRACE:
         message = f"It is being created at this moment: {korc.words(child)}"
         return ChildState(phase=Phase.WAITING, message=message, child=child)
     return None
 
 
 def _without_restored_finalizers(child: Child) -> tuple[Write, ...]:
-    """K-ORC releases only the finalizers that it has set itself, so the deletion would never end."""
+    """Removes the finalizers that a restore has set. K-ORC releases only its own, so the deletion would never end."""
     restored = _restored_finalizers(child)
+    if not restored:
+        return ()
     # Without the finalizer, a resource that K-ORC has yet to find would stay. A revocation searches for it anyway.
     settled = child.status.id or korc.available(child) or korc.idle(child) or child.kind in revocation.PROBED
-    if not restored or not (settled or adoption.is_kept(child) or child.deleting):
+    if not (settled or adoption.is_kept(child) or child.deleting):
         return ()
     kept = [finalizer for finalizer in child.metadata.finalizers if finalizer not in restored]
     return (patch(reference_to(child), {"metadata": {"finalizers": kept}}, exact=True),)
@@ -253,12 +270,12 @@ def _without_restored_finalizers(child: Child) -> tuple[Write, ...]:
 
 def _restored_finalizers(child: Child) -> dict[str, str]:
     """Maps each of K-ORC's finalizers that other field managers have set, as a restore does, to those managers."""
-    found = {}
+    restored = {}
     for finalizer in child.metadata.finalizers:
         others = [manager for manager in child.metadata.setters(finalizer) if not manager.startswith(f"{KORC_GROUP}/")]
         if finalizer.startswith(f"{KORC_GROUP}/") and others:
-            found[finalizer] = ", ".join(sorted(others))
-    return found
+            restored[finalizer] = ", ".join(sorted(others))
+    return restored
 
 
 def _probe_for(child: Child, marks: Marks, plane: ControlPlane) -> Probed:

@@ -23,10 +23,13 @@ _MESSAGE = "it may have endpoints that others have added, and stays until Keysto
 
 
 def is_searched(service: Child) -> bool:
-    """True if the deletion needs a search. A service that never had its name has no other users."""
-    adopted = service.metadata.annotations.get(adoption.ADOPTS) == "true"
-    named = bool(service.status.id) and not adoption.is_interim(service) and not adoption.never_named(service)
-    return named and not (adopted or service.deleting or adoption.is_kept(service))
+    """True if a search for foreign endpoints must precede the deletion of this Service."""
+    if service.deleting or adoption.is_kept(service):
+        return False
+    if service.metadata.annotations.get(adoption.ADOPTS) == "true":
+        return False  # the order has accepted all endpoints as its own
+    # Others cannot have found a service that never had its real name.
+    return bool(service.status.id) and not adoption.is_interim(service) and not adoption.never_named(service)
 
 
 def probes_of(service: Child) -> set[str]:
@@ -34,7 +37,7 @@ def probes_of(service: Child) -> set[str]:
 
 
 def decide_unshared(service: Child, marks: Marks, plane: ControlPlane | None, seen: Seen) -> ChildState:
-    """READY once Keystone has shown that the service has no endpoint."""
+    """Returns READY once Keystone has shown that the service has no endpoint."""
     if plane is None:
         return _without_plane(service)
     name = service.metadata.name
@@ -57,7 +60,7 @@ def decide_unshared(service: Child, marks: Marks, plane: ControlPlane | None, se
 
 
 def _without_plane(service: Child) -> ChildState:
-    """No later step knows the login, so it is restored right after the deletion."""
+    """Detaches and deletes the Service at once. Its login is put back here, because no later step knows it."""
     detached = _detached(service, "its endpoints cannot be examined without the ControlPlane")
     body = reference_to(service)
     login = patch(body, {"spec": {"cloudCredentialsRef": service.spec["cloudCredentialsRef"]}})

@@ -54,13 +54,15 @@ _GENERATIONS = (STEM, CREDENTIAL, VALUE, LOGIN)
 
 def keeps(order: OrderRef, spec: KeystoneServiceSpec) -> Callable[[str], bool]:
     """Selects the children that stay, by name. The account's steps delete superseded generations themselves."""
-    names, start = declared(order, spec), prefix(order)
+    names = declared(order, spec)
+    start = prefix(order)
     generations = _GENERATIONS if spec.account is not None else ()
-    return lambda name: name in names or (name.startswith(start) and name.startswith(generations, len(start)))
+    stems = tuple(start + stem for stem in generations)
+    return lambda name: name in names or name.startswith(stems)
 
 
 def spared(marks: Marks, seen: Seen, declares: Callable[[str], bool], replaced: Collection[str]) -> frozenset[str]:
-    """The names of the children that the product could not have made, and of the imports that they need.
+    """Returns the names of the children that another operator made for the order, and of the imports they need.
 
     Such a child goes only with a user, project or service that the spec no longer declares.
 
@@ -78,7 +80,7 @@ def spared(marks: Marks, seen: Seen, declares: Callable[[str], bool], replaced: 
 
 
 def keeps_now(order: ServiceOrder, spec: KeystoneServiceSpec, seen: Seen) -> Callable[[str], bool]:
-    """Like `keeps`, but of an endpoint's two children and their imports only those that are needed now."""
+    """Like `keeps`, except for endpoints. Each has a child with and one without a region, and the unused one goes."""
     declares = keeps(order.ref, spec)
     if spec.catalog is None:
         return declares
@@ -105,7 +107,7 @@ def declared(order: OrderRef, spec: KeystoneServiceSpec) -> frozenset[str]:
         names |= {f"{start}service", f"{start}service-probe", f"{start}region"}
         names |= _endpoint_names(order, spec.catalog)
     if spec.account is not None:
-        names |= {f"{start}{each}" for each in ("project", "project-probe", "user", "user-probe")}
+        names |= {f"{start}{suffix}" for suffix in ("project", "project-probe", "user", "user-probe")}
         names |= {f"{start}domain"} if spec.account.domain_name else set()
         names |= {source_name(order), backup_name(order), consumer_name(order)}
         for role in roles(spec.account):

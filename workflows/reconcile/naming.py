@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import unicodedata
 from collections.abc import Mapping
+from functools import lru_cache
 
 from workflows.reconcile.order import OrderRef
 
@@ -19,7 +20,7 @@ REFERENCE_LEASE = "c5c3.openstack.c5c3.io"
 
 
 def child_prefix(order: OrderRef, segment: str) -> str:
-    """`<name>-<8 hex>-<segment>-`.
+    """Returns the start of the names of the order's children: `<name>-<8 hex>-<segment>-`.
 
     The hash covers `<cluster>/<namespace>/<name>`. It distinguishes orders of the same name in different namespaces or
     clusters.
@@ -29,7 +30,7 @@ def child_prefix(order: OrderRef, segment: str) -> str:
 
 
 def ownership_labels(order: OrderRef) -> dict[str, str]:
-    """The three labels of every child of an order; the cluster's key is there even when its value is empty."""
+    """Returns the three labels of the order's children. On the management cluster, the cluster's label is empty."""
     stem = f"c5c3.io/{order.kind.lower()}"
     cluster = order.labelled_cluster
     return {f"{stem}-name": order.name, f"{stem}-namespace": order.namespace, f"{stem}-cluster": cluster}
@@ -41,13 +42,15 @@ def order_named(kind: str, labels: Mapping[str, str], *, at_home: bool = False) 
     at_home  the kind is served only on the management cluster, so its children have no cluster label
     """
     stem = f"c5c3.io/{kind.lower()}"
-    name, namespace = labels.get(f"{stem}-name"), labels.get(f"{stem}-namespace")
+    name = labels.get(f"{stem}-name")
+    namespace = labels.get(f"{stem}-namespace")
     cluster = "" if at_home else labels.get(f"{stem}-cluster")
     if not name or not namespace or cluster is None:
         return None
     return OrderRef(kind=kind, cluster=cluster, namespace=namespace, name=name)
 
 
+@lru_cache(maxsize=1024)  # every decision asks for the same few names
 def keystone_name_key(name: str) -> str:
     """The name as Keystone's identity tables compare it (`*_general_ci`): without case, accents and trailing spaces.
 

@@ -76,12 +76,12 @@ def reference_to(child: Child) -> dict[str, Any]:
 
 
 def mention(body: Body) -> str:
-    """The object in a message: `Secret team-a/nova-credentials`."""
+    """Names the object for a message: `Secret team-a/nova-credentials`."""
     return f"{body['kind']} {body['metadata']['namespace']}/{body['metadata']['name']}"
 
 
 def fingerprint(value: bytes) -> str:
-    """The digest that replaces a Secret's value outside the Secret; empty for an empty value."""
+    """Returns the digest by which decisions compare a Secret's value without seeing it. Empty for an empty value."""
     return hashlib.sha256(value).hexdigest() if value else ""
 
 

@@ -27,7 +27,7 @@ class Marks:
     beside: dict[str, str] = field(default_factory=dict)
 
     def own(self, meta: Meta) -> bool:
-        """Whether the order created the object: all labels with exactly these values, or its controller reference."""
+        """True if the object is the order's child: it has all the order's labels, or the order as its controller."""
         if self.beside and (SECRET, meta.name) in self.also:
             return self.delivered(meta)
         return _carries(meta, self.labels) or self.controls(meta) or self._orphaned(meta)
@@ -37,20 +37,24 @@ class Marks:
 
         A restored Secret has no owner references, so its labels suffice unless it has another controller.
         """
-        return self.controls(meta) or (bool(self.beside) and _carries(meta, self.beside) and not _controlled(meta))
+        if self.controls(meta):
+            return True
+        return bool(self.beside) and _carries(meta, self.beside) and not _controlled(meta)
 
     def _orphaned(self, meta: Meta) -> bool:
         """True if the garbage collector has removed the order's reference and left the namespace as the only owner.
 
         Children from CobaltCore have no labels that could identify them then.
         """
-        bare = not any(key.startswith("c5c3.io/") for key in meta.labels)
-        return bare and not _controlled(meta) and any(each.get("kind") == "Namespace" for each in meta.owner_references)
+        if _controlled(meta) or any(key.startswith("c5c3.io/") for key in meta.labels):
+            return False
+        return any(owner.get("kind") == "Namespace" for owner in meta.owner_references)
 
     def controls(self, meta: Meta) -> bool:
-        return bool(self.owner) and any(
-            each.get("controller") and each.get("uid") == self.owner for each in meta.owner_references
-        )
+        """True if the order is the object's controller by an owner reference."""
+        if not self.owner:
+            return False
+        return any(owner.get("controller") and owner.get("uid") == self.owner for owner in meta.owner_references)
 
     def sweeps(self, kind: Kind, meta: Meta) -> bool:
         """True if a sweep may delete the object. Both its ownership and its name must match."""
@@ -58,11 +62,11 @@ class Marks:
 
 
 def _carries(meta: Meta, labels: Mapping[str, str]) -> bool:
-    return all(meta.labels.get(key) == value for key, value in labels.items())
+    return labels.items() <= meta.labels.items()
 
 
 def _controlled(meta: Meta) -> bool:
-    return any(each.get("controller") for each in meta.owner_references)
+    return any(owner.get("controller") for owner in meta.owner_references)
 
 
 def owners(kind: str, namespace: str, name: str, uid: str, namespace_uid: str) -> list[dict[str, Any]]:
@@ -74,10 +78,10 @@ def owners(kind: str, namespace: str, name: str, uid: str, namespace_uid: str) -
     namespace_uid  empty without the right to read namespaces; the order is then the only owner
     """
     order = {"apiVersion": "c5c3.io/v1alpha1", "kind": kind, "name": name, "uid": uid}
-    both = [{**order, "controller": True, "blockOwnerDeletion": False}]
+    references = [{**order, "controller": True, "blockOwnerDeletion": False}]
     if namespace_uid:
-        both.append({"apiVersion": "v1", "kind": "Namespace", "name": namespace, "uid": namespace_uid})
-    return both
+        references.append({"apiVersion": "v1", "kind": "Namespace", "name": namespace, "uid": namespace_uid})
+    return references
 
 
 def refusal(kind: Kind, namespace: str, name: str) -> str:
@@ -104,8 +108,11 @@ def difference(live: Mapping[str, Any], wanted: Mapping[str, Any]) -> str:
         if key not in live:
             return key
         below = _differs(live[key], value)
-        if below is not None and not (key in _DURATIONS and _same_duration(live[key], value)):
-            return f"{key}{below}"
+        if below is None:
+            continue
+        if key in _DURATIONS and _same_duration(live[key], value):
+            continue
+        return f"{key}{below}"
     return ""
 
 

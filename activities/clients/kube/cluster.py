@@ -77,12 +77,12 @@ class Cluster:
         return str(answer.get("gitVersion", ""))
 
     async def schemas(self, kind: Kind) -> Object:
-        """The OpenAPI schemas of the kind's group, by name. Unlike a definition, every user may read them."""
+        """Returns the OpenAPI schemas of the kind's group, by name. Unlike a CRD, every user may read them."""
         answer = await self._request("GET", kind, None, path=f"/openapi/v3/apis/{kind.api_version}")
         return dict(answer["components"]["schemas"])
 
     async def why_unusable(self) -> str:
-        """Why requests fail, or empty. While they fail it sends one, because an idle client would never recover."""
+        """Returns why requests fail, or empty. It tries a request first, because an idle client would never recover."""
         if self.connection.refused:
             with suppress(ClusterError, TimeoutError):
                 async with asyncio.timeout(_TRIAL_SECONDS):
@@ -114,7 +114,7 @@ class Cluster:
         fields: Mapping[str, str] | None = None,
         metadata_only: bool = False,
     ) -> Object:
-        """The whole list object: `metadata.resourceVersion` and `items`."""
+        """Reads all pages, and returns one list object with `metadata.resourceVersion` and `items`."""
         items: list[Object] = []
         async for page in self.pages(
             kind, namespace, labels=labels, name=name, fields=fields, metadata_only=metadata_only
@@ -133,8 +133,13 @@ class Cluster:
         metadata_only: bool = False,
     ) -> AsyncGenerator[Object]:
         """Like `list`, in pages of 500 objects. The last page's `metadata` has no `continue`."""
-        query = {"limit": "500", **({"labelSelector": selector(labels)} if labels else {})}
-        if fields := {**(fields or {}), **({"metadata.name": name} if name else {})}:
+        query = {"limit": "500"}
+        if labels:
+            query["labelSelector"] = selector(labels)
+        fields = dict(fields or {})
+        if name:
+            fields["metadata.name"] = name
+        if fields:
             escaped = {path: re.sub(r"[\\,=]", r"\\\g<0>", value) for path, value in fields.items()}
             query["fieldSelector"] = selector(escaped)
         accept = _METADATA.format("PartialObjectMetadataList") if metadata_only else _WHOLE
@@ -173,7 +178,9 @@ class Cluster:
         self, kind: Kind, namespace: str, name: str, body: Object, *, sub: str | None = None, dry_run: bool = False
     ) -> Object:
         """JSON merge patch, of the object or of its subresource `sub`; a resourceVersion in it is honoured."""
-        query = {"fieldManager": FIELD_MANAGER, **({"dryRun": "All"} if dry_run else {})}
+        query = {"fieldManager": FIELD_MANAGER}
+        if dry_run:
+            query["dryRun"] = "All"
         return await self._request(
             "PATCH", kind, namespace, name, sub=sub, body=body, query=query,
             content_type="application/merge-patch+json",
@@ -186,14 +193,16 @@ class Cluster:
 
         resource_version  if given, an object that has changed since this version is not deleted
         """
-        only = {"uid": uid, **({"resourceVersion": resource_version} if resource_version else {})}
+        preconditions = {"uid": uid}
+        if resource_version:
+            preconditions["resourceVersion"] = resource_version
         try:
-            answer = await self._request("DELETE", kind, namespace, name, body={"preconditions": only})
+            answer = await self._request("DELETE", kind, namespace, name, body={"preconditions": preconditions})
         except Conflict:
             _log.debug("not deleted, it changed since it was read: %s %s/%s", kind.kind, namespace, name)
             # A list, because we have no right to get some kinds.
-            found = await self.list(kind, namespace, name=name)
-            return next(iter(found["items"]), None)
+            listed = await self.list(kind, namespace, name=name)
+            return next(iter(listed["items"]), None)
         except ClusterError as error:
             if not error.absent:
                 raise
@@ -206,7 +215,8 @@ class Cluster:
     ) -> None:
         """Deletes every object with these labels in one request, except the names in `keep`."""
         query = {"labelSelector": selector(labels)}
-        query |= {"fieldSelector": ",".join(f"metadata.name!={name}" for name in keep)} if keep else {}
+        if keep:
+            query["fieldSelector"] = ",".join(f"metadata.name!={name}" for name in keep)
         await self._request("DELETE", kind, namespace, query=query)
 
     async def watch(
@@ -255,8 +265,10 @@ class Cluster:
         accept: str = _WHOLE,
         path: str = "",
     ) -> Object:
-        made = ((body or {}).get("metadata") or {}).get("name") if method == "POST" else None
-        target = "/".join(part for part in (namespace, name or made, sub) if part)
+        new_name = None
+        if method == "POST" and body:
+            new_name = (body.get("metadata") or {}).get("name")
+        target = "/".join(part for part in (namespace, name or new_name, sub) if part)
         context = f"{_VERBS[method]} {kind.kind} {target}".rstrip() + self.connection.where
         attributes = {"k8s.cluster": self.name or "management", "k8s.kind": kind.kind, "k8s.object": target}
         path = path or kind.path(namespace, name, sub)
@@ -277,9 +289,9 @@ def _span(name: str, attributes: Mapping[str, str]) -> AbstractContextManager[tr
 
 
 def _yaml(body: Object | None) -> bytes:
-    """JSON that is also valid YAML. An apply is parsed as YAML, which lacks JSON's surrogate pairs for emoji."""
+    """Encodes JSON that is also valid YAML. An apply is parsed as YAML, which lacks JSON's surrogate pairs for emoji."""
     text = json.dumps(body, ensure_ascii=False)
-    return re.sub(r"[^\x00-\x7e]", lambda found: _escape(ord(found[0])), text).encode()
+    return re.sub(r"[^\x00-\x7e]", lambda match: _escape(ord(match[0])), text).encode()
 
 
 def _escape(code: int) -> str:
@@ -287,7 +299,7 @@ def _escape(code: int) -> str:
 
 
 def selector(labels: Mapping[str, str | None] | str) -> str:
-    """A label selector, or its text. Each value must match exactly, even if it is empty. None matches any value."""
+    """Formats a label selector; text is returned as it is. Each value must match exactly, even if it is empty. None matches any value."""
     if isinstance(labels, str):
         return labels
     return ",".join(key if value is None else f"{key}={value}" for key, value in labels.items())

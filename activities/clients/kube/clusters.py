@@ -25,7 +25,8 @@ from workflows.api.kinds import SECRET
 REGISTRATION_LABEL = {"sigs.k8s.io/multicluster-runtime-kubeconfig": "true"}
 """Label of a registration Secret. The Secret is named after the cluster and has the key `kubeconfig`."""
 
-_PLACED, _ASSIGNED = "namespaces", "assignedNamespaces"
+_PLACED = "namespaces"
+_ASSIGNED = "assignedNamespaces"
 
 _RECHECK_SECONDS = 30.0
 _LEFT_SECONDS = 30.0
@@ -68,7 +69,7 @@ async def connect_trusted(
 
 
 async def connect_target(name: str, kubeconfig: bytes, renew: Renew | None = None) -> Cluster:
-    """A target cluster, from the bytes under `kubeconfig` of its registration Secret."""
+    """Connects to a target cluster with the kubeconfig from its registration Secret."""
     return Cluster(name, kubeconfigs.registered(name, kubeconfig), renew)
 
 
@@ -96,8 +97,9 @@ class Registration(NamedTuple):
 
 
 def namespaces_of(secret: Object) -> list[str] | None:
-    """The namespaces of both lists, in which orders are served; None for all. Raises `BadKubeconfig`."""
-    placed, assigned = placed_namespaces_of(secret), _listed(secret, _ASSIGNED) or []
+    """Returns the namespaces in which the registration has orders served, or None for all. Raises `BadKubeconfig`."""
+    placed = placed_namespaces_of(secret)
+    assigned = _listed(secret, _ASSIGNED) or []
     if placed is None:
         if assigned:
             raise _refused(secret, f"{_ASSIGNED} without {_PLACED}; add that key, or remove this one to serve all")
@@ -137,37 +139,51 @@ def _refused(secret: Object, reason: str) -> BadKubeconfig:
     return BadKubeconfig(f"the Secret that registers cluster {secret['metadata']['name']} is invalid: {reason}")
 
 
+class _Connected(NamedTuple):
+    """A target's client, the version of the Secret that it was made from, and when that Secret was last read."""
+
+    cluster: Cluster
+    version: str
+    checked_at: float
+
+
 class Clusters:
-    """The clusters by name; a target's client is made on first use and again when its Secret changed."""
+    """Provides the client of each cluster. A target's is created on first use, and again when its Secret changes."""
 
     def __init__(self, management: Cluster, namespace: str) -> None:
         self.management = management
         self._namespace = namespace
-        self._known: dict[str, tuple[str, float, Cluster]] = {}
+        self._known: dict[str, _Connected] = {}
         self._lock = asyncio.Lock()
         self._left: set[asyncio.Task[None]] = set()
 
     async def get(self, name: str) -> Cluster:
-        """Raises `Unregistered`, `BadKubeconfig`, or `ClusterError` if the Secret cannot be read."""
+        """Returns the target cluster with this name, or the management cluster for an empty name.
+
+        Raises `Unregistered`, `BadKubeconfig`, or `ClusterError` if the registration cannot be read.
+        """
         if not name:
             return self.management
         async with self._lock:
-            version, checked, cluster = self._known.get(name, ("", 0.0, self.management))
-            if version and time.monotonic() - checked < _RECHECK_SECONDS:
-                return cluster
+            known = self._known.get(name)
+            if known is not None and time.monotonic() - known.checked_at < _RECHECK_SECONDS:
+                return known.cluster
             try:
                 secret = await self.registration(name)
             except Unregistered:
                 self._leave(name)
                 raise
-            if version != (now := secret["metadata"]["resourceVersion"]):
+            version = secret["metadata"]["resourceVersion"]
+            if known is not None and known.version == version:
+                cluster = known.cluster
+            else:
                 cluster = await connect_target(name, kubeconfig_of(secret), partial(self._renew, name))
                 self._leave(name)
-            self._known[name] = (now, time.monotonic(), cluster)
+            self._known[name] = _Connected(cluster, version, time.monotonic())
             return cluster
 
     async def _renew(self, name: str) -> Transport:
-        """A new token or CA in the Secret takes effect at the first failed request, without waiting for a recheck."""
+        """Reads the Secret again after a failed request, so that a new token or CA takes effect at once."""
         return kubeconfigs.registered(name, kubeconfig_of(await self.registration(name)))
 
     def _leave(self, name: str) -> None:
@@ -180,7 +196,7 @@ class Clusters:
                 await cluster.close()
 
         if known := self._known.pop(name, None):
-            task = asyncio.create_task(close(known[2]))
+            task = asyncio.create_task(close(known.cluster))
             self._left.add(task)
             task.add_done_callback(self._left.discard)
 
@@ -193,12 +209,12 @@ class Clusters:
 
     async def registrations(self) -> list[Registration]:
         """All registrations of target clusters, the oldest first."""
-        found = await self.management.list(SECRET, self._namespace, labels=REGISTRATION_LABEL, metadata_only=True)
-        return sorted(Registration.of(each) for each in found["items"])
+        secrets = await self.management.list(SECRET, self._namespace, labels=REGISTRATION_LABEL, metadata_only=True)
+        return sorted(Registration.of(secret) for secret in secrets["items"])
 
     async def registered(self) -> list[str]:
         """The names of all target clusters."""
-        return sorted(each.name for each in await self.registrations())
+        return sorted(registration.name for registration in await self.registrations())
 
     async def close(self) -> None:
         for name in list(self._known):

@@ -81,7 +81,7 @@ class Connection:
         await self._renewal.close()
 
     async def call(self, request: Request, span: trace.Span) -> dict[str, Any]:
-        """The response's object. Raises `ClusterError`."""
+        """Sends the request and returns the object in the response. Raises `ClusterError`."""
         context = request.context
         self._refuse_while_silent(context)
         busy = ClusterError(context, 0, "NoAnswer", "the cluster is slow, and other orders already wait for it")
@@ -101,8 +101,9 @@ class Connection:
         return result
 
     async def stream(self, request: Request, silence: float) -> AsyncGenerator[dict[str, Any]]:
-        """The events of a watch. Raises `ClusterError`, also after `silence` seconds without data."""
-        kind, context = request.kind, request.context
+        """Yields the events of a watch. Raises `ClusterError`, also after `silence` seconds without data."""
+        kind = request.kind
+        context = request.context
         await self._pauses.wait(kind, context, time.monotonic())
         try:
             async with await self._send(request, silence=silence) as response:
@@ -113,19 +114,22 @@ class Connection:
                 async for line in responses.lines(response.content):
                     event = json.loads(line)
                     if event["type"] == "ERROR":
-                        status = event["object"]
-                        code, reason = int(status.get("code") or 500), status.get("reason") or ""
-                        refusal = ClusterError(context, code, reason, status.get("message") or "")
-                        self._pauses.record(kind, refusal, str((status.get("details") or {}).get("retryAfterSeconds")))
-                        raise refusal
+                        raise self._watch_error(request, event["object"])
                     yield event
         except aiohttp.SocketTimeoutError:
             raise ClusterError(context, 0, SILENT, f"nothing was received for {silence:g} s") from None
         except _NO_ANSWER as error:
             raise ClusterError(context, 0, type(error).__name__, self.transport.explain(error)) from None
 
+    def _watch_error(self, request: Request, status: Mapping[str, Any]) -> ClusterError:
+        """Converts the Status that ends a watch, and starts the pause that it may request."""
+        code = int(status.get("code") or 500)
+        error = ClusterError(request.context, code, status.get("reason") or "", status.get("message") or "")
+        self._pauses.record(request.kind, error, str((status.get("details") or {}).get("retryAfterSeconds")))
+        return error
+
     async def _exchange(self, request: Request, limit: asyncio.Timeout) -> tuple[int, bytes]:
-        """Status and body. The request is repeated if the server has refused it and requested a short pause."""
+        """Returns status and body. Repeats the request if the server has refused it and requested a short pause."""
         began = time.monotonic()
         while True:
             async with self._room:

@@ -50,7 +50,7 @@ class _Unusable(ValueError):
 
 
 def read(file: Path) -> Fields:
-    """Like `parse`, for a file."""
+    """Reads and parses a kubeconfig file."""
     try:
         return parse(file.read_bytes(), f"the kubeconfig {file}")
     except OSError as error:
@@ -58,23 +58,25 @@ def read(file: Path) -> Fields:
 
 
 def parse(content: bytes, what: str) -> Fields:
-    """The kubeconfig, whose sections are checked to be lists of named entries. An empty file has no fields."""
+    """Parses a kubeconfig, and checks that its sections are lists of named entries. `what` names it in errors."""
     with _reported(f"{what} cannot be read"):
-        found = _document(saved.text(content, "replace"))
-        if not isinstance(found, dict):
-            encoded = isinstance(found, str) and found.startswith(("YXBpVmVyc2lvb", "eyJhcGlWZXJzaW9u"))  # apiVersion
+        document = _document(saved.text(content, "replace"))
+        if not isinstance(document, dict):
+            encoded = isinstance(document, str) and document.startswith(
+                ("YXBpVmVyc2lvb", "eyJhcGlWZXJzaW9u")
+            )  # apiVersion
             raise _Unusable("it is still base64; decode it" if encoded else "it has no clusters, users and contexts")
         for key in ("cluster", "user", "context"):
-            entries = found.get(f"{key}s") or []
+            entries = document.get(f"{key}s") or []
             if not isinstance(entries, list) or not all(
                 isinstance(each, dict) and "name" in each and isinstance(each.get(key) or {}, dict) for each in entries
             ):
                 raise _Unusable(f"'{key}s' is not a list of entries with 'name' and '{key}'")
-        return found
+        return document
 
 
 async def trusted(content: Fields, what: str, folder: Path, context: str | None, *, person: bool) -> Transport:
-    """For the kubeconfig of the operator or of a person. Relative paths start at `folder`.
+    """Builds a transport from the kubeconfig of the product or of a person. Relative paths start at `folder`.
 
     person  standard error is read by a person and is not a log
     """
@@ -100,7 +102,7 @@ def has_context(content: Fields, name: str) -> bool:
 
 
 def registered(name: str, kubeconfig: bytes) -> Transport:
-    """For a target cluster's kubeconfig. A single context need not be marked as current."""
+    """Builds a transport from a target cluster's kubeconfig. A single context need not be marked as current."""
     what = f"the kubeconfig of cluster {name}"
     content = parse(kubeconfig, what)
     with _reported(f"{what} cannot be used"):
@@ -114,11 +116,13 @@ def registered(name: str, kubeconfig: bytes) -> Transport:
 
 
 def of_pod() -> Transport:
-    """For the pod's ServiceAccount."""
+    """Builds a transport that logs in with the pod's ServiceAccount."""
     host, port = (os.environ.get(f"KUBERNETES_SERVICE_{part}") for part in ("HOST", "PORT"))
     if not host or not port:
         raise BadKubeconfig("not running in a pod and no kubeconfig given: set C5C3_KUBECONFIG to one")
-    cluster = {"server": f"https://{f'[{host}]' if ':' in host else host}:{port}", "certificate-authority": "ca.crt"}
+    if ":" in host:
+        host = f"[{host}]"  # IPv6
+    cluster = {"server": f"https://{host}:{port}", "certificate-authority": "ca.crt"}
     with _reported("C5C3_KUBECONFIG is not set, and the pod's ServiceAccount cannot be used"):
         return _transport(cluster, {"tokenFile": "token"}, SERVICE_ACCOUNT)
 
@@ -172,7 +176,10 @@ def _chosen(content: Fields, context: str | None) -> tuple[Fields, Fields]:
         raise _Unusable("it is empty")
     chosen = named("context", context or _string(content, "current-context"))
     user = _string(chosen, "user")
-    return named("cluster", _string(chosen, "cluster")), named("user", user) if user and content.get("users") else {}
+    cluster = named("cluster", _string(chosen, "cluster"))
+    if not user or not content.get("users"):
+        return cluster, {}  # anonymous, as behind `kubectl proxy`
+    return cluster, named("user", user)
 
 
 def _refuse_external(what: str, *entries: Fields) -> None:
@@ -184,14 +191,16 @@ def _refuse_external(what: str, *entries: Fields) -> None:
 
 
 def _transport(cluster: Fields, user: Fields, folder: Path) -> Transport:
-    server, proxy = _server(_string(cluster, "server").strip()), _string(cluster, "proxy-url").strip()
+    server = _server(_string(cluster, "server").strip())
+    proxy = _string(cluster, "proxy-url").strip()
     secure = server.scheme == "https"
     tls, tls_digest = _tls(cluster, user, folder) if secure else (None, "")
+    server_name = _string(cluster, "tls-server-name").strip() if secure else ""
     return Transport(
         str(server).rstrip("/"),
         tls=tls,
         tls_digest=tls_digest,
-        server_name=(secure and _string(cluster, "tls-server-name").strip()) or None,
+        server_name=server_name or None,
         proxy=proxies.parse("proxy-url", proxy) if proxy else proxies.for_server(server),
         headers=_impersonation(user),
         authorization=_authorization(user, folder),
@@ -210,14 +219,21 @@ def _server(value: str) -> URL:
 
 
 def _credential(fields: Fields, inline: str, file: str, folder: Path, parser: Callable[[bytes | str], T]) -> T | None:
-    """The credential in the field `inline`, or else in the file that the field `file` names."""
-    value, path = _string(fields, inline), folder / _string(fields, file)
+    """Reads a credential that a kubeconfig can hold either itself or as a path, such as `token` and `tokenFile`.
+
+    inline  the field with the credential itself, which takes precedence
+    file    the field with the path
+    """
+    value = _string(fields, inline)
+    path = folder / _string(fields, file)
     try:
-        if value:
-            return parser(saved.from_base64(value) if inline.endswith("-data") and "-----" not in value else value)
-        return parser(path.read_bytes()) if fields.get(file) else None
+        if not value:
+            return parser(path.read_bytes()) if fields.get(file) else None
+        is_base64 = inline.endswith("-data") and "-----" not in value  # people also paste PEM there
+        return parser(saved.from_base64(value) if is_base64 else value)
     except saved.Unreadable as error:
-        raise _Unusable(f"{inline if value else f'{file} {path}'} {error}") from None
+        source = inline if value else f"{file} {path}"
+        raise _Unusable(f"{source} {error}") from None
     except OSError as error:
         raise _Unusable(f"{file} {path} cannot be read ({error.strerror})") from None
 
@@ -244,7 +260,7 @@ def _impersonation(user: Fields) -> list[tuple[str, str]]:
 
 
 def _tls(cluster: Fields, user: Fields, folder: Path) -> tuple[ssl.SSLContext, str]:
-    """The context, and a digest of what it was made from."""
+    """Returns the TLS context, and a digest of its certificates by which a change is noticed."""
     authority, certificate, key = (
         _credential(fields, f"{name}-data", name, folder, saved.pem)
         for fields, name in ((cluster, "certificate-authority"), (user, "client-certificate"), (user, "client-key"))
@@ -254,7 +270,8 @@ def _tls(cluster: Fields, user: Fields, folder: Path) -> tuple[ssl.SSLContext, s
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
         if _is_true(cluster, "insecure-skip-tls-verify"):
-            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+            context.check_hostname = False
+            context.verify_mode = ssl.CERT_NONE
         elif authority:
             context.load_verify_locations(cadata=authority.decode())
         else:
@@ -276,7 +293,7 @@ def _wants_cluster_info(fields: object) -> bool:
 
 
 def _cluster_info(cluster: Fields, folder: Path) -> Fields:
-    """The `spec.cluster` of an ExecCredential. As in client-go, only `config` is present without a value."""
+    """Describes the cluster for a login plugin. As in client-go, empty fields are left out, except for `config`."""
     authority = _credential(cluster, "certificate-authority-data", "certificate-authority", folder, saved.pem)
     info = {
         "server": _string(cluster, "server").strip(),

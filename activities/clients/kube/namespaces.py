@@ -20,7 +20,7 @@ async def read(cluster: Cluster, name: str) -> Object | None:
 
 
 class Namespaces:
-    """The uids of orders' namespaces. An order never moves, so each is read once."""
+    """Caches the uid of each order's namespace. An order never moves, so one read is enough."""
 
     def __init__(self) -> None:
         self._uids: dict[str, str] = {}
@@ -28,10 +28,10 @@ class Namespaces:
     async def uid(self, cluster: Cluster, name: str, order: str) -> str:
         """The namespace's uid, cached under the order's uid. Empty if the namespace cannot be read."""
         if order not in self._uids:
-            found = await read(cluster, name)
-            if found is None:
+            namespace = await read(cluster, name)
+            if namespace is None:
                 return ""
             if len(self._uids) >= _MOST:
                 self._uids.clear()
-            self._uids[order] = str(found["metadata"]["uid"])
+            self._uids[order] = str(namespace["metadata"]["uid"])
         return self._uids[order]

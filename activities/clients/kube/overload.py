@@ -29,17 +29,22 @@ class Pauses:
         self._until: dict[Kind | None, float] = {}
 
     def record(self, kind: Kind, error: ClusterError, retry_after: str) -> bool:
-        """Starts the pause that came with the error, in seconds or as a date. False without a pause."""
+        """Starts the pause that the header `Retry-After` requests, in seconds or as a date. False if there is none."""
         seconds = _seconds(retry_after)
         if not (seconds > 0 and error.transient):
             return False
-        scope = None if error.status in (429, 503) and _CACHE_NOT_READY not in str(error) else kind
+        concerns_whole_server = error.status in (429, 503) and _CACHE_NOT_READY not in str(error)
+        scope = None if concerns_whole_server else kind
         self._until[scope] = max(self._until.get(scope, 0.0), time.monotonic() + min(seconds, _LONGEST_SECONDS))
         return True
 
     async def wait(self, kind: Kind, context: str, began: float) -> None:
         """Returns when a request may be sent. Raises `Overloaded` if that is too long after `began`."""
-        while (until := max(self._until.get(None, 0.0), self._until.get(kind, 0.0))) > (now := time.monotonic()):
+        while True:
+            now = time.monotonic()
+            until = max(self._until.get(None, 0.0), self._until.get(kind, 0.0))
+            if until <= now:
+                return
             seconds = (until - now) * random.uniform(1, 1.1)  # so that the requests do not all return at once
             if until > began + PATIENCE_SECONDS:
                 raise Overloaded(context, seconds)

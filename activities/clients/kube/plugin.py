@@ -34,7 +34,7 @@ _STDERR = 2
 
 
 class PluginFailed(ValueError):
-    """The message never quotes the plugin's output, arguments or environment."""
+    """The login plugin gave no usable credentials. The message never quotes the plugin's output, arguments or environment."""
 
 
 class _Model(BaseModel):
@@ -79,7 +79,7 @@ class Credentials:
     expires_at: float = math.inf
 
     def discard(self) -> None:
-        """The next login runs the plugin again."""
+        """Marks the credentials as expired, so that the next login runs the plugin again."""
         self.expires_at = 0.0
 
 
@@ -93,7 +93,7 @@ _shared: WeakKeyDictionary[asyncio.AbstractEventLoop, defaultdict[str, _Shared]]
 
 
 async def log_in(fields: object, cluster: dict[str, Any] | None, folder: Path, *, person: bool) -> Credentials:
-    """The plugin's credentials. Raises `PluginFailed`.
+    """Runs the plugin, unless its last credentials are still valid. Raises `PluginFailed`.
 
     fields   the user's `exec`
     cluster  the cluster's description, if the plugin has `provideClusterInfo`
@@ -124,7 +124,7 @@ def _parsed(fields: object, folder: Path) -> _Exec:
 
 
 async def _run(plugin: _Exec, cluster: dict[str, Any] | None, *, person: bool) -> bytes:
-    """The plugin's standard output."""
+    """Runs the plugin and returns its standard output."""
     with _prompts(person=person) as stderr:
         attended = stderr != subprocess.DEVNULL
         interactive = attended and plugin.interactive_mode != "Never" and os.isatty(_STDIN)
@@ -177,7 +177,7 @@ async def _start(
 
 @contextmanager
 def _prompts(*, person: bool) -> Iterator[int | None]:
-    """The plugin's standard error: ours (None), the terminal, or DEVNULL."""
+    """Yields where the plugin's standard error goes: to our own (None), to the terminal, or to DEVNULL."""
     if person or os.isatty(_STDERR):
         yield None
         return

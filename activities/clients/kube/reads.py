@@ -19,15 +19,16 @@ _Found = dict[str, Any] | None
 
 
 class SharedReads:
-    """The recent reads of one cluster. `get` is that cluster's."""
+    """Remembers the recent reads of one cluster. `get` reads an object from that cluster."""
 
     def __init__(self, get: Callable[[Kind, str | None, str], Coroutine[Any, Any, _Found]]) -> None:
         self._get = get
         self._sent: dict[tuple[Kind, str | None, str], tuple[float, asyncio.Task[_Found]]] = {}
 
     async def after(self, moment: float, kind: Kind, namespace: str | None, name: str) -> _Found:
-        """The object's state at some time after `moment`, a value of `time.monotonic()`."""
-        key, now = (kind, namespace, name), time.monotonic()
+        """Returns the object as it was at some time after `moment`, a value of `time.monotonic()`."""
+        key = (kind, namespace, name)
+        now = time.monotonic()
         if key in self._sent:
             sent_at, request = self._sent[key]
             if sent_at > max(moment, now - KEPT_SECONDS):
@@ -48,7 +49,7 @@ class SharedReads:
         return await asyncio.shield(request)
 
     async def since_scheduled(self, kind: Kind, namespace: str | None, name: str) -> _Found:
-        """The object's state at some time after this activity was scheduled.
+        """Returns the object as it was at some time after this activity was scheduled.
 
         Only for objects that the watcher watches: a later change signals the order, which is then reconciled again.
         """

@@ -37,7 +37,7 @@ class Cause(enum.Enum):
 
 
 class Renewal:
-    """The current transport to one API server. Without `renew` it never changes."""
+    """Holds the current transport to one API server, and replaces it by calling `renew`, if that is given."""
 
     def __init__(self, transport: Transport, renew: Renew | None, where: str) -> None:
         self.transport = transport
@@ -64,7 +64,7 @@ class Renewal:
         return failed is not self.transport
 
     def answered(self, transport: Transport, status: int) -> None:
-        """Ends the pauses of the causes that this response disproves."""
+        """Allows the next renewal at once if this response shows that the handshake, or the login, works."""
         if transport is not self.transport:
             return
         self._paused_until.pop(Cause.UNTRUSTED, None)

@@ -14,23 +14,23 @@ from activities.clients.errors import ClusterError, Conflict, NotServed
 
 async def lines(content: aiohttp.StreamReader) -> AsyncGenerator[bytes]:
     """Yields lines of any length. An event can exceed the 4 MiB limit of aiohttp's own iteration."""
-    held = bytearray()
+    buffer = bytearray()
     async for chunk in content.iter_any():
-        held += chunk
-        while (end := held.find(b"\n")) >= 0:
-            line = bytes(held[:end])
-            del held[: end + 1]
+        buffer += chunk
+        while (end := buffer.find(b"\n")) >= 0:
+            line = bytes(buffer[:end])
+            del buffer[: end + 1]
             if line.strip():
                 yield line
-        await asyncio.sleep(0)
+        await asyncio.sleep(0)  # a burst of events must not starve other tasks
 
 
 def parsed(data: bytes) -> dict[str, Any] | None:
     try:
-        found = json.loads(data)
+        document = json.loads(data)
     except ValueError:
         return None
-    return found if isinstance(found, dict) else None
+    return document if isinstance(document, dict) else None
 
 
 def unreadable(context: str, status: int) -> ClusterError:
@@ -38,7 +38,7 @@ def unreadable(context: str, status: int) -> ClusterError:
 
 
 def refusal(context: str, status: int, data: bytes) -> ClusterError:
-    """The server's refusal as an error; the only text taken from it is the Status' message."""
+    """Converts an error response. Only the message of a Kubernetes Status is quoted, never another body."""
     body = parsed(data)
     if body is None or body.get("kind") != "Status":
         if status == 404:
@@ -46,11 +46,14 @@ def refusal(context: str, status: int, data: bytes) -> ClusterError:
         if status == 429:
             return ClusterError(context, status, "TooManyRequests", "")
         return unreadable(context, status)
-    reason, message = body.get("reason") or "", body.get("message") or ""
+    reason = body.get("reason") or ""
+    message = body.get("message") or ""
     details = body.get("details") or {}
     if status == 404 and not details.get("name"):
         return NotServed(context, status, "NotServed", message)
     if any(cause.get("field") == "metadata.uid" for cause in details.get("causes") or []):
         # If the object was re-created, the server rejects the apply as a change of uid, possibly among other causes.
         return Conflict(context, 409, "Conflict", "another object has the name")
-    return (Conflict if status == 409 else ClusterError)(context, status, reason, message)
+    if status == 409:
+        return Conflict(context, status, reason, message)
+    return ClusterError(context, status, reason, message)

@@ -28,9 +28,9 @@ RELOAD_SECONDS = 60.0
 
 @dataclass(repr=False)
 class Transport:
-    """Connects on first use.
+    """Sends requests to one API server. It connects on first use.
 
-    tls_digest          stands for the authority and the client certificate in `tls`
+    tls_digest          a digest of the CA and the client certificate in `tls`, for comparisons
     server_name         the name in the server's certificate, if it differs from the address
     authorization       the value of the Authorization header
     reload              returns the current value of that header
@@ -67,7 +67,8 @@ class Transport:
             self._client = self._connect()
         if self.reload and time.monotonic() >= self._loaded_at + RELOAD_SECONDS:
             with suppress(ValueError):  # the file is being replaced, and the previous token may still be valid
-                self.authorization, self._loaded_at = self.reload(), time.monotonic()
+                self.authorization = self.reload()
+                self._loaded_at = time.monotonic()
         sent = dict(headers)
         if self.authorization:
             sent["Authorization"] = self.authorization
@@ -93,7 +94,7 @@ class Transport:
         return ApiClient(configuration)
 
     def explain(self, error: Exception) -> str:
-        """The cause of a failed request. aiohttp's own texts contain object addresses and the proxy's password."""
+        """Describes why a request failed. aiohttp's own texts contain object addresses and the proxy's password."""
         where = self.server + (f" through the proxy {self.proxy.origin()}" if self.proxy else "")
         match error:
             case aiohttp.ClientHttpProxyError():

@@ -33,7 +33,7 @@ _REMEMBERED = 128
 _log = logging.getLogger(__name__)
 
 
-class Watch(Protocol):
+class StartWatch(Protocol):
     """The signature of `Cluster.watch`."""
 
     def __call__(
@@ -44,7 +44,7 @@ class Watch(Protocol):
 class Watches:
     """The shared watches on one cluster."""
 
-    def __init__(self, watch: Watch) -> None:
+    def __init__(self, watch: StartWatch) -> None:
         self._watch = watch
         self._open: dict[_Shared, asyncio.Task[None]] = {}
 
@@ -52,7 +52,8 @@ class Watches:
         self, kind: Kind, namespace: str, since: str, listener: Callable[[Event], None]
     ) -> Callable[[], None]:
         """Calls the listener with every event after version `since`. Returns a function that unsubscribes."""
-        place, version = (kind, namespace), int(since)
+        place = (kind, namespace)
+        version = int(since)
         shared = next((each for each in self._open if each.place == place and each.since <= version), None)
         if shared is None:
             shared = _Shared(place, version)
@@ -62,13 +63,14 @@ class Watches:
 
         def leave() -> None:
             shared.remove(listener)
-            for each in [each for each in self._open if not each.listeners][:-_MOST_UNUSED]:
-                self._open.pop(each).cancel()
+            unused = [watch for watch in self._open if not watch.listeners]
+            for oldest in unused[:-_MOST_UNUSED]:
+                self._open.pop(oldest).cancel()
 
         return leave
 
     def position(self, kind: Kind, namespace: str) -> str:
-        """A past version from which a subscription needs no request. Empty if no watch is open."""
+        """Returns the latest version that an open watch has received, or empty. Subscribing from there is free."""
         return next((str(each.at) for each in self._open if each.place == (kind, namespace)), "")
 
     async def close(self) -> None:
@@ -122,7 +124,7 @@ class _Shared:
         if not self.listeners:
             self._restart_timeout()
 
-    async def receive(self, watch: Watch, version: str) -> None:
+    async def receive(self, watch: StartWatch, version: str) -> None:
         """Publishes the events of one request. Raises `TimeoutError` if the watch is silent or unused for too long."""
         events = watch(*self.place, version, seconds=_LASTS_SECONDS, metadata_only=self.place[0] == SECRET)
         try:
