@@ -68,7 +68,7 @@ class Conflict(ClusterError):
 
 
 class NotServed(ClusterError):
-    """The API server does not know the kind (404), because its CRD is missing. This does not prove that the object is absent."""
+    """The API server answered 404 because the kind's CRD is missing. This does not prove that the object is absent."""
 
 
 class OpenBaoError(Failure):

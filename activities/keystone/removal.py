@@ -22,7 +22,7 @@ _CHILD_NAME = re.compile("[a-z0-9.-]+-[0-9a-f]{8}-(registration|user)-user")
 
 @implements(AWAIT_CONSUMERS)
 async def await_consumers(ctx: StepContext) -> Removing:
-    """Holds the removal while the delivered Secret is in use, unless the plane has withdrawn its consent."""
+    """Waits briefly for K-ORC objects that log in with the delivered Secret, unless the consent was withdrawn."""
     ref = ctx.inputs.ref
     order = ctx.inputs.order
     plane = ctx.inputs.plane

@@ -289,7 +289,7 @@ def _span(name: str, attributes: Mapping[str, str]) -> AbstractContextManager[tr
 
 
 def _yaml(body: Object | None) -> bytes:
-    """Encodes JSON that is also valid YAML. An apply is parsed as YAML, which lacks JSON's surrogate pairs for emoji."""
+    """Encodes JSON that is also valid YAML. An apply is parsed as YAML, which has no surrogate pairs for emoji."""
     text = json.dumps(body, ensure_ascii=False)
     return re.sub(r"[^\x00-\x7e]", lambda match: _escape(ord(match[0])), text).encode()
 
@@ -299,7 +299,7 @@ def _escape(code: int) -> str:
 
 
 def selector(labels: Mapping[str, str | None] | str) -> str:
-    """Formats a label selector; text is returned as it is. Each value must match exactly, even if it is empty. None matches any value."""
+    """Formats a label selector. A value must match exactly, even if it is empty, and None matches any value."""
     if isinstance(labels, str):
         return labels
     return ",".join(key if value is None else f"{key}={value}" for key, value in labels.items())

@@ -34,7 +34,7 @@ _STDERR = 2
 
 
 class PluginFailed(ValueError):
-    """The login plugin gave no usable credentials. The message never quotes the plugin's output, arguments or environment."""
+    """The plugin gave no usable credentials. The message never quotes its output, arguments or environment."""
 
 
 class _Model(BaseModel):

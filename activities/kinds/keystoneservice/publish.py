@@ -17,7 +17,6 @@ from workflows.keystoneservice import delivery, kind, reasons, unserved
 from workflows.keystoneservice.publish import Content, decide_publish
 from workflows.logins.passwords import STEM
 from workflows.reconcile import unknown
-from workflows.reconcile.concurrency import side_by_side
 from workflows.reconcile.decision import Decision
 from workflows.reconcile.verdict import not_ready
 
@@ -46,10 +45,7 @@ async def publish(ctx: ServiceContext) -> Decision:
         content = None
         if values is not None:
             content = _content(ctx, values)
-            await side_by_side(
-                projection.expect_missing(delivery.source_secret(ctx.order), *delivery.transfers(ref)),
-                projection.get(delivery.consumer(ref)),  # External Secrets creates it, and would take any Secret over
-            )
+            await projection.get(delivery.source_secret(ctx.order), *delivery.transfers(ref), delivery.consumer(ref))
             projection.follow_secret(ref.namespace, delivery.consumer_name(ref))
         return await ctx.drive(projection, partial(decide_publish, ctx.order, generation, content))
 

@@ -35,7 +35,7 @@ EXPECTED = {
     "KeystoneUser": Requests(29, 14, 23),
     "KeystoneRoleAssignment": Requests(19, 11, 25),
     "KeystoneApplicationCredential": Requests(36, 22, 39),
-    "KeystoneService": Requests(56, 24, 40),
+    "KeystoneService": Requests(59, 24, 40),
     "KeystoneCatalogEntry": Requests(38, 7, 19),
     "MariaDBDatabase": Requests(38, 13, 24),
     "RabbitMQVhost": Requests(38, 20, 29),
