@@ -62,6 +62,11 @@ class Selection(NamedTuple):
     labels: str = ""
     plane: str = ""
 
+    @property
+    def in_namespace(self) -> str:
+        """The end of a sentence about these orders, such as " in namespace shop"."""
+        return f" in namespace {self.namespace}" if self.namespace else ""
+
 
 class GroupName(NamedTuple):
     """A group in Keystone. An empty `domain` is the plane's."""

@@ -1,4 +1,4 @@
-"""Finds one order, or suggests the orders that a mistyped name may mean."""
+"""Finds one order, and suggests orders for a mistyped or an incomplete name."""
 
 from __future__ import annotations
 
@@ -17,12 +17,13 @@ from workflows.reconcile.order import OrderRef
 
 _SEARCH_SECONDS = 3.0
 _SIMILAR = 0.75
+_MOST_SUGGESTIONS = 3
 
 
 async def home(reach: Reach, ref: OrderRef) -> Cluster:
-    """The order's cluster. Raises NotDone if the order cannot be served there."""
+    """Returns the order's cluster. Raises NotDone if the order cannot be served there."""
     clusters = await reach.clusters()
-    if ref.cluster and not reach.registry[ref.kind].on_targets:
+    if ref.cluster and not reach.kinds[ref.kind].on_targets:
         raise NotDone(f"a {ref.kind} exists only on the management cluster")
     try:
         served = await orders.served_in(clusters, ref.cluster)
@@ -35,16 +36,16 @@ async def home(reach: Reach, ref: OrderRef) -> Cluster:
             f"you may not use the registration of {ref.cluster}: leave {ref.cluster} out, and name your own login to"
             " that cluster with --context or --kubeconfig"
         ) from None
-    if served != (None,) and ref.namespace not in served:
+    if served != orders.EVERYWHERE and ref.namespace not in served:
         named = ", ".join(map(str, served))
         raise NotDone(f"{ref.key}: cluster {ref.cluster} is registered for orders in {named} alone")
     return await clusters.get(ref.cluster)
 
 
 async def existing(reach: Reach, cluster: Cluster, ref: OrderRef) -> Object:
-    """The order's object. Raises NotDone if it does not exist."""
-    if found := await cluster.get(reach.registry[ref.kind].resource, ref.namespace, ref.name):
-        return found
+    """Returns the order's object. Raises NotDone if it does not exist."""
+    if raw := await cluster.get(reach.kinds[ref.kind], ref.namespace, ref.name):
+        return raw
     raise await missing(reach, ref)
 
 
@@ -58,25 +59,35 @@ def did_you_mean(workflow_ids: tuple[str, ...]) -> str:
 
 
 async def similar(reach: Reach, ref: OrderRef) -> tuple[str, ...]:
-    """The workflow ids of the closest orders of any kind, namespace and cluster. Slow clusters are left out."""
+    """Returns the workflow ids of the closest orders of any kind, namespace and cluster. Slow clusters are left out."""
     clusters = await reach.clusters()
+    kinds = list(reach.kinds.values())
     candidates: set[OrderRef] = set()
 
     async def search(cluster: str) -> None:
-        found = await orders.listed(clusters, list(reach.registry), None, cluster)
-        if not found.answered:
-            found = await orders.listed(clusters, list(reach.registry), ref.namespace, cluster)
-        candidates.update(each.ref for each in found.orders)
+        listed = await orders.listed(clusters, kinds, None, cluster)
+        if not listed.answered:  # a tenant may list only its own namespace
+            listed = await orders.listed(clusters, kinds, ref.namespace, cluster)
+        candidates.update(order.ref for order in listed.orders)
 
-    names = [MANAGEMENT]
+    cluster_names = [MANAGEMENT]
     with suppress(ClusterError):
-        names += await clusters.registered()
+        cluster_names += await clusters.registered()
     with suppress(TimeoutError):
-        await asyncio.wait_for(asyncio.gather(*map(search, names)), _SEARCH_SECONDS)
-    ranked = [
-        (-ratio, (each.kind != ref.kind) + (each.namespace != ref.namespace) + (each.cluster != ref.cluster), id_)
-        for each in candidates
-        if (id_ := each.workflow_id) != ref.workflow_id
-        and (ratio := difflib.SequenceMatcher(None, ref.name.lower(), each.name).ratio()) >= _SIMILAR
-    ]
-    return tuple(each[-1] for each in sorted(ranked)[:3])
+        await asyncio.wait_for(asyncio.gather(*map(search, cluster_names)), _SEARCH_SECONDS)
+
+    ranked = []
+    for other in candidates:
+        likeness = difflib.SequenceMatcher(None, ref.name.lower(), other.name).ratio()
+        if likeness >= _SIMILAR and other.workflow_id != ref.workflow_id:
+            differences = (other.kind != ref.kind) + (other.namespace != ref.namespace) + (other.cluster != ref.cluster)
+            ranked.append((-likeness, differences, other.workflow_id))
+    return tuple(workflow_id for _, _, workflow_id in sorted(ranked)[:_MOST_SUGGESTIONS])
+
+
+async def names(reach: Reach, *, kind: str, namespace: str, cluster: str | None) -> list[str]:
+    """Returns the names for tab completion. Without a namespace they read NAMESPACE/NAME."""
+    async with asyncio.timeout(_SEARCH_SECONDS):
+        clusters = await reach.clusters()
+        listed = await orders.listed(clusters, [reach.kinds[kind]], namespace or None, cluster or MANAGEMENT)
+    return [order.name if namespace else order.ref.key for order in listed.orders]

@@ -6,7 +6,7 @@ An unreadable cluster or kind is reported with its error and does not stop the l
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
@@ -17,28 +17,34 @@ from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, Unregistered, namespaces_of
 from worker.cli.arguments import MANAGEMENT
-from worker.cli.errors import NotDone
+from worker.cli.errors import NotDone, plain
 from worker.cli.reach import cause, forbidden
 from workflows.api.controlplane import NOT_REPORTED
 from workflows.api.kinds import CONTROL_PLANE, Kind
 from workflows.api.meta import Condition, Meta, Model, find
 from workflows.controlplane.rivals import is_servable
-from workflows.declaration.kind import OrderKind
+from workflows.reconcile import conditions as status_writer
+from workflows.reconcile.conditions import PAUSED, READY
 from workflows.reconcile.order import OrderRef, finalizer, plane_of
+from workflows.reconcile.verdict import cut
 
 _NO_STATUS = "no status yet; if it stays so, `c5c3-orders doctor` checks watcher and worker"
 _NOT_SERVED = (
     "no operator reports on it; the chart's planes.serve lists the namespaces whose External planes are served"
 )
 TARGETS = "registered target clusters"
-PAUSED_REASON = "Paused"
+EVERYWHERE: tuple[str | None, ...] = (None,)
+"""All namespaces of a cluster, which one list without a namespace covers."""
+_WHOLE_CLUSTER = "the cluster"
 
 
 class Order(Model):
     """One order. `cluster` is `management` or a target cluster's name; `reason` and `message` explain its state.
 
-    foreign  a ControlPlane that the product has not reported on
-    raw      its spec and its status
+    reasons    those of all its conditions
+    finalized  it has the product's finalizer
+    foreign    it is a ControlPlane that the product has not reported on
+    raw        its spec and its status
     """
 
     kind: str
@@ -68,7 +74,7 @@ class Order(Model):
 
     @property
     def cause(self) -> str:
-        """Reason and message. An order without conditions has only a message."""
+        """The text `Reason: message`. An order without conditions has only a message."""
         return f"{self.reason}: {self.message}" if self.reasons else self.message
 
     @property
@@ -76,9 +82,27 @@ class Order(Model):
         cluster = "" if self.cluster == MANAGEMENT else self.cluster
         return OrderRef(kind=self.kind, cluster=cluster, namespace=self.namespace, name=self.name)
 
+    @property
+    def needs_run(self) -> bool:
+        """True if Temporal should have an open run for it. A deletion needs none once the finalizer is removed."""
+        return not self.foreign and (self.finalized or not self.deleting)
+
+    @property
+    def place(self) -> str:
+        """NAMESPACE/NAME, with @CLUSTER on a target cluster."""
+        return self.ref.workflow_id.partition(":")[2]
+
+    def kubectl_name(self, namespace: str) -> str:
+        """Returns a name such as `keystoneuser.c5c3.io/owner`. Another namespace than this one is included."""
+        return plain(f"{self.kind.lower()}.{CONTROL_PLANE.group}/{self.place.removeprefix(f'{namespace}/')}")
+
 
 class Unread(Model):
-    """A failed listing and its error. `forbidden` if the user lacks a right, but not if a registration does."""
+    """A list that has failed.
+
+    forbidden  the user lacks a right. It is False if a target cluster's registration lacks one
+    unserved   the cluster lacks the kind's CRD
+    """
 
     cluster: str
     what: str
@@ -110,11 +134,11 @@ class Listed(Model):
 
     @property
     def failed(self) -> bool:
-        """A list of everything that the user may see is a success."""
-        return not self.answered or not all(each.forbidden for each in self.unread)
+        """True if the exit code is 1. A list of everything that the user may see is a success."""
+        return not self.answered or not all(failure.forbidden for failure in self.unread)
 
 
-class Source(NamedTuple):
+class OrderSource(NamedTuple):
     """The orders of one kind on one cluster, in one namespace or in all (None), that match a label selector."""
 
     cluster: str
@@ -134,9 +158,9 @@ class Source(NamedTuple):
 
 
 async def sources(
-    clusters: Clusters, kinds: Sequence[OrderKind], namespace: str | None, cluster: str, selector: str = ""
-) -> tuple[list[Source], list[Unread]]:
-    """The sources of these orders, and the registrations that cannot be used.
+    clusters: Clusters, kinds: Sequence[Kind], namespace: str | None, cluster: str, selector: str = ""
+) -> tuple[list[OrderSource], list[Unread]]:
+    """Returns the sources of these orders, and the registrations that cannot be used.
 
     namespace  None for all
     cluster    `all`, `management`, or a target cluster's name
@@ -152,53 +176,70 @@ async def sources(
         text = f"the name {MANAGEMENT} means the management cluster here; register the target under another name"
         unread.append(Unread(cluster=MANAGEMENT, what="the target cluster of this name", error=text))
 
-    async def on(name: str) -> list[Source]:
+    async def sources_on(name: str) -> list[OrderSource]:
         try:
             target = (await clusters.get("" if name == MANAGEMENT else name)).name
             served = await served_in(clusters, target)
         except Exception as error:
             text = await with_known_clusters(clusters, error) if isinstance(error, Unregistered) else cause(error)
-            unread.append(Unread(cluster=name, what="the cluster", error=text))
+            unread.append(Unread(cluster=name, what=_WHOLE_CLUSTER, error=text))
             return []
         if namespace is not None:
-            served = (namespace,) if served == (None,) or namespace in served else ()
-        here = [kind.resource for kind in kinds if kind.on_targets or not target]
-        return [Source(name, resource, each, selector) for resource in here for each in served]
+            if served != EVERYWHERE and namespace not in served:
+                return []
+            served = (namespace,)
+        kinds_here = [kind for kind in kinds if kind.on_targets or not target]
+        return [OrderSource(name, kind, within, selector) for kind in kinds_here for within in served]
 
-    return [source for found in await asyncio.gather(*map(on, dict.fromkeys(names))) for source in found], unread
+    by_cluster = await asyncio.gather(*map(sources_on, dict.fromkeys(names)))
+    return [source for of_cluster in by_cluster for source in of_cluster], unread
 
 
 async def listed(
-    clusters: Clusters, kinds: Sequence[OrderKind], namespace: str | None, cluster: str, selector: str = ""
+    clusters: Clusters, kinds: Sequence[Kind], namespace: str | None, cluster: str, selector: str = ""
 ) -> Listed:
-    """The orders of all `sources`. A cluster that fails as a whole is reported once."""
-    found, unread = await sources(clusters, kinds, namespace, cluster, selector)
+    """Lists the orders of all `sources`. A cluster that fails as a whole is reported once."""
+    all_sources, unread = await sources(clusters, kinds, namespace, cluster, selector)
 
-    async def read(source: Source) -> list[Order] | Unread:
+    async def read(source: OrderSource) -> list[Order] | Unread:
         try:
             answer = await (await source.connect(clusters)).list(source.kind, source.namespace, labels=selector)
             return [source.order(item) for item in answer["items"]]
         except Exception as error:
             if selector and isinstance(error, ClusterError) and error.status == 400:
                 raise NotDone(f"{selector!r} is not a label selector: {error}", 2) from None
-            of_kind = forbidden(error) or isinstance(error, NotServed)
-            return unread_of(source.cluster, source.kind.plural if of_kind else "the cluster", error)
+            concerns_kind = forbidden(error) or isinstance(error, NotServed)
+            return unread_of(source.cluster, source.kind.plural if concerns_kind else _WHOLE_CLUSTER, error)
 
-    results = await asyncio.gather(*map(read, found))
-    lists = [each for each in results if isinstance(each, list)]
-    unread += [each for each in results if isinstance(each, Unread)]
-    whole = {each.cluster: each for each in unread if each.what == "the cluster"}
+    results = await asyncio.gather(*map(read, all_sources))
+    lists = [result for result in results if isinstance(result, list)]
+    unread += [result for result in results if isinstance(result, Unread)]
+    failed_clusters = {failure.cluster: failure for failure in unread if failure.what == _WHOLE_CLUSTER}
+    failed_kinds = [failure for failure in unread if failure.cluster not in failed_clusters]
+    orders = [order for of_source in lists for order in of_source]
     return Listed(
-        orders=tuple(sorted((order for one in lists for order in one), key=lambda o: (o.namespace, o.kind, o.name))),
-        unread=(*(each for each in unread if each.cluster not in whole), *whole.values()),
+        orders=tuple(sorted(orders, key=lambda order: (order.namespace, order.kind, order.name))),
+        unread=(*failed_kinds, *failed_clusters.values()),
         answered=bool(lists) or not unread,
     )
 
 
+def first_of_each(orders: Sequence[Order], registered: Sequence[str]) -> dict[str, Order]:
+    """Returns the orders by uid. An order that two registrations reach is served under the older one.
+
+    registered  the names of the target clusters, oldest first
+    """
+    rank = {name: number for number, name in enumerate(registered)}
+    by_uid: dict[str, Order] = {}
+    for order in sorted(orders, key=lambda order: rank.get(order.cluster, -1)):
+        by_uid.setdefault(order.uid, order)
+    return by_uid
+
+
 async def served_in(clusters: Clusters, name: str) -> tuple[str | None, ...]:
-    """The namespaces whose orders are served on a cluster: all (None), or those that its registration is limited to."""
+    """Returns the namespaces to which a cluster's registration is limited, or EVERYWHERE."""
     limits = namespaces_of(await clusters.registration(name)) if name else None
-    return tuple(limits) if limits else (None,)
+    return tuple(limits) if limits else EVERYWHERE
 
 
 async def with_known_clusters(clusters: Clusters, error: Unregistered) -> str:
@@ -211,31 +252,22 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
     """Summarizes an order from its API object."""
     meta = Meta.model_validate(raw["metadata"])
     conditions = conditions_of(raw)
-    ready = find(conditions, "Ready")
-    unready = next((each for each in conditions if each.type != "Ready" and each.status != "True"), None)
-    condition = unready or ready
+    ready = find(conditions, READY)
     is_plane = kind == CONTROL_PLANE
-    unreported = _NOT_SERVED if is_plane else _NO_STATUS
-    reason, message = (condition.reason, condition.message) if condition else ("-", unreported)
-    if meta.deletion_timestamp and ready is not None and unready is None:
-        reason, message = "Deleting", "The teardown has not begun yet." if ready.status == "True" else ready.message
-    elif unready is not None and ready is not None and _is_a_note(ready, conditions):
-        message = f"{ready.message} {message}"
-    if ready is not None and ready.reason == PAUSED_REASON:
-        reason = PAUSED_REASON
+    reason, message = _reason_and_message(conditions, is_plane=is_plane, is_deleting=bool(meta.deletion_timestamp))
     return Order(
         kind=kind.kind,
         cluster=cluster,
         namespace=meta.namespace,
         name=meta.name,
         ready=ready is not None and ready.status == "True" and not meta.deletion_timestamp,
-        reason=reason,
+        reason=PAUSED if ready and ready.reason == PAUSED else reason,
         message=message,
         control_plane=plane_key(raw),
         uid=meta.uid,
         created=meta.creation_timestamp,
         deleting=meta.deletion_timestamp,
-        reasons=tuple(each.reason for each in conditions),
+        reasons=tuple(condition.reason for condition in conditions),
         finalized=finalizer(kind.kind) in meta.finalizers,
         foreign=is_plane and (ready is None or not is_servable(raw)),
         annotations=meta.annotations,
@@ -243,24 +275,46 @@ def order_of(kind: Kind, cluster: str, raw: Object) -> Order:
     )
 
 
+def _reason_and_message(conditions: tuple[Condition, ...], *, is_plane: bool, is_deleting: bool) -> tuple[str, str]:
+    """Returns those of the first condition that is not True, and otherwise those of `Ready`."""
+    ready = find(conditions, READY)
+    unmet = [condition for condition in conditions if condition.type != READY and condition.status != "True"]
+    if unmet:
+        first = unmet[0]
+        if ready is None or ready.message in _summaries(unmet):
+            return first.reason, first.message
+        return first.reason, f"{ready.message} {first.message}"  # Ready reports a pause, an error or a deletion
+    if ready is None:
+        return "-", _NOT_SERVED if is_plane else _NO_STATUS
+    if not is_deleting:
+        return ready.reason, ready.message
+    if ready.status == "True":
+        return "Deleting", "The teardown has not begun yet."
+    return "Deleting", ready.message
+
+
+def _summaries(unmet: Sequence[Condition]) -> set[str]:
+    """Returns the messages that the worker writes on `Ready` if it has nothing to add to these conditions."""
+    types = [condition.type for condition in unmet]
+    status = {"conditions": [condition.model_dump() for condition in unmet]}
+    causes = {cut(status_writer.first_cause(status, [type_], ())) for type_ in types}
+    return {*causes, status_writer.ready(types, {}, "").message}
+
+
 def plane_key(raw: Object) -> str:
-    """NAMESPACE/NAME of the order's plane. Empty if it names no plane."""
+    """Returns NAMESPACE/NAME of the order's plane. Empty if it names no plane."""
     parts = plane_of(raw)
     return "/".join(parts) if all(parts) else ""
 
 
-def _is_a_note(ready: Condition, conditions: Iterable[Condition]) -> bool:
-    """True if Ready's message reports a pause, an error or a deletion instead of naming other conditions."""
-    return not any(ready.message.startswith(each.type) for each in conditions)
-
-
 def conditions_of(raw: Object) -> tuple[Condition, ...]:
-    found: list[Any] = (raw.get("status") or {}).get("conditions") or []
-    return tuple(Condition.model_validate(each) for each in found if each.get("reason") != NOT_REPORTED)
+    """Returns the object's conditions, without the placeholder that a new ControlPlane gets from its CRD."""
+    stored: list[Any] = (raw.get("status") or {}).get("conditions") or []
+    return tuple(Condition.model_validate(fields) for fields in stored if fields.get("reason") != NOT_REPORTED)
 
 
 def age(since: datetime | None, now: datetime | None = None) -> str:
-    """The age in kubectl's format, or a dash for None."""
+    """Returns the age in kubectl's format, such as `5m`, or a dash for None."""
     if since is None:
         return "-"
     seconds = max(0, round(((now or datetime.now(UTC)) - since).total_seconds()))

@@ -1,6 +1,7 @@
 """A command's connections: to clusters by the user's kubeconfig, to Temporal by the worker's settings.
 
-Connections are lazy, so a command depends only on the systems that it uses.
+Connections are lazy, so a command depends only on the systems that it uses. So are the imports of Temporal's client and
+of the workflows, which take longer than the whole of `list`.
 """
 
 from __future__ import annotations
@@ -13,36 +14,46 @@ import os
 import socket
 import traceback
 from contextlib import AsyncExitStack
+from functools import cached_property
 from pathlib import Path
 from types import TracebackType
-from typing import Self
-
-from temporalio.client import Client
-from temporalio.contrib.pydantic import pydantic_data_converter
-from temporalio.service import RPCError
+from typing import TYPE_CHECKING, Self
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Unregistered
+from worker.cli import arguments
 from worker.cli import kubeconfig as kubeconfigs
 from worker.cli.errors import NotDone
-from worker.encryption import CannotOpen, Keyless
-from worker.runtime import temporal
+from worker.runtime.start import importing
 from worker.settings import WorkerSettings, load
-from workflows.declaration.kind import Registry
+from workflows.api.kinds import Kind
+
+if TYPE_CHECKING:
+    from temporalio.client import Client
+
+    from workflows.declaration.kind import Registry
 
 _log = logging.getLogger(__name__)
-_EXPECTED = (BadKubeconfig, Unregistered, ClusterError, temporal.TemporalUnusable, RPCError, CannotOpen, NotDone)
 
 
 def cause(error: Exception) -> str:
-    """The message for any error. A registration may lead to any server, so its responses can raise anything.
+    """Returns a message for any error. A registration may lead to any server, so its responses can raise anything.
 
     The text of an unexpected error is left out, because it may quote a credential.
     """
-    if isinstance(error, _EXPECTED):
+    if isinstance(error, BadKubeconfig | Unregistered | ClusterError | NotDone) or _is_temporals(error):
         return str(error)
     _log.debug("%s", "".join(traceback.format_tb(error.__traceback__)))
     return f"unexpected data ({type(error).__name__}); check the server's address, or set C5C3_LOG_LEVEL=debug"
+
+
+def _is_temporals(error: Exception) -> bool:
+    from temporalio.service import RPCError
+
+    from worker.encryption import CannotOpen
+    from worker.runtime.temporal import TemporalUnusable
+
+    return isinstance(error, TemporalUnusable | RPCError | CannotOpen)
 
 
 def forbidden(error: Exception) -> bool:
@@ -61,34 +72,56 @@ def settings(**flags: str | None) -> PeopleSettings:
 class Reach:
     """Connections that are opened on first use and closed on exit.
 
-    ui  the URL of the Temporal UI, or empty
+    registry  None for the product's own kinds
+    ui        the URL of the Temporal UI, or empty
     """
 
     def __init__(
-        self, registry: Registry, settings: PeopleSettings, kubeconfig: Path | None, context: str | None, ui: str = ""
+        self,
+        registry: Registry | None,
+        settings: PeopleSettings,
+        kubeconfig: Path | None,
+        context: str | None,
+        ui: str = "",
     ) -> None:
-        self.registry = registry
+        self._given_registry = registry
         self.settings = settings
         self.ui = ui.rstrip("/")
-        self._kubeconfig, self._context = kubeconfig, context
+        self._kubeconfig = kubeconfig
+        self._context = context
         self._clusters: Clusters | None = None
         self._client: Client | None = None
         self._lock = asyncio.Lock()
-        self._held = AsyncExitStack()
+        self._closers = AsyncExitStack()
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: type[BaseException] | BaseException | TracebackType | None) -> None:
-        await self._held.aclose()
+        await self._closers.aclose()
+
+    @cached_property
+    def kinds(self) -> dict[str, Kind]:
+        """The resources of the kinds of order, by name. Unlike `registry`, this imports no workflow."""
+        if self._given_registry is not None:
+            return self._given_registry.resources
+        return {kind.kind: kind for kind in arguments.KINDS}
+
+    @cached_property
+    def registry(self) -> Registry:
+        if self._given_registry is not None:
+            return self._given_registry
+        with importing():
+            from workflows.registry import with_planes
+        return with_planes(self.settings.plane_namespaces)
 
     async def clusters(self) -> Clusters:
-        """Raises BadKubeconfig."""
+        """Returns the management cluster and its registrations. Raises BadKubeconfig."""
         async with self._lock:
             if self._clusters is None:
                 management = await kubeconfigs.connect(self._kubeconfig, self._context)
                 self._clusters = Clusters(management, self.settings.clusters_namespace)
-                self._held.push_async_callback(self._clusters.close)
+                self._closers.push_async_callback(self._clusters.close)
             return self._clusters
 
     @property
@@ -97,17 +130,22 @@ class Reach:
         return "temporal_address" in self.settings.model_fields_set
 
     async def temporal(self) -> Client:
-        """Raises TemporalUnusable when it does not answer or cannot serve us."""
+        """Returns Temporal's client. Raises TemporalUnusable if it does not answer or lacks the namespace."""
+        from temporalio.contrib.pydantic import pydantic_data_converter
+
+        from worker.encryption import Keyless
+        from worker.runtime import temporal
+
         async with self._lock:
             if self._client is None:
-                who = f"c5c3-orders@{socket.gethostname()}:{_user()}"
+                identity = f"c5c3-orders@{socket.gethostname()}:{_user()}"
                 keyless = dataclasses.replace(pydantic_data_converter, payload_codec=Keyless())
                 converter = None if self.settings.payload_keys_dir else keyless
-                self._client = await temporal.connect(self.settings, identity=who, wait=False, converter=converter)
+                self._client = await temporal.connect(self.settings, identity=identity, wait=False, converter=converter)
             return self._client
 
     def link(self, workflow_id: str, run_id: str) -> str:
-        """The run's timeline in the Temporal UI, which shows the whole reason. Empty if no UI is configured."""
+        """Returns the URL of the run's timeline in the Temporal UI. Empty if no UI is configured."""
         if not self.ui:
             return ""
         escaped = workflow_id.replace("/", "%2F").replace(":", "%3A").replace("@", "%40")

@@ -1,119 +1,119 @@
-"""Output as data or as tables, which are truncated only on a terminal.
+"""Prints data, paragraphs and tables.
 
+Text is wrapped to the terminal's width, but never inside a name or a command, so that both can be copied. A command
+that is longer than a line is left to the terminal. Nothing is wrapped in a pipe or a file.
 Text from a cluster is never interpreted as markup or control sequences.
 """
 
 from __future__ import annotations
 
 import os
+import re
 import sys
+from collections.abc import Sequence
+from typing import NamedTuple
 
 import yaml
 from pydantic import BaseModel
 from rich.console import Console
-from rich.table import Table
 from rich.text import Text
 
-from worker.cli.arguments import SHORT_NAMES
-from worker.cli.errors import complain, plain
-from worker.cli.orders import TARGETS, Listed, Order, age
-from workflows.api.kinds import CONTROL_PLANE
+from worker.cli.errors import plain
 
 DATA = ("json", "yaml")
-_UNCUT = 100_000
-_WIDE = 120
-TITLES = ("KIND", "ORDER", "READY", "REASON", "AGE", "PLANE", "MESSAGE")
-_SHORTEST_MESSAGE = 20
-COLOURS = {"ok": "green", "warn": "yellow", "fail": "red", "skip": "dim", "True": "green", "False": "yellow"}
+"""The output formats that `data` prints."""
+GAP = 2
+"""The blanks between two columns."""
+_UNLIMITED = 100_000
+_INDENT = 4
+_NARROWEST_TEXT = 30
+_COLOURS = {"ok": "green", "warn": "yellow", "fail": "red", "skip": "dim", "True": "green", "False": "yellow"}
+
+_QUOTED_COMMAND = r"`[^`]*`"
+# For example "To have it replaced: kubectl label secret x a=b". It ends with its clause.
+_BARE_COMMAND = (
+    r"(?:^|(?<=[:;>] )|(?<=\()|(?<=run )|(?<=then )|(?<=with ))"
+    r"(?:kubectl|c5c3-orders|openstack|bao|rabbitmqctl|temporal|ALTER) .*?(?=[.,;] | \(|\)(?:[.,; ]|$)|$)"
+)
+_UNBREAKABLE = re.compile(rf"(?:-> )?(?:{_QUOTED_COMMAND}|{_BARE_COMMAND}|\S)+")
+
+
+class Row(NamedTuple):
+    """A table's row: short cells that are aligned, and then paragraphs that take the remaining width."""
+
+    cells: Sequence[Text]
+    paragraphs: Sequence[Text]
 
 
 def console(*, uncut: bool = False) -> Console:
-    """Stdout: as wide as the terminal, or COLUMNS; into a pipe or a file nothing is cut and nothing coloured."""
+    """Returns stdout with the width of COLUMNS or the terminal. A pipe or a file has no width and no colours."""
     columns = os.environ.get("COLUMNS", "")
-    width: int | None = _UNCUT
+    width: int | None = _UNLIMITED
     if columns.isdigit() and not uncut:
         width = int(columns)
     elif sys.stdout.isatty() and not uncut:
-        width = None
-    return Console(width=width, highlight=False, markup=False, soft_wrap=False)
+        width = None  # rich asks the terminal
+    return Console(width=width, highlight=False, markup=False, emoji=False, soft_wrap=True)
 
 
 def data(model: BaseModel, output: str) -> None:
-    """The documented shape, as JSON or YAML: camel-cased, every field, in one object."""
+    """Prints the model as one JSON or YAML object, with its documented field names."""
     if output == "yaml":
         print(yaml.safe_dump(model.model_dump(mode="json", by_alias=True), sort_keys=False), end="", flush=True)
     else:
         print(model.model_dump_json(by_alias=True, indent=2))
 
 
-def name(order: Order, namespace: str) -> str:
-    """The order as kubectl names it. The name includes a namespace other than the given one, and a target cluster."""
-    place = order.ref.workflow_id.partition(":")[2].removeprefix(f"{namespace}/")
-    return plain(f"{order.kind.lower()}.{CONTROL_PLANE.group}/{place}")
+def styled(text: str, style: str = "") -> Text:
+    """Returns the text without control characters. A state such as `True` or `fail` gets its colour by default."""
+    return Text(plain(text), style=style or _COLOURS.get(text, ""))
 
 
-def said(text: str, style: str = "") -> Text:
-    return Text(plain(text), style=style or COLOURS.get(text, ""))
+def paragraph(out: Console, text: str, style: str = "") -> None:
+    for line in wrapped(styled(text, style), out.width):
+        out.print(line, soft_wrap=True)
 
 
-def beside(out: Console, text: str, more: str) -> Text:
-    """Both in one cell: on one line where there is room for it, else one below the other."""
-    separator = "  " if out.width >= _WIDE else "\n"
-    return said(text).append(separator + plain(more) if more else "")
+def table(out: Console, rows: Sequence[Row]) -> None:
+    """Prints the rows without a header. The paragraphs stand beside the cells if they fit, and otherwise below."""
+    widths = [max(map(len, column)) for column in zip(*(row.cells for row in rows), strict=True)]
+    cells_width = sum(width + GAP for width in widths)
+    room = out.width - cells_width
+    beginnings = [wrapped(row.paragraphs[0], room)[0] for row in rows if row.paragraphs]
+    is_beside = room >= _NARROWEST_TEXT and all(len(line) <= room for line in beginnings)
+    indent = cells_width if is_beside else _INDENT
 
-
-def put(out: Console, table: Table) -> None:
-    """Prints a table without trailing spaces."""
-    with out.capture() as lines:
-        out.print(table)
-    out.file.write("".join(f"{line.rstrip()}\n" for line in lines.get().splitlines()))
-    out.file.flush()
-
-
-def grid(*titles: str, last: str | None = None, fold: bool = False) -> Table:
-    """A borderless table. The column `last` takes the remaining width and is truncated, or wrapped if `fold`."""
-    table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="bold", show_header=bool(any(titles)))
-    for title in titles:
-        table.add_column(title, no_wrap=True, overflow="ellipsis")
-    if last is not None:
-        table.add_column(last, no_wrap=not fold, overflow="fold" if fold else "ellipsis", ratio=1)
-    return table
-
-
-def cells(order: Order) -> tuple[str, ...]:
-    """An order's row under `TITLES`."""
-    place, message = order.ref.workflow_id.partition(":")[2], "" if order.ready else order.message
-    return order.kind, place, str(order.ready), order.reason, age(order.created), order.control_plane, message
-
-
-def orders(out: Console, found: Listed) -> None:
-    """Prints one line per order. A narrow terminal omits plane and message, then shortens kinds, then names."""
-    rows = [cells(order) for order in found.orders]
-    *widths, message = (max(map(len, column)) for column in zip(TITLES, *rows, strict=True))
-    wide = sum(width + 2 for width in widths) + min(message, _SHORTEST_MESSAGE) <= out.width
-    if sum(width + 2 for width in widths[:-1]) - 2 > out.width:
-        short = {kind: word for word, kind in SHORT_NAMES.items()}
-        rows = [(short.get(kind, kind), *rest) for kind, *rest in rows]
-    table = grid(*TITLES[:-1], last=TITLES[-1]) if wide else grid(*TITLES[:-2])
-    table.expand = wide and out.width < _UNCUT
-    for column in table.columns:
-        column.no_wrap = wide or column.header not in ("KIND", "ORDER", "REASON")
     for row in rows:
-        table.add_row(*map(said, row[: len(table.columns)]))
-    put(out, table)
-    if not wide:
-        complain("PLANE and MESSAGE do not fit; -o wide shows them")
+        lines = [line for text in row.paragraphs if text for line in wrapped(text, out.width - indent)]
+        first = aligned(row.cells, widths)
+        if lines and is_beside:
+            first.append_text(lines.pop(0))
+        first.rstrip()
+        out.print(first, soft_wrap=True)
+        for line in lines:
+            # A long command moves to the left if it then fits on the line.
+            blanks = indent if indent + len(line) <= out.width else max(min(_INDENT, out.width - len(line)), 0)
+            out.print(Text.assemble(" " * blanks, line), soft_wrap=True)
 
 
-def unread(found: Listed) -> None:
-    """Prints a line for each failure, and one line for everything that the user may not list."""
-    for each in found.unread:
-        if not each.forbidden:
-            complain(each.sentence)
-    hidden = ["target clusters" if each.what == TARGETS else each.what for each in found.unread if each.forbidden]
-    if hidden == ["target clusters"] and found.answered:
-        return  # no tenant may use the registrations
-    if hidden and found.answered:
-        complain(f"not shown, because you have no access: {', '.join(hidden)}")
-    elif hidden:
-        complain("error: you may not list these orders. Use -n NAMESPACE with a namespace that you have access to")
+def aligned(cells: Sequence[Text], widths: Sequence[int]) -> Text:
+    """Returns the cells on one line, each padded to its column's width and followed by the gap."""
+    line = Text()
+    for cell, width in zip(cells, widths, strict=True):
+        line.append_text(cell)
+        line.append(" " * (width + GAP - len(cell)))
+    return line
+
+
+def wrapped(text: Text, width: int) -> list[Text]:
+    """Splits the text into lines. A line is longer than `width` only if it is one name or one command."""
+    if len(text) <= width:
+        return [text]
+    lines = []
+    start = end = 0
+    for word in _UNBREAKABLE.finditer(text.plain):
+        if word.end() - start > width and end > start:
+            lines.append(Text(text.plain[start:end], style=text.style))
+            start = word.start()
+        end = word.end()
+    return [*lines, Text(text.plain[start:end], style=text.style)]

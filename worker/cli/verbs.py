@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import re
+import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -35,7 +36,19 @@ def _run(name: str, ctx: Context, given: dict[str, Any]) -> Any:
     return commands.run(name, ctx.obj, given)
 
 
-class Program(click.Group):
+class Group(click.Group):
+    """Lists its commands in the order of their definition, each with its whole first sentence."""
+
+    def list_commands(self, ctx: Context) -> list[str]:
+        return list(self.commands)
+
+    def format_commands(self, ctx: Context, formatter: click.HelpFormatter) -> None:
+        rows = [(name, command.get_short_help_str(limit=sys.maxsize)) for name, command in self.commands.items()]
+        with formatter.section("Commands"):
+            formatter.write_dl(rows)
+
+
+class Program(Group):
     """Accepts options before the command, as kubectl does, and reports errors in the requested format."""
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
@@ -61,9 +74,6 @@ class Program(click.Group):
         if args[0] == "help":
             return super().resolve_command(ctx, [*args[1:], "--help"])
         return super().resolve_command(ctx, args)
-
-    def list_commands(self, ctx: Context) -> list[str]:
-        return list(self.commands)
 
     @contextmanager
     def _reported(self, ctx: Context) -> Iterator[None]:

@@ -1,7 +1,6 @@
-"""`make demo`: the stack, the product, a few orders, and what became of them, watched live.
+"""`make demo`: starts the stack and the product, places a few orders, and shows their progress.
 
-It changes nothing that `python -m deploy.local` cannot show or take back; with --once it takes everything back itself
-and exits 0 only if every step showed what it should.
+With --once it deletes the orders and stops the stack afterwards, and exits with 0 only if every check has passed.
 """
 
 from __future__ import annotations
@@ -100,20 +99,23 @@ async def _order(console: Console, here: Stack, samples: Sequence[Sample]) -> No
 
 
 async def _follow(console: Console, here: Stack, samples: Sequence[Sample], *, for_ever: bool = False) -> None:
-    """A live table until every order reads as it should."""
+    """Shows a live table until every order has its expected reasons, or `for_ever`."""
     deadline = time.monotonic() + PATIENCE
     with Live(console=console, refresh_per_second=4, transient=False) as live:
         while True:
-            found = [await sample.read(here) for sample in samples]
-            live.update(table(samples, found, console.width), refresh=True)
-            if not for_ever and all(sample.settled(each) for sample, each in zip(samples, found, strict=True)):
+            objects = [await sample.read(here) for sample in samples]
+            live.update(table(samples, objects, console.width), refresh=True)
+            if for_ever:
+                await asyncio.sleep(2)
+                continue
+            pairs = list(zip(samples, objects, strict=True))
+            if all(sample.settled(raw) for sample, raw in pairs):
                 return
-            if not for_ever and time.monotonic() > deadline:
-                said = [sample.said(each)[0] for sample, each in zip(samples, found, strict=True)]
-                raise Surprise(
-                    f"after {PATIENCE:.0f} s the orders read {said}; see `{_make(here, 'logs PART=worker')}`"
-                )
-            await asyncio.sleep(2 if for_ever else 0.25)
+            if time.monotonic() > deadline:
+                reasons = [sample.shown_condition(raw).get("reason", "-") for sample, raw in pairs]
+                logs = _make(here, "logs PART=worker")
+                raise Surprise(f"after {PATIENCE:.0f} s the orders read {reasons}; see `{logs}`")
+            await asyncio.sleep(0.25)
 
 
 async def _take_back(console: Console, here: Stack, samples: Sequence[Sample]) -> None:
@@ -132,7 +134,8 @@ async def _take_back(console: Console, here: Stack, samples: Sequence[Sample]) -
         left = await _children_left(here)
     left += await _identities_left(here)
     left += [*await proofs.schemas_left(here), *await proofs.secrets_left(here)]
-    left += await bus.left(here) if VHOST in samples else []
+    if VHOST in samples:
+        left += await bus.left(here)
     if left:
         raise Surprise(f"left behind: {', '.join(left)}")
     console.print(
@@ -162,17 +165,18 @@ async def _identities_left(here: Stack) -> list[str]:
             sample.body["spec"].get("projectName") or sample.name for sample in (*PROJECTS, SERVICE, PROJECT, ACCOUNT)
         }
         left = [f"project {name}" for name in names if await keystone.projects(name=name)]
-        left += [f"user {each.name}" for each in (SERVICE, USER, ACCOUNT) if await keystone.users(name=each.name)]
-        return left + [f"service {each.name}" for each in (SERVICE, ACCOUNT) if await keystone.services(name=each.name)]
+        left += [f"user {name}" for name in (SERVICE.name, USER.name, ACCOUNT.name) if await keystone.users(name=name)]
+        return left + [f"service {name}" for name in (SERVICE.name, ACCOUNT.name) if await keystone.services(name=name)]
 
 
 def _next_steps(console: Console, here: Stack) -> None:
     instance = "" if here.instance == stack.DEFAULT else f" --instance {here.instance}"
     if ui := stack.environment(here).get("TEMPORAL_UI"):
-        running = quote('ExecutionStatus="Running"')
-        console.print(
-            f"\nThe orders in the Temporal UI:\n\n  {ui}/namespaces/default/workflows?query={running}", soft_wrap=True
-        )
+        # The workflow of an order that is not Ready is Running too, so only a query shows the difference.
+        for title, ready in (("that are not Ready", "false"), ("that are Ready", "true")):
+            query = quote(f'ExecutionStatus="Running" AND OrderReady={ready}')
+            console.print(f"\nThe orders {title}, in the Temporal UI:\n")
+            console.print(f"  {ui}/namespaces/default/workflows?query={query}", soft_wrap=True)
     console.print("\nIn another terminal, and then go on with docs/tutorials/tenant.md:\n")
     for line in (
         f'eval "$(.venv/bin/python -m deploy.local env{instance})"',

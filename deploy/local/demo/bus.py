@@ -14,7 +14,7 @@ from deploy.local.parts import openbao, rabbitmq
 
 
 def connection(url: str) -> amqp.Connection:
-    """An unopened connection for a transport URL."""
+    """Returns an unopened connection for a transport URL."""
     parts = urlsplit(url)
     login = unquote(parts.username or ""), unquote(parts.password or "")
     return amqp.Connection(
@@ -40,18 +40,18 @@ async def round_trip(here: Stack) -> str:
 
 
 async def left(here: Stack) -> list[str]:
-    """The order's vhosts, users and backups."""
-    found = [
-        f"{kind.removesuffix('s')} {each['name']}"
+    """Returns the vhosts, users and backups that the order has left."""
+    in_broker = [
+        f"{kind.removesuffix('s')} {entry['name']}"
         for kind in ("vhosts", "users")
-        for each in await rabbitmq.request(here, "GET", f"/{kind}")
-        if each["name"].startswith(VHOST.name)
+        for entry in await rabbitmq.request(here, "GET", f"/{kind}")
+        if entry["name"].startswith(VHOST.name)
     ]
     listed = await asyncio.to_thread(
         openbao.connection(here).client().list, "kv-v2/metadata/openstack/rabbitmq/openstack"
     )
-    return found + [
-        f"OpenBao entry {each}"
-        for each in (listed or {}).get("data", {}).get("keys", [])
-        if each.startswith(VHOST.name)
+    return in_broker + [
+        f"OpenBao entry {entry}"
+        for entry in (listed or {}).get("data", {}).get("keys", [])
+        if entry.startswith(VHOST.name)
     ]

@@ -10,16 +10,15 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from rich.table import Table
-from rich.text import Text
+from rich.console import Group
 
 from deploy.local import kube
 from deploy.local.api import Api
 from deploy.local.part import Stack
 from deploy.local.parts.operator import TARGET
+from worker.cli.listing.table import Table
 
 SAMPLES = Path(__file__).parents[2] / "samples"
-_SHORTEST_MESSAGE = 20
 
 
 @dataclass(frozen=True)
@@ -67,12 +66,13 @@ class Sample:
     def settled(self, live: dict[str, Any]) -> bool:
         return all(condition(live, type_).get("reason") == reason for type_, reason in self.reasons)
 
-    def said(self, live: dict[str, Any]) -> tuple[str, str]:
-        """Reason and message of the first condition with an unexpected reason, or else of the last condition."""
-        found = [condition(live, type_) for type_, _ in self.reasons]
-        unsettled = (f for f, (_, reason) in zip(found, self.reasons, strict=True) if f.get("reason") != reason)
-        chosen = next(unsettled, found[-1])
-        return chosen.get("reason", "-"), chosen.get("message", "")
+    def shown_condition(self, live: dict[str, Any]) -> dict[str, Any]:
+        """Returns the first condition with an unexpected reason, or else the last condition."""
+        for type_, reason in self.reasons:
+            if condition(live, type_).get("reason") != reason:
+                return condition(live, type_)
+        last_type, _ = self.reasons[-1]
+        return condition(live, last_type)
 
 
 PROJECTS = (
@@ -86,12 +86,13 @@ SERVICE = Sample(
     (("CatalogReady", "CatalogRegistered"), ("AccountReady", "AccountProvisioned")),
 )
 
-TENANT = USER, PROJECT, ROLE, CREDENTIAL = (
-    Sample("management", "tenant.yaml", (("UserReady", "UserProvisioned"), ("DeliveryReady", "Delivered")), 0),
-    Sample("management", "tenant.yaml", (("ProjectReady", "ProjectProvisioned"),), 1),
-    Sample("management", "tenant.yaml", (("AssignmentReady", "RoleAssigned"),), 2),
-    Sample("management", "tenant.yaml", (("CredentialReady", "CredentialMinted"), ("DeliveryReady", "Delivered")), 3),
+USER = Sample("management", "tenant.yaml", (("UserReady", "UserProvisioned"), ("DeliveryReady", "Delivered")), 0)
+PROJECT = Sample("management", "tenant.yaml", (("ProjectReady", "ProjectProvisioned"),), 1)
+ROLE = Sample("management", "tenant.yaml", (("AssignmentReady", "RoleAssigned"),), 2)
+CREDENTIAL = Sample(
+    "management", "tenant.yaml", (("CredentialReady", "CredentialMinted"), ("DeliveryReady", "Delivered")), 3
 )
+TENANT = (USER, PROJECT, ROLE, CREDENTIAL)
 PEOPLE = Sample("management", "keystoneroleassignment-group.yaml", ROLE.reasons)
 
 _DELIVERED = (("DatabaseReady", "DatabaseProvisioned"), ("DeliveryReady", "Delivered"))
@@ -100,34 +101,38 @@ DATABASES = (
     Sample("target", "mariadbdatabase-target.yaml", _DELIVERED),
 )
 
-WHOLE_SERVICE = ACCOUNT, DATABASE, VHOST = (
-    Sample("management", "openstack-service.yaml", SERVICE.reasons, 0),
-    Sample("management", "openstack-service.yaml", _DELIVERED, 1),
-    Sample("management", "openstack-service.yaml", (("VhostReady", "VhostProvisioned"), _DELIVERED[1]), 2),
-)
+ACCOUNT = Sample("management", "openstack-service.yaml", SERVICE.reasons, 0)
+DATABASE = Sample("management", "openstack-service.yaml", _DELIVERED, 1)
+VHOST = Sample("management", "openstack-service.yaml", (("VhostReady", "VhostProvisioned"), _DELIVERED[1]), 2)
+WHOLE_SERVICE = (ACCOUNT, DATABASE, VHOST)
 
 
 def condition(live: dict[str, Any], type_: str) -> dict[str, Any]:
     conditions = (live.get("status") or {}).get("conditions") or []
-    return next((each for each in conditions if each["type"] == type_), {})
+    return next((fields for fields in conditions if fields["type"] == type_), {})
 
 
-def table(samples: Sequence[Sample], found: Sequence[dict[str, Any]], width: int) -> Table:
-    """One line for each order. Only the message is cut, and it is left out where it would be too short."""
-    titles, rows = ("KIND", "ORDER", "READY", "REASON"), []
-    for sample, live in zip(samples, found, strict=True):
+def table(samples: Sequence[Sample], objects: Sequence[dict[str, Any]], width: int) -> Group:
+    """Returns the table that `c5c3-orders list` would print, with the reason that each sample is meant to show."""
+    rows = []
+    for sample, live in zip(samples, objects, strict=True):
         ready = condition(live, "Ready").get("status", "-")
-        reason, message = sample.said(live)
-        place = f"{sample.namespace}/{sample.name}" + (f"@{TARGET}" if sample.cluster == "target" else "")
-        rows.append((sample.kind, place, ready, reason, "" if ready == "True" else message))
-    room = width - sum(max(map(len, column)) + 2 for column in zip(titles, *rows, strict=False))
-    has_messages = room >= _SHORTEST_MESSAGE and any(row[-1] for row in rows)
-    shown = Table(box=None, pad_edge=False)
-    for title in titles:
-        shown.add_column(title, overflow="fold")
-    if has_messages:
-        shown.add_column("MESSAGE", no_wrap=True, overflow="ellipsis", max_width=room)
-    for kind, place, ready, reason, message in rows:
-        cells = [Text(kind), Text(place), Text(ready, "green" if ready == "True" else "yellow"), Text(reason)]
-        shown.add_row(*cells, *([Text(message)] if has_messages else []))
-    return shown
+        shown = sample.shown_condition(live)
+        place = f"{sample.namespace}/{sample.name}"
+        if sample.cluster == "target":
+            place += f"@{TARGET}"
+        message = "" if ready == "True" else shown.get("message", "")
+        rows.append(
+            {
+                "KIND": sample.kind,
+                "ORDER": place,
+                "READY": ready,
+                "REASON": shown.get("reason", "-"),
+                "MESSAGE": message,
+            }
+        )
+    if not any(row["MESSAGE"] for row in rows):
+        for row in rows:
+            del row["MESSAGE"]
+    layout = Table(rows, width)
+    return Group(layout.header(), *(line for row in rows for line in layout.render(row)))

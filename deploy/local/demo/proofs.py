@@ -95,7 +95,7 @@ async def people(console: Console, here: Stack) -> None:
 
 
 async def _openstack_client(here: Stack, clouds_file: str) -> list[str]:
-    """The command for `openstack`. The environment is emptied, because its OS_ variables may name a real cloud."""
+    """Returns the command for `openstack`. It gets no OS_ variables, because ours may name a real cloud."""
     client = await venvs.provide(here.home, "openstack") / "bin" / "openstack"
     env = (f"OS_CLIENT_CONFIG_FILE={clouds_file}", "OS_CLOUD=admin", f"OS_CACERT={authority_pair(here).certificate}")
     return ["env", "-i", *env, str(client)]
@@ -111,8 +111,9 @@ async def _openstack(here: Stack, clouds: str, command: str) -> str:
 
 
 async def _rotate(console: Console, here: Stack, sample: Sample) -> None:
-    """The new credential must log in. The old one must be refused, unless it has a grace period."""
-    before, client = await _clouds_yaml(here, sample), await Client.connect(temporal.address(here))
+    """Rotates. The new credential must log in, and the old one must be refused unless it has a grace period."""
+    before = await _clouds_yaml(here, sample)
+    client = await Client.connect(temporal.address(here))
     if until := (await sample.read(here))["status"].get("previousCredentialDeleteAt"):
         console.print(f"  rotated by an earlier run: the next rotation would wait until {until}")
         return
@@ -120,7 +121,7 @@ async def _rotate(console: Console, here: Stack, sample: Sample) -> None:
     deadline = time.monotonic() + PATIENCE
     while (after := await _clouds_yaml(here, sample)) == before:
         if time.monotonic() > deadline:
-            raise Surprise(f"the rotation waits: {sample.said(await sample.read(here))[1]}")
+            raise Surprise(f"the rotation waits: {sample.shown_condition(await sample.read(here)).get('message')}")
         await asyncio.sleep(0.25)
     overlaps = sample is CREDENTIAL
     outcome = f"the new credential logs in, and the old one {'too, for its grace period' if overlaps else 'is refused'}"
@@ -131,7 +132,7 @@ async def _rotate(console: Console, here: Stack, sample: Sample) -> None:
 
 
 async def _clouds_yaml(here: Stack, sample: Sample) -> str:
-    """The delivered clouds.yaml. `admin` in it is the plane's cloud name, not the user."""
+    """Returns the delivered clouds.yaml. `admin` in it is the plane's cloud name, not the user."""
     text = (await delivered(here, sample)).get("clouds.yaml")
     if not text or yaml.safe_load(text)["clouds"].keys() != {"admin"}:
         raise Surprise(f"Secret {sample.namespace}/{sample.name}-credentials has no clouds.yaml for the plane's cloud")
@@ -156,12 +157,12 @@ async def databases(console: Console, here: Stack) -> None:
         )
     await _refresh(here, DATABASES[0])
     deadline = time.monotonic() + PATIENCE
-    while (now := await delivered(here, DATABASES[0]))["username"] == first["username"]:
+    while (refreshed := await delivered(here, DATABASES[0]))["username"] == first["username"]:
         if time.monotonic() > deadline:
             raise Surprise("the refreshed credential was not delivered")
         await asyncio.sleep(0.25)
-    await _sql(here, now, "SELECT 1")
-    console.print(f"  refreshed: {DATABASES[0].name} now logs in as {now['username']}")
+    await _sql(here, refreshed, "SELECT 1")
+    console.print(f"  refreshed: {DATABASES[0].name} now logs in as {refreshed['username']}")
 
 
 async def whole_service(console: Console, here: Stack) -> None:
@@ -174,18 +175,18 @@ async def whole_service(console: Console, here: Stack) -> None:
 
 
 async def schemas_left(here: Stack) -> list[str]:
-    """Schemas and users that the orders left in MariaDB, queried as root."""
+    """Returns the schemas and users that the orders left in MariaDB, queried as root."""
     names = [
         sample.body["spec"].get("databaseName") or sample.name.replace("-", "_") for sample in (*DATABASES, DATABASE)
     ]
     root = {"username": "root", "password": await asyncio.to_thread(mariadb.root_password, here)}
-    found = await _sql(here, root, "SELECT schema_name FROM information_schema.schemata")
+    schemas = await _sql(here, root, "SELECT schema_name FROM information_schema.schemata")
     users = await _sql(here, root, "SELECT user FROM mysql.user WHERE user LIKE 'v-%%order%%'")
-    return [f"schema {row[0]}" for row in found if row[0] in names] + [f"SQL user {row[0]}" for row in users]
+    return [f"schema {row[0]}" for row in schemas if row[0] in names] + [f"SQL user {row[0]}" for row in users]
 
 
 async def secrets_left(here: Stack) -> list[str]:
-    """Order roles and backups that remain in OpenBao, queried as root."""
+    """Returns the orders' roles and backups that remain in OpenBao, queried as root."""
     bao = openbao.connection(here).client()
 
     def work() -> list[str]:
@@ -201,8 +202,8 @@ async def secrets_left(here: Stack) -> list[str]:
 
 
 async def delivered(here: Stack, sample: Sample) -> dict[str, str]:
-    found = await kube.get(here, sample.cluster, "secrets", sample.namespace, f"{sample.name}-credentials")
-    data = (found or {}).get("data") or {}
+    secret = await kube.get(here, sample.cluster, "secrets", sample.namespace, f"{sample.name}-credentials")
+    data = (secret or {}).get("data") or {}
     return {key: base64.b64decode(value).decode() for key, value in data.items()}
 
 
@@ -211,7 +212,8 @@ async def _refresh(here: Stack, sample: Sample) -> None:
     externals = "externalsecrets.external-secrets.io"
     for one in await kube.items(here, "management", externals, sample.body["spec"]["controlPlaneRef"]["namespace"]):
         if (one["metadata"].get("labels") or {}).get("c5c3.io/mariadbdatabase-name") == sample.name:
-            meta, mark = one["metadata"], {"metadata": {"annotations": {"force-sync": secrets.token_hex(4)}}}
+            meta = one["metadata"]
+            mark = {"metadata": {"annotations": {"force-sync": secrets.token_hex(4)}}}
             await kube.patch(here, "management", externals, meta["namespace"], meta["name"], mark)
 
 

@@ -30,9 +30,11 @@ async def test_a_list_has_a_line_for_each_order_wherever_it_is(scene: Scene) -> 
     for columns in (80, 160):
         fitted = await scene.run("list", columns=columns)
         assert max(map(len, fitted.out.splitlines())) <= columns
-        assert len(fitted.out.splitlines()) == len(said.out.splitlines())
+        rows = [line for line in fitted.out.splitlines() if not line.startswith(" ")]
+        assert len(rows) == len(said.out.splitlines())
         assert fitted.out.splitlines()[0].split()[2] == "READY"
-    assert "ProjectCollision" in fitted.line(place_of(scene.refused), "False", "…"), "only the message is cut"
+    assert "ProjectCollision" in fitted.line(place_of(scene.refused), "False")
+    assert (await scene.refused.reads("ProjectCollision"))["message"] in " ".join(fitted.out.split())
 
 
 async def test_an_order_is_explained_down_to_its_children_and_passes(scene: Scene) -> None:

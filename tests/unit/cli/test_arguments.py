@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import pkgutil
 import subprocess
 import sys
 from pathlib import Path
@@ -15,6 +16,7 @@ from click.testing import CliRunner
 from worker.cli import FILES, arguments, commands
 from worker.cli.__main__ import main
 from worker.cli.arguments import Selection
+from worker.cli.verbs import Verb
 from workflows.registry import with_planes
 
 VERBS = ("explain", "describe", "wait", "credentials", "resync", "rotate", "refresh", "pause", "unpause")
@@ -241,3 +243,42 @@ def test_help_version_completion_and_usage_errors_import_no_client() -> None:
     out = subprocess.run([sys.executable, "-c", program], cwd=FILES, capture_output=True, text=True, check=True).stdout
     assert out.splitlines()[-3:] == [str(FILES), "plain,keystoneproject", "set()"]
     assert "#compdef c5c3-orders" in out
+
+
+def test_list_and_wait_import_neither_temporal_nor_the_workflows(tmp_path: Path) -> None:
+    """They run against an API server that has one Ready order of every kind."""
+    program = """if True:
+        import contextlib, sys
+        from activities.clients.kube.cluster import Cluster
+        from worker.cli.__main__ import main
+
+        ready = {"type": "Ready", "status": "True", "reason": "AllReady"}
+        order = {"metadata": {"namespace": "a", "name": "b", "uid": "u"}, "status": {"conditions": [ready]}}
+
+        async def get(*_, **__):
+            return order
+
+        async def list_(_, kind, *__, **___):
+            return {"items": [order] if kind.group else []}
+
+        Cluster.get = get
+        Cluster.list = list_
+        for words in ("list", "wait ksproj a/b", "wait ksuser --all -n a"):
+            with contextlib.suppress(SystemExit):
+                main(words.split(), prog_name="c5c3-orders")
+        print({"temporalio", "workflows.registry", "hvac", "openstack", "keystoneauth1"} & set(sys.modules))
+    """
+    (tmp_path / "config").write_text(
+        "{current-context: c, contexts: [{name: c, context: {cluster: c, user: u}}],"
+        " clusters: [{name: c, cluster: {server: 'https://unused.invalid'}}], users: [{name: u, user: {token: t}}]}"
+    )
+    out = subprocess.run([sys.executable, "-c", program], cwd=FILES, capture_output=True, text=True, check=True).stdout
+    assert "KeystoneProject  " in out
+    assert out.splitlines()[-3:] == ["KeystoneProject:a/b: Ready=True", "KeystoneUser:a/b: Ready=True", "set()"]
+
+
+def test_the_command_line_has_the_kinds_of_the_registry_and_a_function_for_each_command() -> None:
+    assert set(arguments.KINDS) == set(with_planes(()).resources.values())
+    verbs = {name for name, command in main.commands.items() if isinstance(command, Verb)}
+    assert set(commands._FUNCTIONS) == verbs | {"names"}
+    assert all(callable(pkgutil.resolve_name(f"worker.cli.{name}")) for name in commands._FUNCTIONS.values())

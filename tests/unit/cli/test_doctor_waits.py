@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from worker.cli.act.rotate import Rotation, exit_code
+from worker.cli.act.rotate import RotationResult, exit_code
 from worker.cli.doctor import waits
 from worker.cli.orders import Order
 from workflows.api.requests import ROTATE
@@ -42,5 +42,5 @@ def test_the_doctor_warns(state, warning):
 
 
 def test_rotate_fails_until_the_next_credential_is_delivered():
-    results = (Rotation(order="", rotated=Rotated(generation=1, delivered=each)) for each in (False, True))
+    results = (RotationResult(order="", rotated=Rotated(generation=1, delivered=each)) for each in (False, True))
     assert list(map(exit_code, results)) == [1, 0]

@@ -22,12 +22,13 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig
 from tests import ROOT
-from worker.cli import FILES, kubeconfig, orders, show
+from worker.cli import FILES, kubeconfig, orders
 from worker.cli.__main__ import main
 from worker.cli.doctor import doctor
 from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
 from worker.cli.doctor.rights import Right, needed_at_home, needed_on_target
-from worker.cli.explain import children, remedies, report, runs
+from worker.cli.explain import children, printing, remedies, report, runs
+from worker.cli.listing import listing
 from worker.cli.reach import Reach, settings
 from workflows.api.kinds import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
 from workflows.reconcile.naming import order_named, ownership_labels
@@ -81,7 +82,7 @@ def test_an_age_reads_as_kubectl_writes_it(seconds: int, text: str) -> None:
 
 
 @pytest.mark.parametrize("width", [80, 160, 100_000])
-def test_a_list_fits_its_width_and_lets_no_text_out_of_its_cell(width: int, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_list_fits_its_width_and_lets_no_text_out_of_its_cell(width: int) -> None:
     message = "[red]not markup[/] \x1b[31mnot a colour\x07 " + "long " * 60
     found = orders.Listed(
         orders=(
@@ -91,19 +92,19 @@ def test_a_list_fits_its_width_and_lets_no_text_out_of_its_cell(width: int, caps
         )
     )
     out = io.StringIO()
-    show.orders(Console(file=out, width=width, highlight=False, markup=False), found)
+    listing.print_table(Console(file=out, width=width, highlight=False, markup=False), found.orders)
     lines = out.getvalue().splitlines()
-    assert len(lines) == 2
-    assert ("-o wide" in capsys.readouterr().err) == (width == 80)
+    assert len(lines) == {80: 6, 160: 5, 100_000: 2}[width]
+    assert ("-o wide" in out.getvalue()) == (width == 80)
     assert max(map(len, lines)) <= width
     assert "\x1b" not in out.getvalue()
-    assert ("[red]not markup[/]" in out.getvalue()) == (width > 80)
+    assert "[red]not markup[/]" in out.getvalue()
     assert out.getvalue().count("long") == (60 if width == 100_000 else out.getvalue().count("long"))
 
 
 def test_a_narrow_list_shortens_the_kind_before_the_name() -> None:
     out = io.StringIO()
-    show.orders(Console(file=out, width=48), orders.Listed(orders=(order(),)))
+    listing.print_table(Console(file=out, width=48), [order()])
     assert out.getvalue().splitlines()[1].split()[:2] == ["ksproj", "team-a/reporting"]
 
 
@@ -112,7 +113,7 @@ def test_children_speak_in_their_controllers_words() -> None:
 
     def state(kind: Any, **more: Any) -> tuple[str, str]:
         child = children.explained_child(kind, "management", {"metadata": {**meta, **more.pop("meta", {})}, **more})
-        return child.state, child.words
+        return child.state, child.message
 
     def status(type_: str, value: str, reason: str = "R", message: str = "words", generation: int = 2) -> Object:
         said = {"type": type_, "status": value, "reason": reason, "message": message, "observedGeneration": generation}
@@ -182,7 +183,9 @@ def test_a_remedy_is_shown_unless_the_message_has_it(reason: str, remedies_shown
     conditions = (("ProjectReady", "False", reason, "words"), ("Ready", "False", "NotAllReady", "ProjectReady is not."))
     explained = report._conditions(order().ref, raw(*conditions))
     out = io.StringIO()
-    report.shown(Console(file=out), report.Explained(workflow_id="id", order=order(*conditions), conditions=explained))
+    printing.print_report(
+        Console(file=out), report.Explained(workflow_id="id", order=order(*conditions), conditions=explained)
+    )
     assert out.getvalue().count("What to do") == remedies_shown
     assert all(each.help for each in explained), "JSON has them in any case"
 
@@ -191,7 +194,7 @@ def test_the_doctor_begins_with_problems_and_counts_the_rest() -> None:
     checks = (ok("a", "fine"), skip("b", "unseen"), ok("a", "good"), warn("b", "odd"), fail("c", "broken", "mend it"))
     for everything in (False, True):
         out = io.StringIO()
-        doctor.shown(Console(file=out), Diagnosis(healthy=False, checks=checks), everything=everything)
+        doctor.print_report(Console(file=out), Diagnosis(healthy=False, checks=checks), everything=everything)
         starts = [line.split()[0] for line in out.getvalue().splitlines() if line]
         assert starts == ["fail", "->", "warn", "skip", *(["ok", "ok"] if everything else ["ok:"]), "1"]
         assert "1 fail, 1 warn, 1 skip, 2 ok" in out.getvalue()
@@ -215,7 +218,7 @@ def test_every_file_in_a_remedy_exists() -> None:
 def test_rotations_are_shown_under_any_of_their_names(status: Object) -> None:
     out = io.StringIO()
     found = report.Explained(workflow_id="id", order=order(), credential=report.credential_of(status))
-    report.shown(Console(file=out, width=200), found)
+    printing.print_report(Console(file=out, width=200), found)
     assert re.search(r"generation 3, last rotation 2026-01-01T12.* next rotation 2999\S+ \(in \d+d", out.getvalue())
     assert report.credential_of({"projectID": "1"}) is None
 
@@ -324,7 +327,7 @@ class Bound:
 )
 async def test_a_list_looks_only_where_a_registration_lets_it(namespace: str | None, asked: list[str]) -> None:
     edge: Any = Bound(" team-b,team-a", "team-a", "team-b")
-    found = await orders.listed(edge, [REGISTRY["KeystoneProject"]], namespace, "edge")
+    found = await orders.listed(edge, [KEYSTONE_PROJECT], namespace, "edge")
     assert edge.asked == asked
     assert [each.namespace for each in found.orders] == asked
     assert found.unread == ()
@@ -332,7 +335,7 @@ async def test_a_list_looks_only_where_a_registration_lets_it(namespace: str | N
 
 async def test_without_a_limit_a_list_looks_everywhere_and_a_refusal_is_said() -> None:
     edge: Any = Bound("", "team-a")
-    found = await orders.listed(edge, [REGISTRY["KeystoneProject"]], None, "edge")
+    found = await orders.listed(edge, [KEYSTONE_PROJECT], None, "edge")
     assert edge.asked == [None]
     assert [each.what for each in found.unread] == ["keystoneprojects"]
 

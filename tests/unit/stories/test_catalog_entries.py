@@ -233,7 +233,7 @@ async def test_a_stored_order_keeps_a_type_that_a_new_one_is_refused(story):
 @in_memory(OtherTypes)
 async def test_a_later_service_of_an_entrys_type_is_ready_and_message_and_doctor_name_the_entry(story, type_, named):
     async def warnings():
-        listed = await orders.listed(story.world.clusters, [REGISTRY["KeystoneService"]], None, "all")
+        listed = await orders.listed(story.world.clusters, [REGISTRY["KeystoneService"].resource], None, "all")
         return [each.text for each in await ready_orders.shared_types(story.admin, listed.orders)]
 
     await served(story)

@@ -44,7 +44,7 @@ class Subject:
 
     @classmethod
     async def read(cls, reach: Reach, ref: OrderRef) -> Self:
-        """Raises NotDone if the order does not exist."""
+        """Reads the order. Raises NotDone if it does not exist."""
         cluster = await lookup.home(reach, ref)
         return cls(reach, cluster, ref, await lookup.existing(reach, cluster, ref))
 
@@ -110,7 +110,7 @@ class Subject:
                 raise
 
     async def cannot_answer(self) -> bool:
-        """True if the order's definition has no field for the answer, so that the API server drops it."""
+        """True if the order's CRD has no field for the answer, so that the API server drops it."""
         if LAST_RESYNC in self.status:
             return False
         resource = self.kind.resource
@@ -130,16 +130,16 @@ class Subject:
         )
 
     async def _read_again(self) -> None:
-        found = await self._cluster.get(self.kind.resource, self.ref.namespace, self.ref.name)
-        if found is None or found["metadata"]["uid"] != self.raw["metadata"]["uid"]:
+        raw = await self._cluster.get(self.kind.resource, self.ref.namespace, self.ref.name)
+        if raw is None or raw["metadata"]["uid"] != self.raw["metadata"]["uid"]:
             self.gone = True
         else:
-            self.raw = found
+            self.raw = raw
 
 
 @asynccontextmanager
 async def waiting(subject: str, seconds: float) -> AsyncIterator[None]:
-    """A timeout that is announced on stderr if the block is slow."""
+    """Limits the block to `seconds`. If it is slow, prints on stderr what the command waits for."""
     text = f"waiting up to {seconds:g} s for {subject}"
     notice = asyncio.get_running_loop().call_later(_QUIET_SECONDS, complain, text)
     try:

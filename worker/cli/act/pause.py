@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 
 from activities.clients.errors import ClusterError
+from worker.cli import show
 from worker.cli.act.annotations import ATTEMPTS, Subject
 from worker.cli.errors import complain
 from worker.cli.reach import Reach
@@ -14,7 +15,7 @@ from workflows.api.meta import Model
 from workflows.reconcile.order import OrderRef, plane_of
 
 
-class Pause(Model):
+class PauseResult(Model):
     """The result of `pause` and `unpause`. `changed` is False if the order was in that state already."""
 
     order: str
@@ -22,7 +23,26 @@ class Pause(Model):
     changed: bool
 
 
-async def set_paused(reach: Reach, ref: OrderRef, paused: bool) -> Pause:
+async def pause(reach: Reach, *, ref: OrderRef, output: str) -> int:
+    result = await _set_paused(reach, ref, paused=True)
+    _print(result, "paused" if result.changed else "already paused", output)
+    return 0
+
+
+async def unpause(reach: Reach, *, ref: OrderRef, output: str) -> int:
+    result = await _set_paused(reach, ref, paused=False)
+    _print(result, "unpaused" if result.changed else "was not paused", output)
+    return 0
+
+
+def _print(result: PauseResult, state: str, output: str) -> None:
+    if output in show.DATA:
+        show.data(result, output)
+    else:
+        print(f"{result.order}: {state}")
+
+
+async def _set_paused(reach: Reach, ref: OrderRef, *, paused: bool) -> PauseResult:
     subject = await Subject.read(reach, ref)
     changed = subject.paused != paused
     for _ in range(ATTEMPTS):
@@ -32,7 +52,7 @@ async def set_paused(reach: Reach, ref: OrderRef, paused: bool) -> Pause:
         raise subject.keeps_changing()
     if not paused:
         await _warn_of_paused_plane(reach, *plane_of(subject.raw))
-    return Pause(order=ref.workflow_id, paused=paused, changed=changed)
+    return PauseResult(order=ref.workflow_id, paused=paused, changed=changed)
 
 
 async def _warn_of_paused_plane(reach: Reach, namespace: str, name: str) -> None:

@@ -43,7 +43,16 @@ class Resynced(Model):
         return 0 if reasons.isdisjoint({*findings.REASONS, findings.UNCHECKED}) else 1
 
 
-async def resynced(reach: Reach, ref: OrderRef, seconds: float | None) -> Resynced:
+async def run(reach: Reach, *, ref: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
+    result = await _resync(reach, ref, None if no_wait else timeout)
+    if output in show.DATA:
+        show.data(result, output)
+    else:
+        _print(show.console(), result)
+    return result.exit_code
+
+
+async def _resync(reach: Reach, ref: OrderRef, seconds: float | None) -> Resynced:
     """Requests a full reconciliation and, if `seconds` is given, waits for its result. Raises NotDone."""
     try:
         subject = await Subject.read(reach, ref)
@@ -59,12 +68,12 @@ async def resynced(reach: Reach, ref: OrderRef, seconds: float | None) -> Resync
     if await subject.cannot_answer():
         complain(f"The result cannot be awaited, because the cluster's definition of {ref.kind} lacks {LAST_RESYNC}.")
         return Resynced(order=ref.workflow_id)
-    asks = subject.kind.inspection is not None
+    asks_keystone = subject.kind.inspection is not None
     try:
-        async with waiting(f"the answer. {_ONCE_A_MINUTE}" if asks else "a worker's answer", seconds):
+        async with waiting(f"the answer. {_ONCE_A_MINUTE}" if asks_keystone else "a worker's answer", seconds):
             await _answer(subject)
     except TimeoutError:
-        hint = f". {_ONCE_A_MINUTE}, so the answer can take a minute and a half" if asks else ""
+        hint = f". {_ONCE_A_MINUTE}, so the answer can take a minute and a half" if asks_keystone else ""
         raise NotDone(subject.unanswered(seconds) + hint) from None
     return Resynced(order=ref.workflow_id, found=await _with_detail(reach, _described(subject)))
 
@@ -89,7 +98,7 @@ async def _answer(subject: Subject) -> None:
 
 
 def _is_released(subject: Subject) -> bool:
-    """A teardown that ends writes no status."""
+    """True if the teardown has ended. It writes no status then, so no answer will come."""
     return subject.gone or (subject.order.deleting is not None and not subject.order.finalized)
 
 
@@ -98,72 +107,84 @@ async def _by_temporal(reach: Reach, ref: OrderRef, seconds: float | None) -> Re
         await updates.signal_resync(reach, ref)
         return Resynced(order=ref.workflow_id)
     deadline = time.monotonic() + seconds
-    found = await updates.update(reach, ref, "resync_now", Described, seconds)
-    if found.pending:
-        found = await _once_answered(reach, ref, max(round(deadline - time.monotonic()), 0))
-    return Resynced(order=ref.workflow_id, found=found)
+    described = await updates.update(reach, ref, "resync_now", Described, seconds)
+    if described.pending:
+        described = await _once_answered(reach, ref, max(round(deadline - time.monotonic()), 0))
+    return Resynced(order=ref.workflow_id, found=described)
 
 
 async def _once_answered(reach: Reach, ref: OrderRef, seconds: float) -> Described:
-    """The update does not wait for a question that has yet to begin."""
+    """Polls the run until Keystone has answered. The update returns early if its question has to wait."""
     handle = (await reach.temporal()).get_workflow_handle(ref.workflow_id)
     try:
         async with waiting(f"the answer. {_ONCE_A_MINUTE}", seconds):
             while True:
                 await asyncio.sleep(_POLL_SECONDS)
-                found: Described = await handle.query("describe", result_type=Described)
-                if not found.pending:
-                    return found
+                described: Described = await handle.query("describe", result_type=Described)
+                if not described.pending:
+                    return described
     except TimeoutError:
         raise NotDone(f"{ref.workflow_id} has no answer yet. {_ONCE_A_MINUTE}, and the request stays") from None
 
 
 def _described(subject: Subject) -> Described:
-    """The result of the last reconciliation, as far as the status has it."""
+    """Returns the result of the last reconciliation, as far as the status has it."""
     order = subject.order
     phase = display.phase(Result(tearing_down=subject.gone or order.deleting is not None))
     if _is_released(subject):
         return Described(order=subject.ref.workflow_id, phase=phase, note="Nothing is left to do for this order.")
     conditions = orders.conditions_of(subject.raw)
     verdicts = tuple(
-        Verdict(type=each.type, status=each.status == "True", reason=each.reason, message=each.message)
-        for each in conditions
-        if each.type in subject.kind.condition_types
+        Verdict(
+            type=condition.type, status=condition.status == "True", reason=condition.reason, message=condition.message
+        )
+        for condition in conditions
+        if condition.type in subject.kind.condition_types
     )
     note = ""
     ready = find(conditions, READY)
-    if ready and ready.status != "True" and not any(each.message in ready.message for each in verdicts):
-        note = ready.message
+    if ready and ready.status != "True" and not any(verdict.message in ready.message for verdict in verdicts):
+        note = ready.message  # a pause, an error or a deletion
     return Described(order=subject.ref.workflow_id, phase=phase, verdicts=verdicts, ready=order.ready, note=note)
 
 
-async def _with_detail(reach: Reach, found: Described) -> Described:
-    """Adds the run's current wait. A run with other verdicts has gone on, or belongs to another installation."""
+async def _with_detail(reach: Reach, from_status: Described) -> Described:
+    """Adds the run's current wait, if the user has named a Temporal and that answers."""
     if not reach.names_temporal:
-        return found
+        return from_status
     with suppress(Exception):
         async with asyncio.timeout(_DETAIL_SECONDS):
-            client = await reach.temporal()
-            run: Described = await client.get_workflow_handle(found.order).query("describe", result_type=Described)
-        reported = {(each.type, each.message) for each in found.verdicts}
-        if run.phase == found.phase and all((each.type, each.message) in reported for each in run.verdicts):
-            detail = {"verdicts": run.verdicts, "left": run.left, "next_look_seconds": run.next_look_seconds}
-            return found.model_copy(update=detail)
-    return found
+            handle = (await reach.temporal()).get_workflow_handle(from_status.order)
+            from_run: Described = await handle.query("describe", result_type=Described)
+        reported = {(verdict.type, verdict.message) for verdict in from_status.verdicts}
+        # A run with other verdicts has gone on, or belongs to another installation.
+        agrees = all((verdict.type, verdict.message) in reported for verdict in from_run.verdicts)
+        if agrees and from_run.phase == from_status.phase:
+            detail = {field: getattr(from_run, field) for field in ("verdicts", "left", "next_look_seconds")}
+            return from_status.model_copy(update=detail)
+    return from_status
 
 
-def shown(out: Console, found: Resynced) -> None:
-    if found.found is None:
-        out.print(f"{found.order}: reconciliation requested")
+def _print(out: Console, result: Resynced) -> None:
+    described = result.found
+    if described is None:
+        show.paragraph(out, f"{result.order}: reconciliation requested")
         return
-    described = found.found
     state = "Ready" if described.ready else "not Ready"
-    out.print(f"{found.order} is {state if described.phase == 'serving' else 'being deleted'}")
-    lines = [f"{each.type}  {each.status}  {each.reason}: {each.message}" for each in described.verdicts]
-    lines += [f"waits for {left}" for left in described.left]
+    if described.phase != "serving":
+        state = "being deleted"
+    show.paragraph(out, f"{result.order} is {state}")
+    rows = [
+        _row(verdict.type, verdict.status, f"{verdict.reason}: {verdict.message}") for verdict in described.verdicts
+    ]
     if described.note:
-        lines.append(f"Ready  False  {described.note}")
-    for line in lines:
-        out.print(show.said(line), soft_wrap=True)  # not wrapped, so that a command in a message can be copied
+        rows.append(_row(READY, False, described.note))
+    show.table(out, rows)
+    for left in described.left:
+        show.paragraph(out, f"waits for {left}")
     if described.next_look_seconds is not None:
-        out.print(f"it is checked again in {described.next_look_seconds:g} s, or when a dependency changes")
+        show.paragraph(out, f"it is checked again in {described.next_look_seconds:g} s, or when a dependency changes")
+
+
+def _row(type_: str, status: bool, text: str) -> show.Row:
+    return show.Row([show.styled(type_), show.styled(str(status))], [show.styled(text)])

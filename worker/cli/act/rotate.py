@@ -13,7 +13,7 @@ from pydantic import Field
 
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig
-from worker.cli import orders
+from worker.cli import orders, show
 from worker.cli.act import updates
 from worker.cli.act.annotations import ATTEMPTS, Subject, waiting
 from worker.cli.errors import NotDone, complain, plain
@@ -40,20 +40,20 @@ _HALTED = frozenset(
 
 
 class _Result(Model):
-    """`revoked` is True after `--now`. `remark` is about the old credential."""
+    """The fields that both results have. `revoked` is True after `--now`, and `remark` is about the old credential."""
 
     order: str
     revoked: bool = False
     remark: str = Field("", exclude=True)
 
 
-class Rotation(_Result):
+class RotationResult(_Result):
     """The result of `rotate`."""
 
     rotated: Rotated
 
 
-class Refreshed(_Result):
+class RefreshResult(_Result):
     """The result of `refresh`, and of `rotate` for a database."""
 
     credentials_refreshed_at: str
@@ -61,7 +61,7 @@ class Refreshed(_Result):
 
 @dataclass
 class _Request:
-    """The request to replace `old`, and its progress in the order's status."""
+    """The request to replace `old`, and its progress in the order's status. `now` is the option `--now`."""
 
     subject: Subject
     old: LiveCredential
@@ -89,7 +89,8 @@ class _Request:
 
     @property
     def is_halted(self) -> bool:
-        """Only an answer counts, because the status may be from before an `unpause`."""
+        """True if the order is paused, frozen or without a plane, so that it does not act on the request."""
+        # Only an answer counts, because the status may be from before an `unpause`.
         return self.subject.is_answered and not _HALTED.isdisjoint(self.subject.order.reasons)
 
     @property
@@ -108,30 +109,52 @@ class _Request:
 
     @property
     def obstacle(self) -> str:
-        """The cause on the credential's conditions. While they are True, their messages describe the rotation."""
+        """What the rotation waits for, from the order's conditions."""
         if self.is_halted:
             return self.subject.order.cause
         if self._unmet:
             return self._unmet[0]
-        own = [each for each in orders.conditions_of(self.subject.raw) if each.type in self._types]
+        # While these conditions are True, their messages describe the rotation.
+        own = [condition for condition in orders.conditions_of(self.subject.raw) if condition.type in self._types]
         return own[0].message if own else "it has no conditions yet"
 
     @property
     def _types(self) -> list[str]:
         """The conditions of the steps that lead to the delivery. A service's catalog has no part in it."""
-        steps = [step for step in self.subject.kind.steps if step.after]
-        return [each.condition.type for step in steps for each in (step.after, step) if each]
+        types = []
+        for step in self.subject.kind.steps:
+            if step.after:
+                types += [step.after.condition.type, step.condition.type]
+        return types
 
     @property
     def _unmet(self) -> list[str]:
         conditions = orders.conditions_of(self.subject.raw)
-        unmet = [each for each in conditions if each.status != "True"]
+        unmet = [condition for condition in conditions if condition.status != "True"]
         # `Ready` alone reports a failure outside the steps.
         types = [READY] if len(unmet) == 1 else self._types
-        return [f"{each.reason}: {each.message}" for each in unmet if each.type in types]
+        return [f"{condition.reason}: {condition.message}" for condition in unmet if condition.type in types]
 
 
-async def rotated(reach: Reach, ref: OrderRef, seconds: float, *, now: bool) -> Rotation | Refreshed:
+async def run(reach: Reach, *, ref: OrderRef, timeout: float, now: bool, output: str) -> int:
+    if reach.registry[ref.kind].credential is None:
+        others = ", ".join(kind.name for kind in reach.registry if kind.credential)
+        raise NotDone(f"a {ref.kind} has no credential to rotate. These kinds have one: {others}", 2)
+    result = await _rotate(reach, ref, timeout, now=now)
+    if output in show.DATA:
+        show.data(result, output)
+    else:
+        _print(result)
+    return exit_code(result)
+
+
+async def refresh(reach: Reach, *, ref: OrderRef, timeout: float, output: str) -> int:
+    if ref.kind != MARIADB_DATABASE.kind:
+        raise NotDone("refresh is for a MariaDBDatabase. `c5c3-orders rotate` replaces other credentials", 2)
+    return await run(reach, ref=ref, timeout=timeout, now=False, output=output)
+
+
+async def _rotate(reach: Reach, ref: OrderRef, seconds: float, *, now: bool) -> RotationResult | RefreshResult:
     """Requests the next credential. Raises NotDone."""
     has_update = reach.registry[ref.kind].rotation is not None and not now
     try:
@@ -151,8 +174,8 @@ async def rotated(reach: Reach, ref: OrderRef, seconds: float, *, now: bool) -> 
     return _result(request)
 
 
-async def _by_temporal(reach: Reach, ref: OrderRef, seconds: float) -> Rotation:
-    return Rotation(order=ref.workflow_id, rotated=await updates.update(reach, ref, "rotate", Rotated, seconds))
+async def _by_temporal(reach: Reach, ref: OrderRef, seconds: float) -> RotationResult:
+    return RotationResult(order=ref.workflow_id, rotated=await updates.update(reach, ref, "rotate", Rotated, seconds))
 
 
 def _live(subject: Subject) -> LiveCredential:
@@ -168,16 +191,16 @@ def _not_done(ref: OrderRef, cause: str, *, now: bool) -> NotDone:
 
 async def _requested(subject: Subject, *, now: bool) -> _Request:
     for _ in range(ATTEMPTS):
-        if refusal := _refusal(subject):
-            raise _not_done(subject.ref, refusal, now=now)
+        if obstacle := _why_not_requested(subject):
+            raise _not_done(subject.ref, obstacle, now=now)
         request = _Request(subject, _live(subject), now)
         if await subject.request(request.annotation):
             return request
     raise subject.keeps_changing()
 
 
-def _refusal(subject: Subject) -> str:
-    """Why no request is written. Empty if it is."""
+def _why_not_requested(subject: Subject) -> str:
+    """Returns why a request would be useless. Empty if one can be written."""
     if subject.gone or subject.order.deleting:
         return "the order is being deleted, which ends its credentials. `c5c3-orders explain` shows how far that is"
     if subject.paused:
@@ -196,13 +219,13 @@ async def _follow(request: _Request) -> None:
 
 
 async def _failure(request: _Request, seconds: float) -> str:
-    """Why the command has failed. Empty after a success, or while a plain rotation is under way."""
+    """Returns why the command has failed. Empty after a success, or while a plain rotation is under way."""
     subject = request.subject
     has_succeeded = request.is_revoked if request.now else request.is_delivered
     if has_succeeded:
         return ""
     if subject.gone or subject.order.deleting:
-        return _refusal(subject)
+        return _why_not_requested(subject)
     if request.is_halted:
         return f"{request.obstacle} The request stays on the order, and is carried out after that."
     if await subject.cannot_answer():
@@ -217,7 +240,7 @@ async def _failure(request: _Request, seconds: float) -> str:
     return ""
 
 
-def _result(request: _Request) -> Rotation | Refreshed:
+def _result(request: _Request) -> RotationResult | RefreshResult:
     ref = request.subject.ref
     remark = ""
     if request.now:
@@ -228,26 +251,26 @@ def _result(request: _Request) -> Rotation | Refreshed:
         if not request.is_delivered:
             raise NotDone(f"the old credential of {ref.workflow_id} has ended, but no new one came: {request.obstacle}")
         issued = request.subject.status["credentialsRefreshedAt"]
-        return Refreshed(order=ref.workflow_id, credentials_refreshed_at=issued, revoked=request.now, remark=remark)
+        return RefreshResult(order=ref.workflow_id, credentials_refreshed_at=issued, revoked=request.now, remark=remark)
     waits_on = "" if request.is_delivered else request.obstacle
-    found = Rotated(generation=request.live.generation, delivered=request.is_delivered, waits_on=waits_on)
-    return Rotation(order=ref.workflow_id, rotated=found, revoked=request.now, remark=remark)
+    rotated = Rotated(generation=request.live.generation, delivered=request.is_delivered, waits_on=waits_on)
+    return RotationResult(order=ref.workflow_id, rotated=rotated, revoked=request.now, remark=remark)
 
 
-def exit_code(found: Rotation | Refreshed) -> int:
+def exit_code(result: RotationResult | RefreshResult) -> int:
     """Returns 1 while consumers still have the old credential. The printed result names the cause."""
-    return 1 if isinstance(found, Rotation) and not found.rotated.delivered else 0
+    return 1 if isinstance(result, RotationResult) and not result.rotated.delivered else 0
 
 
-def shown(found: Rotation | Refreshed) -> None:
-    if isinstance(found, Refreshed):
-        text = f"the credential of {found.credentials_refreshed_at} is delivered"
-    elif found.rotated.delivered:
-        text = f"credential generation {found.rotated.generation} is delivered"
+def _print(result: RotationResult | RefreshResult) -> None:
+    if isinstance(result, RefreshResult):
+        text = f"the credential of {result.credentials_refreshed_at} is delivered"
+    elif result.rotated.delivered:
+        text = f"credential generation {result.rotated.generation} is delivered"
     else:
-        text = f"the next credential is not delivered yet, and the request stays. {found.rotated.waits_on}"
-    print(plain(f"{found.order}: {text}"), flush=True)
-    if found.revoked:
-        print(f"{found.order}: all older credentials have ended", flush=True)
-    if found.remark:
-        complain(found.remark)
+        text = f"the next credential is not delivered yet, and the request stays. {result.rotated.waits_on}"
+    print(plain(f"{result.order}: {text}"), flush=True)
+    if result.revoked:
+        print(f"{result.order}: all older credentials have ended", flush=True)
+    if result.remark:
+        complain(result.remark)

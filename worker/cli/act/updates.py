@@ -1,4 +1,4 @@
-"""Requests by Temporal's signals and updates, for a user who names its address and cannot use the annotations."""
+"""Sends requests as Temporal's signals and updates, if the user names its address and cannot annotate the order."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from worker.cli.reach import Reach, forbidden
 from worker.runtime.temporal import TemporalUnusable
 from workflows.reconcile.order import RESYNC, OrderRef
 
-Answer = TypeVar("Answer")
+Response = TypeVar("Response")
 
 
 async def can_replace(reach: Reach, error: Exception) -> bool:
@@ -51,13 +51,13 @@ async def signal_resync(reach: Reach, ref: OrderRef) -> None:
         raise
 
 
-async def update(reach: Reach, ref: OrderRef, name: str, answer: type[Answer], seconds: float) -> Answer:
+async def update(reach: Reach, ref: OrderRef, name: str, answer: type[Response], seconds: float) -> Response:
     client = await reach.temporal()
     handle: Any = client.get_workflow_handle(ref.workflow_id)
     try:
         async with waiting("a worker's answer", seconds):
-            found: Answer = await handle.execute_update(name, result_type=answer)
-            return found
+            result: Response = await handle.execute_update(name, result_type=answer)
+            return result
     except (TimeoutError, WorkflowUpdateRPCTimeoutOrCancelledError):
         raise NotDone(await _no_answer(client, reach.settings.task_queue, ref, seconds)) from None
     except WorkflowUpdateFailedError as error:
@@ -73,12 +73,12 @@ def _no_run(reach: Reach, ref: OrderRef) -> NotDone:
 
 
 async def _no_answer(client: Client, task_queue: str, ref: OrderRef, seconds: float) -> str:
-    none = f"no worker answered for {ref.workflow_id} within {seconds:g} s"
-    found = await runs.pollers(client, task_queue)
-    if not found:
-        return f"{none}: no worker polls the task queue {task_queue}. Start `c5c3-orders worker` and try again"
-    last = found[0].last_access_time.ToDatetime(UTC)
+    fact = f"no worker answered for {ref.workflow_id} within {seconds:g} s"
+    pollers = await runs.pollers(client, task_queue)
+    if not pollers:
+        return f"{fact}: no worker polls the task queue {task_queue}. Start `c5c3-orders worker` and try again"
+    last = pollers[0].last_access_time.ToDatetime(UTC)
     return (
-        f"{none}: {found[0].identity} polled the task queue {task_queue} last, {age(last)} ago. If it still runs,"
+        f"{fact}: {pollers[0].identity} polled the task queue {task_queue} last, {age(last)} ago. If it still runs,"
         " the reconciliation continues, and `c5c3-orders explain` shows its step"
     )

@@ -38,6 +38,15 @@ Results = dict[str, Compared]
 """By comparison: `_CHILDREN`, `_OPENBAO`, or a plane's key for its Keystone."""
 
 
+async def run(reach: Reach, *, plane: str | None, os_cloud: str | None, with_resync: bool, output: str) -> int:
+    result = await audited(reach, plane, os_cloud, with_resync=with_resync)
+    if output in show.DATA:
+        show.data(result, output)
+    else:
+        _print_report(show.console(), result)
+    return 0 if result.clean else 1
+
+
 async def audited(reach: Reach, plane: str | None, os_cloud: str | None, *, with_resync: bool = False) -> Audited:
     """`plane` is NAME or NAMESPACE/NAME, and None for all. Without `os_cloud`, each plane's own login is used."""
     cloud = config.load(os_cloud) if os_cloud else None
@@ -206,19 +215,25 @@ def _childless(found: Inventory, planes: list[ControlPlane], registry: Registry)
             )
 
 
-def shown(out: Console, found: Audited) -> None:
-    """Commands are not wrapped, so that they can be copied."""
-    for each in found.findings:
-        title = show.said(f"{each.problem.value}:", "bold").append(" ")
-        out.print(title + show.said(f"{each.order}: {each.text}" if each.order else each.text), soft_wrap=True)
-        out.print(show.said(f"  -> {each.remedy}"), soft_wrap=True)
-    for order in found.resynced:
-        out.print(show.said(f"{order}: resync requested"), soft_wrap=True)
-    for line in (*found.errors, *found.skipped):
+def _print_report(out: Console, result: Audited) -> None:
+    """Prints two lines for each finding. They are not wrapped, so that they can be searched and copied."""
+    for finding in result.findings:
+        text = f"{finding.order}: {finding.text}" if finding.order else finding.text
+        out.print(show.styled(f"{finding.problem.value}:", "bold"), show.styled(text))
+        out.print(show.styled(f"-> {finding.remedy}"))
+    for order in result.resynced:
+        out.print(show.styled(f"{order}: resync requested"))
+    for line in (*result.errors, *result.skipped):
         complain(line)
-    count = len(found.findings)
-    orders = f"{found.orders} order{'s' * (found.orders != 1)}"
-    if found.complete:
-        out.print(f"{count or 'no'} finding{'s' * (count != 1)} for {orders}")
+    findings = _counted(len(result.findings), "finding")
+    orders = _counted(result.orders, "order")
+    if not result.complete:
+        out.print(f"incomplete: {findings} so far for {orders}")
+    elif result.findings:
+        out.print(f"{findings} for {orders}")
     else:
-        out.print(f"incomplete: {count} finding{'s' * (count != 1)} so far for {orders}")
+        out.print(f"no findings for {orders}")
+
+
+def _counted(number: int, noun: str) -> str:
+    return f"1 {noun}" if number == 1 else f"{number} {noun}s"

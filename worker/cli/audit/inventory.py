@@ -100,7 +100,7 @@ async def read(clusters: Clusters, registry: Registry) -> Inventory:
     planes, lockouts, listed, children = await asyncio.gather(
         planes_of(clusters),
         _lockouts(clusters.management),
-        orders.listed(clusters, list(served), None, "all"),
+        orders.listed(clusters, list(served.resources.values()), None, "all"),
         in_batches(_listed(clusters.management, resource) for resource in _RESOURCES),
     )
     labelled = [(child, _labelled(child, served)) for of_kind in children for child in of_kind]

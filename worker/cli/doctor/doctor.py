@@ -28,7 +28,6 @@ from worker.cli.doctor import (
     waits,
 )
 from worker.cli.doctor.check import ASK, Check, Diagnosis, State, asked, fail, ok, skip, warn
-from worker.cli.errors import plain
 from worker.cli.orders import Listed
 from worker.cli.reach import Reach, cause
 from worker.runtime import installation
@@ -40,7 +39,16 @@ from workflows.declaration.kind import Registry
 _RESULTS = ("fail", "warn", "skip", "ok")
 
 
-async def examined(reach: Reach, account: str, stuck_after: float) -> Diagnosis:
+async def run(reach: Reach, *, service_account: str, stuck_after: float, output: str) -> int:
+    diagnosis = await _diagnose(reach, service_account, stuck_after)
+    if output in show.DATA:
+        show.data(diagnosis, output)
+    else:
+        print_report(show.console(), diagnosis, everything=output == "wide")
+    return 0 if diagnosis.healthy else 1
+
+
+async def _diagnose(reach: Reach, account: str, stuck_after: float) -> Diagnosis:
     """Runs all checks except those that need an unreachable cluster or Temporal.
 
     account  the product's ServiceAccount, empty for the default
@@ -101,7 +109,7 @@ async def _clusters(
     except Exception as error:
         return None, [fail("management", cause(error), "check --kubeconfig, --context and the API server")]
     registry = Registry(*(each for each in reach.registry.workflows if each.kind.resource != CONTROL_PLANE))
-    found = await orders.listed(clusters, list(registry), None, "all")
+    found = await orders.listed(clusters, list(registry.resources.values()), None, "all")
     areas = await asyncio.gather(
         asked("management", management.checks(clusters.management, reach.settings, registry, found.orders)),
         asked("rights", _rights(clusters.management, reach, account, who, run)),
@@ -129,26 +137,25 @@ async def _clusters(
     return found, [*checks, *(leftovers.stuck(found.orders, stuck_after) if found.answered else ())]
 
 
-def shown(out: Console, found: Diagnosis, *, everything: bool = False) -> None:
+def print_report(out: Console, diagnosis: Diagnosis, *, everything: bool = False) -> None:
     """Prints failures, warnings and skipped checks, and then the number of passed checks in each area."""
-    table = show.grid("", "", last="", fold=True)
-    passed = Counter(each.area for each in found.checks if _result(each) == "ok")
-    for check in sorted(found.checks, key=lambda each: _RESULTS.index(_result(each))):
-        if _result(check) == "ok" and not everything:
-            break
-        text = show.said(check.text)
-        if check.remedy:
-            text.append(f"\n  -> {plain(check.remedy)}", style="bold")
-        table.add_row(show.said(_result(check)), show.said(check.area), text)
-    if table.rows:
-        show.put(out, table)
+    worst_first = sorted(diagnosis.checks, key=lambda check: _RESULTS.index(_result(check)))
+    if rows := [_row(check) for check in worst_first if everything or _result(check) != "ok"]:
+        show.table(out, rows)
         out.print()
+    passed = Counter(check.area for check in diagnosis.checks if _result(check) == "ok")
     if passed and not everything:
-        areas = ", ".join(f"{area} ({number})" for area, number in passed.items())
-        out.print(f"ok: {areas}")
-    counts = Counter(map(_result, found.checks))
+        show.paragraph(out, "ok: " + ", ".join(f"{area} ({number})" for area, number in passed.items()))
+    counts = Counter(map(_result, diagnosis.checks))
     hint = "" if everything else "; -o wide shows every check"
-    out.print(", ".join(f"{counts[result]} {result}" for result in _RESULTS) + hint)
+    show.paragraph(out, ", ".join(f"{counts[result]} {result}" for result in _RESULTS) + hint)
+
+
+def _row(check: Check) -> show.Row:
+    paragraphs = [show.styled(check.text)]
+    if check.remedy:
+        paragraphs.append(show.styled(f"-> {check.remedy}", "bold"))
+    return show.Row([show.styled(_result(check)), show.styled(check.area)], paragraphs)
 
 
 def _result(check: Check) -> str:

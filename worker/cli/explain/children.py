@@ -11,6 +11,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 
+from pydantic import Field
+
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.arguments import MANAGEMENT
@@ -38,14 +40,14 @@ from workflows.reconcile.times import rfc3339
 
 
 class ExplainedChild(Model):
-    """One child. `state` is there, ready, waiting, failed or deleting; `words` is its controller's message."""
+    """One child. `state` is there, ready, waiting, failed or deleting; `message` is its controller's."""
 
     kind: str
     cluster: str
     namespace: str
     name: str
     state: str
-    words: str = ""
+    message: str = Field("", serialization_alias="words")
     id: str = ""
     created: datetime | None = None
 
@@ -61,12 +63,15 @@ class Place:
 
 
 def resources(kinds: Iterable[OrderKind], *places: Beside) -> tuple[Kind, ...]:
-    """The kinds of the children that these kinds of order have in these places."""
-    return tuple(dict.fromkeys(each.resource for kind in kinds for each in kind.children if each.beside in places))
+    """Returns the kinds of the children that these kinds of order have in these places."""
+    declared = (children for kind in kinds for children in kind.children)
+    return tuple(dict.fromkeys(children.resource for children in declared if children.beside in places))
 
 
-async def found(order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: str, gaps: Gaps) -> list[ExplainedChild]:
-    """The children in these places. Failed reads are added to `gaps`."""
+async def search(
+    order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: str, gaps: Gaps
+) -> list[ExplainedChild]:
+    """Returns the order's children in these places. Failed reads are added to `gaps`."""
     marks = order.marks(ref, uid)
     queries = [(place, kind) for place in places for kind in place.kinds]
     answers = await asyncio.gather(*(_list(place, kind, marks, gaps) for place, kind in queries))
@@ -74,21 +79,21 @@ async def found(order: OrderKind, places: Sequence[Place], ref: OrderRef, uid: s
     for (place, kind), items in zip(queries, answers, strict=True):
         for item in items:
             meta = Meta.model_validate(item["metadata"])
-            if marks.own(meta) or _consumed(order, kind, meta, ref):
+            if marks.own(meta) or _is_fetched_secret(order, kind, meta, ref):
                 child = explained_child(kind, place.cluster.name or MANAGEMENT, item)
                 children[child.kind, child.cluster, child.namespace, child.name] = child
-    return sorted(children.values(), key=lambda each: (each.cluster, each.kind, each.name))
+    return sorted(children.values(), key=lambda child: (child.cluster, child.kind, child.name))
 
 
-def _consumed(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) -> bool:
-    """Matches a Secret delivered by External Secrets by name, because older releases left it unmarked."""
+def _is_fetched_secret(order: OrderKind, kind: Kind, meta: Meta, ref: OrderRef) -> bool:
+    """True for the Secret that External Secrets delivers. Older releases left it without labels."""
     beside = meta.namespace == ref.namespace and meta.name == delivered_name(ref)
     return kind is SECRET and EXTERNAL_SECRET in resources([order], Beside.ORDER) and beside
 
 
 async def _list(place: Place, kind: Kind, marks: Marks, gaps: Gaps) -> list[Object]:
     if place.labelled and any(len(value) > LABEL_LIMIT for value in marks.labels.values()):
-        return []  # no object can carry such a label, nor can the server be asked for one
+        return []  # no object can carry such a label, and the API server refuses it in a selector
     labels = marks.labels if place.labelled else None
     where = f"namespace {place.namespace}" if place.namespace else "other namespaces"
     with gaps.reading(f"children in {where}", own_login=not place.cluster.name), suppress(NotServed):
@@ -100,7 +105,7 @@ async def _list(place: Place, kind: Kind, marks: Marks, gaps: Gaps) -> list[Obje
 def places(
     order: OrderKind, management: Cluster, home: Cluster, keystone: Cluster, ref: OrderRef, planes: Sequence[str]
 ) -> list[Place]:
-    """Where an order's children may be: beside its plane, beside Keystone, and beside the order itself.
+    """Returns where an order's children may be: beside its plane, beside Keystone, and beside the order itself.
 
     planes  the plane's namespace, then its Keystone's; if empty, all namespaces are searched
     """
@@ -119,17 +124,18 @@ def explained_child(kind: Kind, cluster: str, raw: Object) -> ExplainedChild:
     """Derives a child's state from its object."""
     child = child_of(kind, raw)
     meta = child.metadata
-    state, words = _state(kind, child, raw)
+    state, message = _state(kind, child, raw)
     if child.deleting:
-        held = ", ".join(meta.finalizers) or "nobody"
-        state, words = "deleting", f"held by {held}" + (f"; {words}" if words else "")
+        state = "deleting"
+        holders = f"held by {', '.join(meta.finalizers) or 'nobody'}"
+        message = f"{holders}; {message}" if message else holders
     return ExplainedChild(
         kind=kind.kind,
         cluster=cluster,
         namespace=meta.namespace,
         name=meta.name,
         state=state,
-        words=words,
+        message=message,
         id=child.status.id,
         created=meta.creation_timestamp,
     )
@@ -139,13 +145,16 @@ def _state(kind: Kind, child: Child, raw: Object) -> tuple[str, str]:
     if kind is LEASE:
         return "there", f"held by {(raw.get('spec') or {}).get('holderIdentity') or 'nobody'}"
     if kind.group == KORC_GROUP:
-        if (stopped := korc.terminal(child)) is not None:
-            return "failed", stopped
+        if (error := korc.terminal(child)) is not None:
+            return "failed", error
         if (finding := record.finding_of(child)) is not None:
             return "failed", f"{finding.reason} since {rfc3339(finding.since)}"
         return ("ready", "") if korc.up_to_date(child) else ("waiting", korc.words(child))
     ready = find(child.status.conditions, "Ready")
     if ready is None:
-        reports = kind.group and kind != VAULT_DYNAMIC_SECRET
-        return ("waiting", "its controller has not reported on it yet") if reports else ("there", "")
-    return ("ready", "") if ready.status == "True" else ("waiting", ready.message or ready.reason)
+        if not kind.group or kind == VAULT_DYNAMIC_SECRET:
+            return "there", ""  # these kinds have no status
+        return "waiting", "its controller has not reported on it yet"
+    if ready.status == "True":
+        return "ready", ""
+    return "waiting", ready.message or ready.reason

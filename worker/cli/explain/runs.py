@@ -24,6 +24,8 @@ from temporalio.service import RPCError, RPCStatusCode
 from workflows.api.meta import Model
 
 _FIRST_STEPS = ("admit", "examine")
+POLL = "settle"
+"""The activity type of the poll of an order that waits."""
 _RUNS_BACK = 3
 _STATES = {"present": "gates passed", "deleting": "the order is being deleted", "gone": "the order is gone"}
 RESTART = (
@@ -33,7 +35,7 @@ RESTART = (
 """The remedy for an order without an open run."""
 
 
-class Step(Model):
+class ExplainedStep(Model):
     """One activity of a reconciliation.
 
     summary   its purpose, or the subject of a wait
@@ -61,10 +63,10 @@ class Reconciliation(Model):
 
     at: datetime
     causes: tuple[str, ...] = ()
-    steps: tuple[Step, ...] = ()
+    steps: tuple[ExplainedStep, ...] = ()
 
 
-class Run(Model):
+class ExplainedRun(Model):
     """The order's newest run.
 
     passes   its reconciliations and those of earlier runs, newest first
@@ -77,7 +79,7 @@ class Run(Model):
     started: datetime
     link: str = ""
     passes: tuple[Reconciliation, ...] = ()
-    pending: tuple[Step, ...] = ()
+    pending: tuple[ExplainedStep, ...] = ()
     untaken: datetime | None = None
 
     @property
@@ -86,8 +88,8 @@ class Run(Model):
         return {step.read_uid for one in self.passes for step in one.steps if step.read_uid}
 
 
-async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> Run | None:
-    """The newest run under the id, None when Temporal has none."""
+async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> ExplainedRun | None:
+    """Returns the newest run with this id and its last `passes` reconciliations. None if Temporal has no run."""
     handle = client.get_workflow_handle(workflow_id)
     try:
         described = await handle.describe(rpc_timeout=timedelta(seconds=10))
@@ -95,7 +97,7 @@ async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> Run | 
         if error.status != RPCStatusCode.NOT_FOUND:
             raise
         return None
-    found: list[Reconciliation] = []
+    reconciliations: list[Reconciliation] = []
     run_id = described.run_id
     for _ in range(_RUNS_BACK):
         try:
@@ -104,19 +106,19 @@ async def run_of(client: Client, workflow_id: str, *, passes: int = 3) -> Run | 
             if error.status != RPCStatusCode.NOT_FOUND:
                 raise
             break  # its retention is over
-        found += reversed(await reconciliations_of(client, history.events))
+        reconciliations += reversed(await reconciliations_of(client, history.events))
         run_id = history.events[0].workflow_execution_started_event_attributes.continued_execution_run_id
-        if len(found) >= passes or not run_id:
+        if len(reconciliations) >= passes or not run_id:
             break
-    pending = {each.activity_id: each for each in described.raw_description.pending_activities}
-    newest = [step for one in found[:1] for step in one.steps if step.seconds is None]
-    return Run(
+    activities = described.raw_description.pending_activities
+    unfinished = [step for newest in reconciliations[:1] for step in newest.steps if step.seconds is None]
+    return ExplainedRun(
         run_id=described.run_id,
         workflow_type=described.workflow_type,
         status=described.status.name.capitalize() if described.status else "Unknown",
         started=described.start_time,
-        passes=tuple(found[:passes]),
-        pending=tuple([await _pending(client, each, newest) for each in pending.values()]),
+        passes=tuple(reconciliations[:passes]),
+        pending=tuple([await _pending(client, activity, unfinished) for activity in activities]),
         untaken=_untaken(described.raw_description),
     )
 
@@ -128,7 +130,7 @@ def _untaken(described: DescribeWorkflowExecutionResponse) -> datetime | None:
 
 
 async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> list[Reconciliation]:
-    """The reconciliations in one run's history, oldest first."""
+    """Returns the reconciliations in one run's history, oldest first."""
     ends = {scheduled: event for event in events if (scheduled := _scheduled_by(event))}
     attempts = {
         event.activity_task_started_event_attributes.scheduled_event_id: int(
@@ -138,7 +140,7 @@ async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> 
         if event.HasField("activity_task_started_event_attributes")
     }
     passes: list[Reconciliation] = []
-    steps: list[Step] = []
+    steps: list[ExplainedStep] = []
     causes: list[str] = []
     for event in events:
         causes += _cause(event)
@@ -156,7 +158,7 @@ async def reconciliations_of(client: Client, events: Sequence[HistoryEvent]) -> 
 
 
 def _scheduled_by(event: HistoryEvent) -> int:
-    """The id of the scheduling event of the activity that this event ends, or 0."""
+    """If this event ends an activity, returns the id of the event that scheduled it. Otherwise 0."""
     for kind in ("completed", "failed", "timed_out", "canceled"):
         field = f"activity_task_{kind}_event_attributes"
         if event.HasField(field):  # type: ignore[arg-type]
@@ -176,58 +178,73 @@ def _cause(event: HistoryEvent) -> list[str]:
     return []
 
 
-async def _step(client: Client, scheduled: HistoryEvent, end: HistoryEvent | None, attempts: int) -> Step:
-    named = scheduled.activity_task_scheduled_event_attributes
+async def _step(client: Client, scheduled: HistoryEvent, end: HistoryEvent | None, attempts: int) -> ExplainedStep:
+    attributes = scheduled.activity_task_scheduled_event_attributes
     at = _time(scheduled.event_time)
     summary = ""
     if scheduled.user_metadata.HasField("summary"):
         (summary,) = await client.data_converter.decode([scheduled.user_metadata.summary], [str])
-    step = Step(name=named.activity_type.name, summary=summary, at=at, attempts=attempts)
+    step = ExplainedStep(name=attributes.activity_type.name, summary=summary, at=at, attempts=attempts)
     if end is None:
         return step
     seconds = round((_time(end.event_time) - at).total_seconds(), 3)
-    failed, outcome = False, ""
+    failed = False
+    outcome = ""
     if end.HasField("activity_task_completed_event_attributes"):
         payloads = end.activity_task_completed_event_attributes.result.payloads
         result = (await client.data_converter.decode(payloads))[0] if payloads else None
-        outcome = _words(step.name, result)
+        outcome = _outcome(step.name, result)
         if step.name in _FIRST_STEPS and isinstance(result, dict):
             step = step.model_copy(update={"read_uid": (result.get("order") or {}).get("uid", "")})
     elif end.HasField("activity_task_failed_event_attributes"):
-        failed, outcome = True, await _failure(client, end.activity_task_failed_event_attributes.failure)
+        failed = True
+        outcome = await _failure(client, end.activity_task_failed_event_attributes.failure)
     elif end.HasField("activity_task_timed_out_event_attributes"):
-        failed, outcome = True, "no answer in time"
+        failed = True
+        outcome = "no answer in time"
     elif end.HasField("activity_task_canceled_event_attributes"):
         outcome = "ended by a signal"
     return step.model_copy(update={"seconds": seconds, "failed": failed, "outcome": outcome})
 
 
-def _words(name: str, result: Any) -> str:
+def _outcome(name: str, result: Any) -> str:
     """Summarizes a step's result: its conditions, the remaining children, or "done"."""
-    if name == "settle":
+    if name == POLL:
         return "a change was found"
     if name == "report":
         return "status written" if result else "the order changed meanwhile"
     if not isinstance(result, dict):
         return "done"
-    found = result.get("found") or {}
-    verdicts = [*(result.get("refused") or result.get("held") or result.get("verdicts") or found.get("verdicts") or ())]
-    parts = [f"{each['type']} {each['status']} {each['reason']}" for each in verdicts]
-    parts += [f"left: {each}" for each in result.get("left") or ()]
-    parts += [str(result["trouble"])] if result.get("trouble") else []
+    parts = [f"{verdict['type']} {verdict['status']} {verdict['reason']}" for verdict in _verdicts(result)]
+    parts += [f"left: {remainder}" for remainder in result.get("left") or ()]
+    if result.get("trouble"):
+        parts.append(str(result["trouble"]))
     return "; ".join(parts) or _STATES.get(str(result.get("state")), "done")
 
 
-async def _pending(client: Client, each: PendingActivityInfo, steps: Sequence[Step]) -> Step:
+def _verdicts(result: dict[str, Any]) -> list[Any]:
+    """Returns the conditions in an activity's result. Each type of result has them in another field."""
+    for field in ("refused", "held", "verdicts"):
+        if result.get(field):
+            return list(result[field])
+    return list((result.get("found") or {}).get("verdicts") or ())
+
+
+async def _pending(client: Client, activity: PendingActivityInfo, steps: Sequence[ExplainedStep]) -> ExplainedStep:
     """Combines a pending activity's current state with its entry in the history."""
-    name = each.activity_type.name
+    name = activity.activity_type.name
     known = next((step for step in steps if step.name == name), None)
-    step = known or Step(name=name, summary="", at=_time(each.scheduled_time))
-    failure = await _failure(client, each.last_failure) if each.HasField("last_failure") else ""
-    due = each.next_attempt_schedule_time if each.HasField("next_attempt_schedule_time") else None
-    queued = each.state == PendingActivityState.PENDING_ACTIVITY_STATE_SCHEDULED and each.attempt == 1
+    step = known or ExplainedStep(name=name, summary="", at=_time(activity.scheduled_time))
+    failure = await _failure(client, activity.last_failure) if activity.HasField("last_failure") else ""
+    due = activity.next_attempt_schedule_time if activity.HasField("next_attempt_schedule_time") else None
+    queued = activity.state == PendingActivityState.PENDING_ACTIVITY_STATE_SCHEDULED and activity.attempt == 1
     return step.model_copy(
-        update={"attempts": each.attempt, "outcome": failure, "next_try": _time(due) if due else None, "queued": queued}
+        update={
+            "attempts": activity.attempt,
+            "outcome": failure,
+            "next_try": _time(due) if due else None,
+            "queued": queued,
+        }
     )
 
 
@@ -243,11 +260,11 @@ def _time(stamp: Timestamp) -> datetime:
 
 
 async def pollers(client: Client, task_queue: str | TaskQueue) -> list[PollerInfo]:
-    """The pollers of workflow tasks, most recent first. Temporal lists a stopped worker for some minutes."""
+    """Returns the workers that poll, most recent first. Temporal lists a stopped worker for some minutes."""
     request = DescribeTaskQueueRequest(
         namespace=client.namespace,
         task_queue=TaskQueue(name=task_queue) if isinstance(task_queue, str) else task_queue,
         task_queue_type=TaskQueueType.TASK_QUEUE_TYPE_WORKFLOW,
     )
     answer = await client.workflow_service.describe_task_queue(request, timeout=timedelta(seconds=10))
-    return sorted(answer.pollers, key=lambda each: each.last_access_time.ToDatetime(UTC), reverse=True)
+    return sorted(answer.pollers, key=lambda poller: poller.last_access_time.ToDatetime(UTC), reverse=True)

@@ -33,7 +33,7 @@ def _group(help_: str) -> Option:
     return Option(["--group", "groups"], type=arguments.group_name, multiple=True, metavar="NAME[@DOMAIN]", help=help_)
 
 
-@click.group("plane")
+@click.group("plane", cls=verbs.Group)
 def plane() -> None:
     """Describe an existing OpenStack as a ControlPlane, and admit namespaces to a plane."""
 

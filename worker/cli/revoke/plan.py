@@ -13,6 +13,7 @@ from datetime import UTC, datetime
 
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster, Object
+from worker.cli.arguments import MANAGEMENT
 from worker.cli.errors import NotDone
 from worker.cli.plane.names import place, some
 from workflows.api.controlplane import ControlPlane
@@ -106,11 +107,19 @@ async def _list(management: Cluster, kind: Kind, namespace: str, labels: Mapping
 
 
 def _unknown(namespace: str, cluster: str, planes: Sequence[ControlPlane], lockouts: Sequence[Lockout]) -> str:
-    known = {place(*entry.place) for plane in planes for entry in plane.spec.namespace_assignments}
-    known.update(place(each.namespace, each.cluster) for each in lockouts)
-    known.update(name for plane in planes for name in plane.spec.korc.service_registrations.allowed_namespaces)
+    """Returns the error for a namespace without access, with a hint at the typing error."""
+    known = {entry.place for plane in planes for entry in plane.spec.namespace_assignments}
+    known.update((lockout.namespace, lockout.cluster) for lockout in lockouts)
+    known.update((name, "") for plane in planes for name in plane.spec.korc.service_registrations.allowed_namespaces)
+    known.discard((namespace, cluster))
     typed = place(namespace, cluster)
-    similar = sorted(each for each in known - {typed} if each.partition("@")[0] == namespace)
-    similar = similar or difflib.get_close_matches(typed, known - {typed})
-    hint = f" Did you mean {' or '.join(similar[:3])}?" if similar else ""
-    return f"nothing was changed: no plane assigns {typed}, and none has children of its orders.{hint}"
+    error = f"nothing was changed: no plane assigns {typed}, and none has children of its orders."
+
+    if cluster and all(other != cluster for _, other in known):
+        error += f" No plane names a cluster {cluster}."
+    # A namespace of the same name on another cluster may be another team's, so it is named and not suggested.
+    if its_clusters := sorted(other or MANAGEMENT for name, other in known if name == namespace):
+        return f"{error} A namespace {namespace} has access on these clusters: {', '.join(its_clusters)}."
+    if similar := difflib.get_close_matches(typed, [place(*other) for other in known]):
+        return f"{error} Did you mean {' or '.join(similar)}?"
+    return error

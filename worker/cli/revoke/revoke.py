@@ -31,7 +31,7 @@ _STATE_WIDTH = 11
 _NO_WORKER = "no worker has answered. The request is recorded, and `c5c3-orders doctor` checks watcher and worker"
 
 
-class Outcome(Model):
+class LockoutOutcome(Model):
     """The state in one namespace of planes.
 
     answered  a worker has reported on the request
@@ -54,7 +54,7 @@ class Revoked(Model):
     cluster: str
     undo: bool
     complete: bool
-    lockouts: tuple[Outcome, ...]
+    lockouts: tuple[LockoutOutcome, ...]
 
 
 async def run(
@@ -169,11 +169,11 @@ def _is_complete(lockout: Lockout) -> bool:
     return report is not None and lockout.settled and not report.trouble and all(each.done for each in report.accesses)
 
 
-def _outcome(lockout: Lockout) -> Outcome:
+def _outcome(lockout: Lockout) -> LockoutOutcome:
     if lockout.report is None:
-        return Outcome(plane_namespace=lockout.plane_namespace, phase=lockout.phase)
+        return LockoutOutcome(plane_namespace=lockout.plane_namespace, phase=lockout.phase)
     reported = lockout.report.model_dump(include={"phase", "accesses", "omitted", "trouble"})
-    return Outcome(plane_namespace=lockout.plane_namespace, answered=True, **reported)
+    return LockoutOutcome(plane_namespace=lockout.plane_namespace, answered=True, **reported)
 
 
 def _show(result: Revoked, lockouts: Sequence[Lockout], tenant: str, plane: str | None) -> None:
@@ -196,9 +196,9 @@ def _show_access(access: Access, *, undo: bool) -> None:
     out = show.console()
     state = (_state(access, undo=undo).ljust(_STATE_WIDTH), "green" if access.done else "yellow")
     subject = access.order if access.what == WHOLE_ORDER else f"{access.order}: {access.what}"
-    out.print(Text.assemble(state, show.said(subject)), soft_wrap=True)
+    out.print(Text.assemble(state, show.styled(subject)), soft_wrap=True)
     if access.message:
-        out.print(Text.assemble(" " * _STATE_WIDTH, show.said(access.message)), soft_wrap=True)
+        out.print(Text.assemble(" " * _STATE_WIDTH, show.styled(access.message)), soft_wrap=True)
 
 
 def _state(access: Access, *, undo: bool) -> str:

@@ -12,7 +12,7 @@ from activities.clients.kube.cluster import Cluster, Object
 from worker.cli import lookup, orders, show
 from worker.cli.arguments import Goal, OrderName, Selection
 from worker.cli.errors import NotDone, complain
-from worker.cli.listing import listing
+from worker.cli.listing import selecting
 from worker.cli.reach import Reach, cause
 from workflows.api.kinds import Kind
 from workflows.api.meta import Model, find
@@ -39,7 +39,7 @@ class WaitedAll(Model):
 
 @dataclass
 class _Awaited:
-    """One order. `obstacle` is empty once it has reached its goal."""
+    """One order. `obstacle` is empty once it has reached its goal, and `uid` until it has been read."""
 
     ref: OrderRef
     kind: Kind
@@ -59,14 +59,14 @@ async def run(
     deadline = time.monotonic() + timeout
     awaited = [await _prepared(reach, ref, goal) for ref in await _refs(reach, named, goal)]
     await _poll(reach, awaited, deadline)
-    results = tuple(Waited(order=each.ref.workflow_id, state=each.state) for each in awaited if not each.obstacle)
+    results = tuple(Waited(order=order.ref.workflow_id, state=order.state) for order in awaited if not order.obstacle)
     if output not in show.DATA:
         for result in results:
             print(f"{result.order}: {result.state}")
     late = [
-        f"{each.ref.workflow_id} is not {each.state} after {timeout:g} s: {each.obstacle}"
-        for each in awaited
-        if each.obstacle
+        f"{order.ref.workflow_id} is not {order.state} after {timeout:g} s: {order.obstacle}"
+        for order in awaited
+        if order.obstacle
     ]
     if late:
         raise NotDone(late[0], more=late[1:])
@@ -78,24 +78,31 @@ async def run(
 async def _refs(reach: Reach, named: OrderName | Sequence[OrderName] | Selection, goal: Goal) -> list[OrderRef]:
     if not isinstance(named, Selection):
         names = [named] if isinstance(named, OrderName) else named
-        return [OrderRef(**each._asdict()) for each in dict.fromkeys(names)]
-    found = await listing.selected(reach, named)
-    show.unread(found)
-    if found.failed:
+        return [OrderRef(**name._asdict()) for name in dict.fromkeys(names)]
+    listed = await selecting.selected(reach, named)
+    selecting.report_unread(listed)
+    if listed.failed:
         raise NotDone("the orders could not be listed")
-    refs = [each.ref for each in found.orders if listing.Filter(named).matches(each)]
-    if goal.condition and not refs:
-        raise NotDone("no orders match" + (f" in namespace {named.namespace}" if named.namespace else ""))
+    refs = [order.ref for order in listed.orders if selecting.Filter(named).matches(order)]
+    if goal.condition and not refs:  # for a deletion, no order is a success
+        raise NotDone(f"no orders match{named.in_namespace}")
     return refs
 
 
 async def _prepared(reach: Reach, ref: OrderRef, goal: Goal) -> _Awaited:
-    kind = reach.registry[ref.kind]
-    types = {each.lower(): each for each in (READY, *kind.condition_types)}
-    if goal.condition and goal.condition.lower() not in types:
-        raise NotDone(f"a {ref.kind} has no condition {goal.condition!r}, only {', '.join(types.values())}", 2)
-    goal = goal._replace(condition=types.get(goal.condition.lower(), ""))
-    return _Awaited(ref, kind.resource, await lookup.home(reach, ref), goal)
+    if goal.condition:
+        goal = goal._replace(condition=_condition_type(reach, ref.kind, goal.condition))
+    return _Awaited(ref, reach.kinds[ref.kind], await lookup.home(reach, ref), goal)
+
+
+def _condition_type(reach: Reach, kind: str, typed: str) -> str:
+    """Returns the condition in its own spelling. Raises NotDone if the kind lacks it."""
+    if typed.lower() == READY.lower():
+        return READY  # the usual case does not wait for the import of the registry
+    types = {type_.lower(): type_ for type_ in (READY, *reach.registry[kind].condition_types)}
+    if typed.lower() not in types:
+        raise NotDone(f"a {kind} has no condition {typed!r}, only {', '.join(types.values())}", 2)
+    return types[typed.lower()]
 
 
 async def _poll(reach: Reach, awaited: Sequence[_Awaited], deadline: float) -> None:
@@ -104,45 +111,59 @@ async def _poll(reach: Reach, awaited: Sequence[_Awaited], deadline: float) -> N
     while True:
         is_last = time.monotonic() >= deadline
         unfinished = 0
-        for each in awaited:
-            if not each.obstacle or (unfinished >= _POLLED and not (is_first or is_last)):
+        for order in awaited:
+            if not order.obstacle:
                 continue
-            before, each.obstacle = each.obstacle, await _check(reach, each)
-            unfinished += bool(each.obstacle)
-            if each.obstacle not in ("", before) and not is_last and unfinished <= _POLLED:
-                subject = f" for {each.ref.workflow_id}" if len(awaited) > 1 else ""
-                complain(f"waiting{subject}: {each.obstacle}")
+            if unfinished >= _POLLED and not (is_first or is_last):
+                break
+            before = order.obstacle
+            order.obstacle = await _read_obstacle(reach, order)
+            if not order.obstacle:
+                continue
+            unfinished += 1
+            # After the last poll, the error has the obstacles.
+            if order.obstacle != before and not is_last and unfinished <= _POLLED:
+                subject = f" for {order.ref.workflow_id}" if len(awaited) > 1 else ""
+                complain(f"waiting{subject}: {order.obstacle}")
         if is_last or not unfinished:
             return
         is_first = False
         await asyncio.sleep(_POLL_SECONDS)
 
 
-async def _check(reach: Reach, awaited: _Awaited) -> str:
-    """Reads the order, and returns its obstacle. Raises NotDone if it can no longer reach the goal."""
-    ref, goal = awaited.ref, awaited.goal
+async def _read_obstacle(reach: Reach, awaited: _Awaited) -> str:
+    """Reads the order, records its uid, and returns its obstacle. Raises NotDone if it cannot reach the goal."""
+    ref = awaited.ref
     try:
         raw = await awaited.cluster.get(awaited.kind, ref.namespace, ref.name)
     except ClusterError as error:
         if not error.transient:
             raise
         return cause(error)
-    if raw is None and goal.condition:
-        raise NotDone(f"{ref.workflow_id} was deleted") if awaited.uid else await lookup.missing(reach, ref)
-    if raw is None or (not goal.condition and awaited.uid not in ("", raw["metadata"]["uid"])):
-        return ""
+
+    awaits_deletion = not awaited.goal.condition
+    if raw is None:
+        if awaits_deletion:
+            return ""
+        if awaited.uid:
+            raise NotDone(f"{ref.workflow_id} was deleted")
+        raise await lookup.missing(reach, ref)
+    if awaits_deletion and awaited.uid not in ("", raw["metadata"]["uid"]):
+        return ""  # it was deleted and created again
     awaited.uid = raw["metadata"]["uid"]
-    return _obstacle(awaited.kind, raw, goal)
+    return _obstacle(awaited.kind, raw, awaited.goal)
 
 
 def _obstacle(kind: Kind, raw: Object, goal: Goal) -> str:
-    """Empty if the order has reached the goal. A condition from an earlier generation does not count."""
+    """Returns why the order has not reached the goal. Empty if it has."""
     order = orders.order_of(kind, "", raw)
     if not goal.condition and not order.deleting:
         return "its deletion has not been requested"
-    if condition := find(orders.conditions_of(raw), goal.condition):
-        if condition.observed_generation not in (None, raw["metadata"].get("generation")):
-            return "its last change has not been reconciled yet"
-        if condition.status == goal.status and (order.ready or goal != Goal(READY)):
-            return ""
-    return order.cause
+    condition = find(orders.conditions_of(raw), goal.condition)
+    if condition is None:
+        return order.cause
+    if condition.observed_generation not in (None, raw["metadata"].get("generation")):
+        return "its last change has not been reconciled yet"
+    if goal == Goal(READY) and order.deleting:
+        return order.cause  # its condition is True until the teardown begins
+    return "" if condition.status == goal.status else order.cause

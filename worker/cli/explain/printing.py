@@ -1,0 +1,186 @@
+"""Prints the report of `explain`, one section after the other."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+
+from rich.console import Console
+
+from worker.cli import lookup, show
+from worker.cli.arguments import MANAGEMENT
+from worker.cli.errors import complain
+from worker.cli.explain import report, runs
+from worker.cli.explain.children import ExplainedChild
+from worker.cli.explain.report import CredentialDates, Explained, ExplainedCondition
+from worker.cli.explain.runs import ExplainedRun, ExplainedStep
+from worker.cli.orders import Order, age
+from worker.cli.reach import Reach
+from worker.cli.show import Row, styled
+from workflows.api.kinds import CONTROL_PLANE
+from workflows.reconcile.conditions import NOT_ALL_READY, READY
+from workflows.reconcile.order import OrderRef
+from workflows.run.display import DELETING
+
+_WIDE = 120
+"""From this width on, a child's message stands on the line of its name."""
+_STATE_COLOURS = {"ready": "green", "there": "green", "failed": "red", "deleting": "yellow", "waiting": "yellow"}
+
+
+async def run(reach: Reach, *, ref: OrderRef, output: str) -> int:
+    explained = await report.explained(reach, ref)
+    if output in show.DATA:
+        show.data(explained, output)
+    else:
+        print_report(show.console(), explained)
+    return 0 if explained.order and not explained.failed else 1
+
+
+def print_report(out: Console, explained: Explained) -> None:
+    if explained.order is None:
+        show.paragraph(out, _absence(explained))
+    else:
+        _print_head(out, explained, explained.order)
+    if explained.conditions:
+        _print_title(out, "Conditions")
+        show.table(out, [_condition_row(condition, explained.conditions) for condition in explained.conditions])
+    _print_remedy(out, explained)
+    if explained.children:
+        _print_title(out, "Children that you may read" if explained.partial else "Children")
+        show.table(out, [_child_row(child, out.width) for child in explained.children])
+    if explained.run:
+        _print_run(out, explained.run)
+    for problem in explained.problems:
+        complain(problem)
+
+
+def _print_title(out: Console, title: str) -> None:
+    out.print()
+    show.paragraph(out, title, "bold")
+
+
+def _absence(explained: Explained) -> str:
+    fact = "could not be read" if report.ORDER_PART in explained.failed else "there is no such order"
+    if explained.children:
+        fact += " (its children are below)"
+    return f"{explained.workflow_id}: {fact}{lookup.did_you_mean(explained.suggestions)}"
+
+
+def _print_head(out: Console, explained: Explained, order: Order) -> None:
+    show.paragraph(out, f"{explained.workflow_id} is {_state(order)}", "bold")
+    names_plane = order.control_plane and order.kind != CONTROL_PLANE.kind
+    origin = f"plane {order.control_plane}, ordered" if names_plane else "created"
+    place = "" if order.cluster == MANAGEMENT else f", on {order.cluster}"
+    show.paragraph(out, f"{origin} {age(order.created)} ago{place}")
+    if explained.credential:
+        show.paragraph(out, f"credential: {_credential(explained.credential)}")
+    if explained.unserved:
+        show.paragraph(out, f"It has no open run, so its status may be stale. {runs.RESTART}", "yellow")
+        show.paragraph(out, "If `c5c3-orders run` serves it, TEMPORAL_ADDRESS may name another Temporal.", "yellow")
+
+
+def _state(order: Order) -> str:
+    if order.ready:
+        return "Ready"
+    state = f"being deleted for {age(order.deleting)}" if order.deleting else "not Ready"
+    # An order without conditions has no reason.
+    return f"{state}: {order.reason if order.reasons else order.message}"
+
+
+def _credential(credential: CredentialDates) -> str:
+    dates = {
+        "last rotation": credential.last_rotation,
+        "next rotation": credential.next_rotation,
+        "expires": credential.expires,
+    }
+    parts = [f"generation {credential.generation}"] if credential.generation else []
+    parts += [f"{title} {_date(at)}" for title, at in dates.items() if at]
+    return ", ".join(parts)
+
+
+def _date(at: datetime) -> str:
+    now = datetime.now(UTC)
+    distance = f"in {age(now, at)}" if at > now else f"{age(at)} ago"
+    return f"{at.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ} ({distance})"
+
+
+def _condition_row(condition: ExplainedCondition, conditions: Sequence[ExplainedCondition]) -> Row:
+    text = condition.reason
+    if not _quotes_another(condition, conditions):
+        text += f": {condition.message}"
+    if condition.stale:
+        text += " (from an earlier generation)"
+    return Row([styled(condition.type), styled(condition.status), styled(age(condition.since))], [styled(text)])
+
+
+def _quotes_another(condition: ExplainedCondition, conditions: Sequence[ExplainedCondition]) -> bool:
+    """True if this is `Ready`, and its message repeats that of another condition."""
+    messages = (other.message for other in conditions if other.type != READY and other.message)
+    return condition.type == READY and any(message in condition.message for message in messages)
+
+
+def _print_remedy(out: Console, explained: Explained) -> None:
+    """Prints the remedy for the order's main reason, unless the condition's message has the exact one."""
+    if explained.order is None or explained.order.reason in (NOT_ALL_READY, DELETING):
+        return  # the remedy for these two is to read the conditions, which stand above
+    for condition in explained.conditions:
+        if condition.reason != explained.order.reason or not condition.help:
+            continue
+        if not condition.message_has_remedy:
+            _print_title(out, "What to do (for the platform team)" if condition.who == "platform" else "What to do")
+            show.paragraph(out, condition.help)
+        return
+
+
+def _child_row(child: ExplainedChild, width: int) -> Row:
+    place = f"{child.namespace}/{child.name}"
+    if child.cluster != MANAGEMENT:
+        place += f"@{child.cluster}"
+    details = [child.message] if child.message else []
+    if child.id:
+        details.append(f"id {child.id}")
+    paragraphs = [place, "; ".join(details)]
+    if width >= _WIDE:
+        paragraphs = ["  ".join(paragraphs)]
+    state = styled("exists" if child.state == "there" else child.state, _STATE_COLOURS[child.state])
+    return Row([styled(child.kind), state, styled(age(child.created))], [styled(text) for text in paragraphs])
+
+
+def _print_run(out: Console, run: ExplainedRun) -> None:
+    _print_title(out, f"Run ({run.workflow_type}, {run.status.lower()}, started {age(run.started)} ago)")
+    if run.link:
+        show.paragraph(out, run.link)
+    for step in run.pending:
+        show.paragraph(out, _pending(step))
+    if run.untaken is not None:
+        show.paragraph(
+            out, f"no worker has taken up what is next, for {age(run.untaken)} now: see `c5c3-orders doctor`"
+        )
+    elif not run.pending and run.status == "Running":
+        show.paragraph(out, "idle until a dependency changes or a date is due")
+    queued = {step.name for step in run.pending if step.queued}
+    for reconciliation in run.passes:
+        causes = ", ".join(reconciliation.causes) or "polling"
+        _print_title(out, f"Reconciliation {age(reconciliation.at)} ago, triggered by: {causes}")
+        show.table(out, [_step_row(step, is_queued=step.name in queued) for step in reconciliation.steps])
+
+
+def _step_row(step: ExplainedStep, *, is_queued: bool) -> Row:
+    unfinished = "queued" if is_queued else "running"
+    duration = unfinished if step.seconds is None else f"{step.seconds:.2f} s"
+    tries = f"{step.attempts} tries" if step.attempts > 1 else ""
+    cells = [styled(f"{step.at:%H:%M:%S}Z {step.name}"), styled(duration), styled(tries)]
+    return Row(cells, [styled(step.outcome, "red" if step.failed else "")])
+
+
+def _pending(step: ExplainedStep) -> str:
+    again = ""
+    if step.next_try:
+        seconds = max(0, round((step.next_try - datetime.now(UTC)).total_seconds()))
+        again = f", again in {seconds} s"
+    if step.name == runs.POLL:  # the conditions have the cause
+        return f"waits for {age(step.at)} (check {step.attempts}{again})"
+    if step.queued:
+        return f"{step.name} is queued for {age(step.at)}, until a worker has room. Tenants take turns."
+    failure = f": {step.outcome}" if step.outcome else ""
+    return f"is at {step.name} for {age(step.at)} (try {step.attempts}{again}){failure}"

@@ -1,0 +1,81 @@
+"""Finds the orders of a `Selection`, for `list` and `wait`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from worker.cli import orders
+from worker.cli.arguments import Selection
+from worker.cli.errors import complain
+from worker.cli.orders import TARGETS, Listed, Order, OrderSource, Unread
+from worker.cli.reach import Reach
+from workflows.api.kinds import CONTROL_PLANE, Kind
+
+
+@dataclass(frozen=True)
+class Filter:
+    """The part of a selection that the API server does not apply."""
+
+    selection: Selection
+    not_ready: bool = False
+    reason: str = ""
+
+    def matches(self, order: Order) -> bool:
+        if order.foreign and not self.selection.kinds:
+            return False  # another operator's plane is shown only on request
+        if self.selection.names and (order.kind, order.name) not in self.selection.names:
+            return False
+        if self.selection.plane and not _is_of_plane(order, self.selection.plane):
+            return False
+        if self.not_ready and order.ready:
+            return False
+        return not self.reason or self.reason.lower() in map(str.lower, (order.reason, *order.reasons))
+
+
+def _is_of_plane(order: Order, plane: str) -> bool:
+    """True if the order names this plane, or is that plane. `plane` is NAMESPACE/NAME, or a name in any namespace."""
+    key = order.ref.key if order.kind == CONTROL_PLANE.kind else order.control_plane
+    return plane in (key, key.partition("/")[2])
+
+
+async def selected(reach: Reach, selection: Selection) -> Listed:
+    """Lists the selected kinds, clusters, namespace and labels. The caller applies a `Filter` for the rest."""
+    listed = await orders.listed(await reach.clusters(), *_scope(reach, selection))
+    if selection.kinds:
+        return listed
+    unread = tuple(failure for failure in listed.unread if not _is_expected(reach, failure))
+    return listed.model_copy(update={"unread": unread})
+
+
+async def sources(reach: Reach, selection: Selection) -> tuple[list[OrderSource], list[Unread]]:
+    return await orders.sources(await reach.clusters(), *_scope(reach, selection))
+
+
+def report_unread(listed: Listed) -> None:
+    """Prints a line for each failure, and one line for everything that the user may not list."""
+    hidden = []
+    for failure in listed.unread:
+        if failure.forbidden:
+            hidden.append("target clusters" if failure.what == TARGETS else failure.what)
+        else:
+            complain(failure.sentence)
+    if not hidden:
+        return
+    if not listed.answered:
+        complain("error: you may not list these orders. Use -n NAMESPACE with a namespace that you have access to")
+    elif hidden != ["target clusters"]:  # no tenant may use the registrations, so that alone is no news
+        complain(f"not shown, because you have no access: {', '.join(hidden)}")
+
+
+def _is_expected(reach: Reach, unread: Unread) -> bool:
+    """True if a tenant cannot list this kind. That is not reported unless the kind was named."""
+    if unread.forbidden:
+        return unread.what == CONTROL_PLANE.plural
+    # The kubeconfig may be a target cluster's, which has only some of the kinds.
+    only_on_management = [kind.plural for kind in reach.kinds.values() if not kind.on_targets]
+    return unread.unserved and unread.what in only_on_management
+
+
+def _scope(reach: Reach, selection: Selection) -> tuple[list[Kind], str | None, str, str]:
+    kinds = [kind for name, kind in reach.kinds.items() if not selection.kinds or name in selection.kinds]
+    return kinds, selection.namespace or None, selection.cluster, selection.labels

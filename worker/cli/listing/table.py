@@ -1,0 +1,103 @@
+"""The table of orders that `list` and the demonstration print.
+
+A narrow terminal gets the first of `_LAYOUTS` that fits. A message that does not fit beside its order
+stands below it. Names are never cut, because people copy them into commands.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from rich.text import Text
+
+from worker.cli import show
+from worker.cli.arguments import SHORT_NAMES
+from worker.cli.orders import Order, age
+
+TITLES = ("KIND", "ORDER", "READY", "REASON", "AGE", "PLANE", "MESSAGE")
+Row = Mapping[str, str]
+"""An order's cells by their titles. A table has only the columns that its rows have."""
+
+_MESSAGE_LINES = 4
+_INDENT = "  "
+_SHORT_KINDS = {kind: short for short, kind in SHORT_NAMES.items()}
+
+
+class _Layout(NamedTuple):
+    """The columns that are left out. REASON and MESSAGE then stand below the row."""
+
+    without: tuple[str, ...] = ()
+    short_kinds: bool = False
+
+
+_LAYOUTS = (
+    _Layout(),
+    _Layout(without=("PLANE",)),
+    _Layout(without=("MESSAGE",)),
+    _Layout(without=("MESSAGE", "PLANE")),
+    _Layout(without=("MESSAGE", "PLANE"), short_kinds=True),
+    _Layout(without=("MESSAGE", "PLANE", "REASON")),
+    _Layout(without=("MESSAGE", "PLANE", "REASON"), short_kinds=True),
+)
+
+
+def row_of(order: Order) -> Row:
+    message = "" if order.ready else order.message
+    cells = (order.kind, order.place, str(order.ready), order.reason, age(order.created), order.control_plane, message)
+    return dict(zip(TITLES, cells, strict=True))
+
+
+class Table:
+    """The layout for these rows in `width` columns."""
+
+    def __init__(self, rows: Sequence[Row], width: int) -> None:
+        self._width = width
+        self._titles = list(rows[0]) if rows else list(TITLES)
+        self._layout = next((layout for layout in _LAYOUTS if self._fits(rows, layout)), _LAYOUTS[-1])
+        self._widths = self._column_widths(rows, self._layout)
+
+    def header(self) -> Text:
+        line = show.aligned([Text(title) for title in self._widths], list(self._widths.values()))
+        line.rstrip()
+        line.stylize("bold")
+        return line
+
+    def render(self, row: Row) -> list[Text]:
+        """Returns the row's lines. A longer cell than the first rows had widens its column from here on."""
+        for title, width in self._column_widths([row], self._layout).items():
+            self._widths[title] = max(self._widths[title], width)
+        cells = [show.styled(_cell(row, title, self._layout)) for title in self._widths]
+        line = show.aligned(cells, list(self._widths.values()))
+        line.rstrip()
+        return [line, *self._lines_below(row)]
+
+    def _lines_below(self, row: Row) -> list[Text]:
+        """Returns the reason and the message of an order that is not Ready, as far as they have no column."""
+        if row["READY"] == "True":
+            return []
+        parts = [row[title] for title in ("REASON", "MESSAGE") if row.get(title) and title not in self._widths]
+        if not parts:
+            return []
+        room = self._width - len(_INDENT)
+        lines = show.wrapped(show.styled(": ".join(parts)), room)
+        if len(lines) > _MESSAGE_LINES:  # an outage gives every order a long message
+            lines = [*lines[: _MESSAGE_LINES - 1], Text("… (-o wide shows the rest)", "dim")]
+        return [Text.assemble(_INDENT, line) for line in lines]
+
+    def _column_widths(self, rows: Sequence[Row], layout: _Layout) -> dict[str, int]:
+        return {
+            title: max([len(title), *(len(_cell(row, title, layout)) for row in rows)])
+            for title in self._titles
+            if title not in layout.without
+        }
+
+    def _fits(self, rows: Sequence[Row], layout: _Layout) -> bool:
+        widths = self._column_widths(rows, layout)
+        return sum(widths.values()) + show.GAP * (len(widths) - 1) <= self._width
+
+
+def _cell(row: Row, title: str, layout: _Layout) -> str:
+    if title == "KIND" and layout.short_kinds:
+        return _SHORT_KINDS.get(row[title], row[title])
+    return row[title]
