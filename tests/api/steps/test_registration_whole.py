@@ -27,6 +27,7 @@ from workflows.api.kinds import (
     SECRET,
     SECRET_STORE,
 )
+from workflows.api.orders.keystoneservice import Catalog
 from workflows.keystone.declared import DOMAINS
 from workflows.keystoneservice import delivery, manifests, sweep
 from workflows.keystoneservice.kind import KIND
@@ -243,6 +244,31 @@ async def test_a_foreign_secret_under_the_name_of_the_source_is_not_written(
     assert f"{name}: it was not created by this order" in await registered.message(ref, "AccountReady")
     assert await registered.admin.get(SECRET, ref.namespace, name) == theirs
     assert [one.code for one in await audit.asked(ref.namespace) if (one.verb, one.name) == ("patch", name)] == []
+
+
+@pytest.mark.row("S12")
+async def test_a_new_order_leaves_foreign_objects_with_the_names_of_its_children_alone(registered, monkeypatch):
+    """The order has not read them. No field conflicts, so an ordinary apply would take them over."""
+    monkeypatch.setattr(projection, "LINGER_SECONDS", 15.0)
+    await registered.plane()
+    ref = await registered.order()
+    order = manifests.ServiceOrder(ref=ref, uid="", plane=(await registered.world.inputs(ref)).plane)
+    catalog = Catalog.model_validate(CATALOG)
+    endpoint = manifests.entry(order, catalog).endpoint(catalog.endpoints[0])
+    foreign = {"CatalogReady": endpoint, "AccountReady": manifests.role_import(order, "reader")}
+    for child in foreign.values():
+        meta = {"name": child["metadata"]["name"], "namespace": child["metadata"]["namespace"]}
+        await registered.admin.create(child["kind"], {"metadata": meta, "spec": child["spec"]})
+
+    async with registered.playing():
+        await registered.world.reconcile(ref)
+
+    for condition, child in foreign.items():
+        name = child["metadata"]["name"]
+        assert f"{name}: it was not created by this order" in await registered.message(ref, condition)
+        live = await registered.admin.get(child["kind"], registered.world.plane_ns, name)
+        assert "labels" not in live["metadata"]
+    assert await registered.names("RoleAssignment") == []
 
 
 @pytest.mark.row("S22", "S25")
