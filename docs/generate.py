@@ -15,6 +15,7 @@ import click
 import yaml
 from pydantic.fields import FieldInfo
 
+from docs.reason_tables import reasons
 from watcher.settings import WatcherSettings
 from worker.cli.__main__ import main as command_line
 from worker.cli.verbs import COMMON
@@ -114,6 +115,7 @@ def regenerated(page: str) -> str:
         "rules": rules,
         "settings": settings,
         "commands": commands,
+        "reasons": reasons,
     }
 
     def fill(region: re.Match[str]) -> str:

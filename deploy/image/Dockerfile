@@ -21,7 +21,6 @@ COPY worker /opt/c5c3/app/worker
 COPY watcher /opt/c5c3/app/watcher
 COPY deploy/image/entrypoint.py /opt/c5c3/app/entrypoint.py
 # Targets of the symbolic links in worker/cli.
-COPY docs/reasons.md /opt/c5c3/app/docs/reasons.md
 COPY deploy/rbac /opt/c5c3/app/deploy/rbac
 # The source is not installed as a package, so its version metadata and console script are written here.
 COPY pyproject.toml /build/pyproject.toml

@@ -22,7 +22,7 @@ from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig
 from tests import ROOT
-from worker.cli import FILES, kubeconfig, orders
+from worker.cli import kubeconfig, orders
 from worker.cli.__main__ import main
 from worker.cli.doctor import doctor
 from worker.cli.doctor.check import Diagnosis, fail, ok, skip, warn
@@ -37,6 +37,7 @@ from workflows.registry import REGISTRY
 
 HISTORIES = ROOT / "tests" / "temporal" / "replay" / "histories"
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
+REMEDIES = [row for chapter in remedies.chapters() for table in chapter.tables for row in table.reasons.values()]
 UNTRUE = ("ERROR", "FAILED", "COLLISION", "WAITING", "PROBING", "REFUSED", "NOT", "UNAVAILABLE", "RETRY", "REFERENCED")
 
 
@@ -145,17 +146,6 @@ def test_every_reason_that_is_not_good_has_a_remedy(kind: str) -> None:
 
 
 def test_a_remedy_is_that_of_the_kind_and_the_condition() -> None:
-    text = """
-## One
-
-### On `BReady` and on `CReady`
-
-| reason | meaning | who | what to do |
-| --- | --- | --- | --- |
-| `Waits` | b of one | tenant | read [this](page.md) |
-"""
-    help_ = f"read this ({FILES}/docs/page.md)"
-    assert remedies.parse(text) == (remedies.Remedy("One", ("BReady", "CReady"), "Waits", "b of one", help_, "tenant"),)
     own = remedies.remedy("MariaDBDatabase", "DatabaseReady", "WaitingForCredentials")
     other = remedies.remedy("MariaDBDatabase", "DeliveryReady", "WaitingForCredentials")
     shared = remedies.remedy("KeystoneService", "CatalogReady", "AuthenticationFailed")
@@ -168,10 +158,7 @@ def test_a_remedy_is_that_of_the_kind_and_the_condition() -> None:
 
 
 def test_commands_in_remedies_name_the_explained_order() -> None:
-    rows = remedies.parse((FILES / "docs" / "reasons.md").read_text())
-    text = " ".join(
-        remedies.for_order(row.help, OrderRef.parse("MariaDBDatabase:mine/db@edge"), "team-admin/b") for row in rows
-    )
+    text = " ".join(row.for_order(OrderRef.parse("MariaDBDatabase:mine/db@edge"), "team-admin/b") for row in REMEDIES)
     assert "list ksuser -n mine" in text
     assert "plane assign team-admin/b mine@edge" in text
     assert "-n team-admin describe mariadb" in text
@@ -201,8 +188,8 @@ def test_the_doctor_begins_with_problems_and_counts_the_rest() -> None:
 
 
 def test_every_file_in_a_remedy_exists() -> None:
-    rows = remedies.parse((FILES / "docs" / "reasons.md").read_text())
-    paths = {path for row in rows for path in re.findall(r"[^ (]*(?:deploy|docs)/[\w/.-]*\w", row.help)}
+    text = " ".join(row.for_order(order().ref) for row in REMEDIES)
+    paths = set(re.findall(r"[^ (]*(?:deploy|docs)/[\w/.-]*\w", text))
     assert paths
     assert [path for path in paths if not (Path(path).is_absolute() and Path(path).exists())] == []
 

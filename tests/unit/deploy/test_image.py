@@ -45,9 +45,9 @@ def test_the_image_holds_no_more_of_us_than_what_is_run() -> None:
     linked = [
         str(link.resolve().relative_to(ROOT)) for link in sorted((ROOT / "worker").rglob("*")) if link.is_symlink()
     ]
-    assert [each for each in linked if not each.startswith(("docs/reasons.md", "deploy/rbac/"))] == []
+    assert [each for each in linked if not each.startswith("deploy/rbac/")] == []
     code = ["workflows", "activities", "worker", "watcher", "deploy/image/entrypoint.py"]
-    assert copied == ["deploy/image/requirements.lock", *code, "docs/reasons.md", "deploy/rbac", "pyproject.toml"]
+    assert copied == ["deploy/image/requirements.lock", *code, "deploy/rbac", "pyproject.toml"]
     sent = (ROOT / "deploy" / "image" / "Dockerfile.dockerignore").read_text().split()
     assert [f"!{each}" for each in copied] == [each for each in sent if each.startswith("!")]
     users = [rest for word, rest in instructions() if word == "USER"]

@@ -17,7 +17,7 @@ from types import ModuleType
 
 from tests import ROOT
 from tests.support.pages import rows
-from worker.cli.explain.remedies import remedy
+from worker.cli.explain.remedies import PLACEHOLDERS, remedy
 from workflows.delivery import backup
 from workflows.keystone import findings, korc, membership
 from workflows.keystone.child import PROBING
@@ -191,7 +191,7 @@ def test_explain_finds_the_row_of_each_kind_and_condition() -> None:
         found = remedy(*key)
         assert found is not None, key
         assert found.meaning == meaning, key
-        assert found.help.startswith(advice.partition("[")[0]), key  # links are rewritten
+        assert advice.startswith(found.help.format_map(PLACEHOLDERS)), key  # a link may follow
 
 
 def test_every_constant_of_a_kind_is_used() -> None:

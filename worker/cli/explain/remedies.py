@@ -1,94 +1,111 @@
-"""Remedies for condition reasons, parsed from the tables of docs/reasons.md.
-
-The file is packaged beside this module, through a symbolic link in the repository.
-"""
+"""The meaning and the remedy of each reason, read from `remedies.yaml`. docs/reasons.md is generated from it too."""
 
 from __future__ import annotations
 
-import os
-import re
 import shlex
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, field
 from functools import cache
 from importlib import resources
+
+import yaml
 
 from worker.cli import FILES
 from workflows.reconcile.order import OrderRef
 
+PLACEHOLDERS = {
+    "order": "ORDER",
+    "namespace": "ORDER_NAMESPACE",
+    "place": "PLACE",
+    "plane": "PLANE",
+    "plane_namespace": "PLANE_NAMESPACE",
+    "files": "$(c5c3-orders files)",
+}
+"""The names that a remedy may have in braces, and what stands for each while its value is unknown."""
+
 
 @dataclass(frozen=True)
 class Remedy:
-    """One row. `kind` is its heading, which may name several kinds. `types` are its conditions, empty for all."""
+    """What a reason means, and what to do.
 
-    kind: str
-    types: tuple[str, ...]
-    reason: str
+    help        the next step, with placeholders. Empty for a reason of a True condition
+    who         who can take that step: `tenant` or `platform`
+    see         a page of docs/ that has more
+    in_message  the condition's message has a more exact remedy, so `explain` does not print this one
+    frozen      the plane does not consent to the order
+    """
+
     meaning: str
-    help: str
+    help: str = ""
     who: str = ""
+    see: str = ""
+    in_message: bool = False
+    frozen: bool = False
+
+    def for_order(self, ref: OrderRef, plane: str = "") -> str:
+        """Returns `help` with this order's names. `plane` is NAMESPACE/NAME, or empty if it is unknown."""
+        values = {
+            "order": ref.workflow_id,
+            "namespace": ref.namespace,
+            "place": f"{ref.namespace}@{ref.cluster}" if ref.cluster else ref.namespace,
+            "files": str(FILES),
+        }
+        if plane:
+            values["plane"] = plane
+            values["plane_namespace"] = plane.partition("/")[0]
+        text = self.help.format_map(PLACEHOLDERS | {name: shlex.quote(value) for name, value in values.items()})
+        if self.see:
+            text += f" See {FILES / 'docs' / self.see.partition('#')[0]}"
+        return text
 
 
-IN_THE_MESSAGE = "In the message: "
-"""Begins the remedy of a reason whose messages have the exact one."""
+@dataclass(frozen=True)
+class ReasonTable:
+    """The reasons of some conditions. Without `conditions`, they are for any."""
+
+    reasons: dict[str, Remedy]
+    conditions: list[str]
+    note: str = ""
 
 
-def remedy(kind: str, type_: str, reason: str) -> Remedy | None:
-    """The row for this kind, condition and reason. Falls back to another kind's row."""
-    rows = [row for row in _rows() if row.reason == reason]
-    own = [row for row in rows if kind in re.findall(r"\w+", row.kind)]
-    return min(own or rows, key=lambda row: (type_ not in row.types, bool(row.types)), default=None)
+@dataclass(frozen=True)
+class Chapter:
+    """The reasons of some kinds of order. Without `kinds`, they are for any."""
+
+    title: str
+    tables: list[ReasonTable]
+    kinds: list[str] = field(default_factory=list)
+    note: str = ""
 
 
-def for_order(text: str, ref: OrderRef, plane: str = "") -> str:
-    """Fills the placeholders of the page's commands. `plane` is NAMESPACE/NAME, or empty if it is unknown."""
-    values = {
-        "ORDER": ref.workflow_id,
-        "ORDER_NAMESPACE": ref.namespace,
-        "PLACE": f"{ref.namespace}@{ref.cluster}" if ref.cluster else ref.namespace,
-    }
-    if plane:
-        values["PLANE"] = plane
-        values["PLANE_NAMESPACE"] = plane.partition("/")[0]
-    return re.sub(rf"\b({'|'.join(values)})\b", lambda found: shlex.quote(values[found[0]]), text)
+def remedy(kind: str, condition: str, reason: str) -> Remedy | None:
+    """Returns the entry that fits this kind and condition best. None if no kind has the reason."""
+
+    def misfit(entry: tuple[Chapter, ReasonTable]) -> tuple[bool, bool, bool, bool]:
+        chapter, table = entry
+        # A kind that is not listed here, such as one of your own, gets another kind's entry.
+        return kind not in chapter.kinds, condition not in table.conditions, bool(table.conditions), bool(chapter.kinds)
+
+    entries = [(chapter, table) for chapter, table in _tables() if reason in table.reasons]
+    if not entries:
+        return None
+    _, table = min(entries, key=misfit)
+    return table.reasons[reason]
+
+
+def _tables() -> Iterator[tuple[Chapter, ReasonTable]]:
+    for chapter in chapters():
+        for table in chapter.tables:
+            yield chapter, table
 
 
 @cache
-def _rows() -> tuple[Remedy, ...]:
-    return parse((resources.files("worker.cli") / "reasons.md").read_text())
-
-
-def parse(text: str) -> tuple[Remedy, ...]:
-    """The rows of every table that has a column for a meaning.
-
-    A heading names the kinds, and one below it the conditions.
-    """
-    rows: list[Remedy] = []
-    kind, types, columns = "", tuple[str, ...](), list[str]()
-    for line in text.splitlines():
-        if line.startswith("## "):
-            kind, types = line.removeprefix("## "), ()
-        elif line.startswith("### "):
-            types = _quoted(line)
-        elif not line.startswith("|"):
-            columns = []
-        elif not columns:
-            columns = _cells(line)
-        elif "meaning" in columns and (named := _quoted(_cells(line)[0])):
-            cells = dict(zip(columns, _cells(line), strict=False))
-            rows.append(Remedy(kind, types, named[0], cells["meaning"], cells["what to do"], cells["who"]))
-    return tuple(rows)
-
-
-def _quoted(text: str) -> tuple[str, ...]:
-    return tuple(re.findall(r"`(\w+)`", text))
-
-
-def _cells(line: str) -> list[str]:
-    """The cells of a table row. A link to a file becomes its text and the installed file's path."""
-    return [re.sub(r"\[([^]]*)\]\(([^)#]*)[^)]*\)", _link, cell.strip()) for cell in line.strip().strip("|").split("|")]
-
-
-def _link(found: re.Match[str]) -> str:
-    text, target = found.groups()
-    path = target if "://" in target else os.path.normpath(FILES / "docs" / (target or "reasons.md"))
-    return path if path.endswith(text) else f"{text} ({path})"
+def chapters() -> list[Chapter]:
+    text = (resources.files("worker.cli.explain") / "remedies.yaml").read_text()
+    # libyaml's parser is ten times as fast, but PyYAML may be built without it.
+    content = yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))
+    for chapter in content:
+        for table in chapter["tables"]:
+            table["reasons"] = {reason: Remedy(**fields) for reason, fields in table["reasons"].items()}
+        chapter["tables"] = [ReasonTable(**table) for table in chapter["tables"]]
+    return [Chapter(**chapter) for chapter in content]

@@ -19,7 +19,7 @@ from worker.cli.arguments import MANAGEMENT
 from worker.cli.explain import children, runs
 from worker.cli.explain.children import ExplainedChild
 from worker.cli.explain.gaps import Gaps
-from worker.cli.explain.remedies import IN_THE_MESSAGE, for_order, remedy
+from worker.cli.explain.remedies import remedy
 from worker.cli.explain.runs import ExplainedRun
 from worker.cli.orders import Order
 from worker.cli.reach import Reach, cause
@@ -162,9 +162,9 @@ def _explained_condition(condition: Condition, ref: OrderRef, raw: Object) -> Ex
     return without_remedy.model_copy(
         update={
             "meaning": row.meaning,
-            "help": for_order(row.help, ref, orders.plane_key(raw)),
+            "help": row.for_order(ref, orders.plane_key(raw)),
             "who": row.who,
-            "message_has_remedy": row.help.startswith(IN_THE_MESSAGE),
+            "message_has_remedy": row.in_message,
         }
     )
 

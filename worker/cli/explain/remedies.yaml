@@ -1,0 +1,996 @@
+# What each reason of a condition means, and what to do. `c5c3-orders explain` prints these remedies, and
+# `python -m docs.generate` writes them into docs/reasons.md. `Remedy` in remedies.py describes a reason's fields.
+#
+# Each entry is a chapter of that page. A chapter without `kinds`, or a table without `conditions`, is for all of them.
+# A remedy may have the placeholders {order}, {namespace}, {place}, {plane}, {plane_namespace} and {files}.
+
+- title: All kinds
+  tables:
+    - conditions: [Ready]
+      reasons:
+        AllReady:
+          meaning: >-
+            True: everything that was ordered exists.
+        NotAllReady:
+          meaning: Another condition is False, a step has failed, or a deletion is waiting. The message has the cause.
+          help: >-
+            Look up the reason of the first other condition that is False. `c5c3-orders explain {order}` shows them all.
+        Paused:
+          meaning: The order or its plane has the annotation `c5c3.io/paused`, so nothing is written.
+          who: tenant
+          help: >-
+            Run `c5c3-orders unpause {order}`. If the message names the plane or another order, unpause that instead;
+            only the platform team can unpause a plane.
+    - conditions: []
+      reasons:
+        Deleting:
+          meaning: The order is being deleted.
+          who: tenant
+          help: >-
+            Wait. If the order stays, the message of `Ready` names what the deletion waits for, and `c5c3-orders explain
+            {order}` shows the children that are left.
+        AccessRevoked:
+          meaning: The platform team has revoked the namespace's access.
+          who: platform
+          help: To give the access back, run `c5c3-orders revoke {place} --undo`.
+        ControlPlaneNotFound:
+          meaning: >-
+            The ControlPlane that the order names does not exist. On a target cluster, the reason is
+            `NamespaceNotAssigned` instead.
+          who: tenant
+          help: >-
+            Compare `spec.controlPlaneRef` with the name and namespace that the platform team gave you. Without
+            `controlPlaneRef.namespace`, the plane is looked up in the order's own namespace. The field is immutable, so
+            delete the order and create it again to correct it.
+
+- title: >-
+    KeystoneProject, KeystoneUser, KeystoneRoleAssignment, KeystoneApplicationCredential, KeystoneCatalogEntry,
+    MariaDBDatabase and RabbitMQVhost
+  kinds:
+    - KeystoneProject
+    - KeystoneUser
+    - KeystoneRoleAssignment
+    - KeystoneApplicationCredential
+    - KeystoneCatalogEntry
+    - MariaDBDatabase
+    - RabbitMQVhost
+  tables:
+    - conditions: []
+      reasons:
+        NamespaceNotAssigned:
+          meaning: The plane does not let this namespace order on this cluster. The order is frozen.
+          who: platform
+          help: >-
+            Assign the namespace, with the roles that it may order: `c5c3-orders plane assign {plane} {place}=ROLE,...`
+          frozen: true
+        ClusterNameTooLong:
+          meaning: The target cluster's name has more than 63 characters, so it does not fit in a label.
+          who: platform
+          help: Register the cluster again, with a Secret that has a shorter name, and delete the former Secret.
+          in_message: true
+
+- title: >-
+    KeystoneProject, KeystoneUser, KeystoneRoleAssignment, KeystoneApplicationCredential, KeystoneCatalogEntry and
+    KeystoneService
+  kinds:
+    - KeystoneProject
+    - KeystoneUser
+    - KeystoneRoleAssignment
+    - KeystoneApplicationCredential
+    - KeystoneCatalogEntry
+    - KeystoneService
+  tables:
+    - conditions: []
+      reasons:
+        WaitingForAdminCredential: &waiting-for-admin-credential
+          meaning: K-ORC cannot log in as the plane's admin yet, or no longer.
+          who: platform
+          help: >-
+            Run `c5c3-orders list controlplanes --not-ready`, and look up the plane's reason. The order goes on by
+            itself once the plane is Ready.
+    - conditions: [ProjectReady, UserReady, AssignmentReady, CredentialReady, CatalogReady, AccountReady]
+      reasons:
+        MissingInKeystone:
+          meaning: A resync has found that a resource was deleted in Keystone, or that a role was withdrawn.
+          who: platform
+          help: >-
+            For a role, an endpoint or an application credential, run the command in the message, and then
+            `c5c3-orders resync {order}`. A deleted project or user cannot be brought back: the tenant deletes its order
+            and creates it again.
+        DisabledInKeystone:
+          meaning: A resync has found that a resource was disabled in Keystone. An order never enables it again.
+          who: platform
+          help: >-
+            If that was not intended, run the `openstack` command of the message as Keystone's administrator, and then
+            `c5c3-orders resync {order}`.
+        ChangedInKeystone:
+          meaning: A resync has found that a name, type, URL, interface or region was changed in Keystone.
+          who: platform
+          help: >-
+            Run the `openstack` command of the message as Keystone's administrator, which undoes the change. Then run
+            `c5c3-orders resync {order}`.
+        NotCheckedInKeystone:
+          meaning: The condition stays True, but Keystone has not answered the last resync.
+          who: platform
+          help: >-
+            Run `c5c3-orders explain ControlPlane {plane}` to see whether the admin's login works, and check that
+            Keystone answers. Then run `c5c3-orders resync {order}`.
+    - conditions: [ProjectReady, UserReady, CatalogReady, AccountReady]
+      reasons:
+        ProbingForCollision:
+          meaning: K-ORC has not reported yet whether the name is free in Keystone.
+          who: platform
+          help: >-
+            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
+            each child. If K-ORC has reported nothing, check that its Deployment runs.
+    - conditions: [ProjectReady, UserReady, CredentialReady, CatalogReady, AccountReady]
+      reasons:
+        TransportErrorRetryFailed:
+          meaning: >-
+            K-ORC has given up after a network error, and the worker was not able to reset the object's status so that
+            K-ORC tries again.
+          who: platform
+          help: >-
+            The worker probably lacks an RBAC rule, which `c5c3-orders doctor` names. Upgrade the chart with
+            `rbac.create=true`. Without Helm, run `kubectl apply --server-side -f {files}/deploy/rbac/management.yaml`.
+
+- title: KeystoneProject
+  kinds: [KeystoneProject]
+  tables:
+    - conditions: [ProjectReady]
+      reasons:
+        ProjectProvisioned:
+          meaning: >-
+            True: the project exists.
+        ProjectCollision:
+          meaning: >-
+            Keystone has a project of this name that the order did not create, another order claims the name, or the
+            plane reserves it.
+          who: tenant
+          help: Delete the order, and create it again with another `spec.projectName`.
+          in_message: true
+        WaitingForProject:
+          meaning: K-ORC is creating or updating the project.
+          who: platform
+          help: >-
+            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
+            each child. If K-ORC has reported nothing, check that its Deployment runs.
+        ProjectFailed:
+          meaning: K-ORC has given up, or the project was deleted, disabled or renamed in Keystone.
+          who: platform
+          help: >-
+            Undo the change in Keystone that the message names, or remove the cause that K-ORC quotes, and run
+            `c5c3-orders resync {order}`. If the project was deleted, the tenant has to replace the order: delete it and
+            create it again.
+        ProjectError: &error
+          meaning: >-
+            A request to Kubernetes has failed, a name cannot be used, or another object has the name of one of the
+            order's children.
+          who: platform
+          help: >-
+            Run `c5c3-orders doctor`, which finds a missing RBAC rule or CRD. A failed request is retried by itself. If
+            the message names an object that this order did not create, delete that object if nobody needs it, or have
+            the tenant order under another name.
+        ReferencedByRoleAssignments: &referenced-by-role-assignments
+          meaning: The deletion waits, because KeystoneRoleAssignments still refer to this order.
+          who: tenant
+          help: >-
+            Delete the listed orders. If one is being deleted already, `c5c3-orders explain` for that order shows what
+            it waits for.
+        ReferencedByApplicationCredentials: &referenced-by-application-credentials
+          meaning: The deletion waits, because KeystoneApplicationCredentials still refer to this order.
+          who: tenant
+          help: >-
+            Delete the listed orders. If one is being deleted already, `c5c3-orders explain` for that order shows what
+            it waits for.
+
+- title: KeystoneUser
+  kinds: [KeystoneUser]
+  tables:
+    - conditions: [UserReady]
+      reasons:
+        UserProvisioned:
+          meaning: >-
+            True: the user exists with its password.
+        ServiceAccountCollision:
+          meaning: >-
+            Keystone has a user of this name that the order did not create, another order claims the name, or the plane
+            reserves it.
+          who: tenant
+          help: Delete the order, and create it again with another `spec.userName`.
+          in_message: true
+        SecretStoreNotReady: &secret-store-not-ready
+          meaning: >-
+            The SecretStore through which External Secrets reaches OpenBao is missing, being deleted or not Ready.
+          who: platform
+          help: >-
+            If it is missing, run `c5c3-orders openbao setup-eso-tenant NAMESPACE` with the namespace that the message
+            names. If it is not Ready, check that OpenBao is unsealed. If it stays in deletion, the message has the
+            command that releases it.
+        WaitingForServiceAccounts:
+          meaning: K-ORC is creating the user or setting its password.
+          who: platform
+          help: >-
+            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
+            each child. If K-ORC has reported nothing, check that its Deployment runs.
+        RotationRefused:
+          meaning: Keystone refuses the next password. The current one stays valid.
+          who: platform
+          help: >-
+            The message quotes Keystone's answer. Relax the rule that refuses the generated password, such as
+            `password_regex` under `[security_compliance]` in Keystone's configuration.
+        ServiceAccountsFailed:
+          meaning: >-
+            K-ORC has given up, the password has expired, or the user was deleted, disabled or renamed in Keystone.
+          who: platform
+          help: >-
+            Undo the change in Keystone that the message names, or remove the cause that K-ORC quotes, and run
+            `c5c3-orders resync {order}`. For an expired password, the message has the commands. If the user was
+            deleted, the tenant deletes the order and creates it again.
+        ServiceAccountError: *error
+        ReferencedByRoleAssignments: *referenced-by-role-assignments
+        ReferencedByApplicationCredentials: *referenced-by-application-credentials
+    - conditions: [DeliveryReady]
+      reasons:
+        WaitingForServiceAccounts:
+          meaning: There is no password to deliver yet.
+          who: platform
+          help: Look up the reason of `UserReady`. The Secret is delivered once that condition is True.
+        ProjectNotFound:
+          meaning: >-
+            `spec.secret.projectRef` names a KeystoneProject that does not exist in this namespace.
+          who: tenant
+          help: Create that KeystoneProject, or correct the field.
+        ControlPlaneMismatch: &control-plane-mismatch
+          meaning: This order and one that it refers to name different planes.
+          who: tenant
+          help: Delete the order that has the wrong `spec.controlPlaneRef`, and create it again.
+        WaitingForProject: &waiting-for-project
+          meaning: The KeystoneProject that this order refers to is not Ready yet.
+          who: tenant
+          help: If this lasts, run `c5c3-orders list ksproj -n {namespace}`, and look up the project's reason.
+        NoRoleOnProject:
+          meaning: The user has no role on the project that `spec.secret.projectRef` names.
+          who: tenant
+          help: Create a KeystoneRoleAssignment for this user and that project, or remove the field.
+          in_message: true
+
+- title: KeystoneRoleAssignment
+  kinds: [KeystoneRoleAssignment]
+  tables:
+    - conditions: [AssignmentReady]
+      reasons:
+        RoleAssigned:
+          meaning: >-
+            True: the user or group has the role.
+        RoleNotAllowed:
+          meaning: >-
+            The plane does not let this namespace order the role. The order is frozen, and a role that was granted
+            before stays.
+          who: platform
+          help: >-
+            If the namespace should have the role, run `c5c3-orders plane assign {plane} {place}=ROLE,...` with all of
+            its roles, because that replaces the list. Never allow `admin` or `service`.
+          frozen: true
+        GroupNotAllowed:
+          meaning: >-
+            The plane does not let this namespace name the group. The order is frozen, and a role that was granted
+            before stays.
+          who: platform
+          help: >-
+            If the namespace should have the group, run `c5c3-orders plane assign {plane} {place} --group NAME@DOMAIN`.
+            That replaces the list, so repeat `--group` for each group that is allowed already. With CobaltCore's CRD of
+            ControlPlane, no group can be allowed.
+          frozen: true
+        WaitingForGroup:
+          meaning: Keystone has not found the group or its domain.
+          who: platform
+          help: >-
+            Check the name with `openstack group list --domain DOMAIN`, and create the group if it is missing. The order
+            then goes on by itself.
+        GroupNameMismatch:
+          meaning: Keystone has found a group whose name is spelled differently, for example with other accents.
+          who: tenant
+          help: >-
+            Delete the order. If the message names the group that you mean, have the platform team allow it in that
+            spelling, and order it so.
+          in_message: true
+        DuplicateRoleAssignment:
+          meaning: An older order has the same user or group, project and role.
+          who: tenant
+          help: Delete one of the two orders. The message names the other.
+          in_message: true
+        WaitingForServiceAccounts:
+          meaning: K-ORC has not found or granted the role yet.
+          who: platform
+          help: >-
+            If this lasts, compare `spec.role` with the output of `openstack role list`. Create a missing role, or have
+            the tenant order one that exists.
+        RoleAssignmentFailed:
+          meaning: K-ORC has given up granting the role.
+          who: platform
+          help: >-
+            Remove the cause that the message quotes from K-ORC. The tenant then deletes the order and creates it again.
+        RoleAssignmentError:
+          meaning: >-
+            K-ORC lacks the CRD RoleAssignment or Group, a name cannot be used, or a request to Kubernetes has failed.
+          who: platform
+          help: >-
+            Run `c5c3-orders doctor`, which finds a missing CRD or RBAC rule. Roles need a K-ORC that is newer than
+            2.6.0. If the message objects to a name, the tenant orders under another.
+        ReferencedByApplicationCredentials:
+          meaning: >-
+            The deletion waits, because this is the user's last role on the project, and KeystoneApplicationCredentials
+            need it.
+          who: tenant
+          help: Delete the listed orders, or order another role for the same user and project.
+
+- title: KeystoneApplicationCredential
+  kinds: [KeystoneApplicationCredential]
+  tables:
+    - conditions: [CredentialReady]
+      reasons:
+        CredentialMinted:
+          meaning: >-
+            True: Keystone has the credential.
+        NoRoleOnProject:
+          meaning: The user has no role on the project.
+          who: tenant
+          help: >-
+            Create a KeystoneRoleAssignment for this user and project. If there is one, `c5c3-orders list ksrole -n
+            {namespace}` shows why it is not Ready.
+        RoleNotAllowed:
+          meaning: >-
+            The user has a role on the project that the plane no longer allows, and a new credential would get it.
+          who: tenant
+          help: Delete the KeystoneRoleAssignment that the message names.
+          in_message: true
+        KeystoneNotPublished: &keystone-not-published
+          meaning: The order is on another cluster than Keystone, and the plane has no address for such clusters.
+          who: platform
+          help: Set `spec.services.keystone.publicEndpoint` of the ControlPlane.
+        WaitingForCABundle: &waiting-for-cabundle
+          meaning: The plane names a Secret with a CA certificate, and that Secret or its key is missing.
+          who: platform
+          help: Create the Secret and key that the message names.
+        WaitingForCredential:
+          meaning: K-ORC is creating the application credential.
+          who: platform
+          help: >-
+            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
+            each child. If K-ORC has reported nothing, check that its Deployment runs.
+        CredentialFailed:
+          meaning: >-
+            Keystone refuses the user's login or the next credential, or a replaced credential is not revoked after
+            three minutes.
+          who: tenant
+          help: >-
+            If Keystone refuses the login, give the KeystoneUser a new password: `c5c3-orders rotate ksuser/NAME -n
+            {namespace}`. If it refuses the next credential, correct the field that its answer objects to, and raise
+            `spec.credentialGeneration`. If the user is disabled, or a revocation is stuck, ask the platform team.
+        CredentialError: *error
+    - conditions: [DeliveryReady]
+      reasons:
+        WaitingForCredential:
+          meaning: There is no credential to deliver yet.
+          who: platform
+          help: Look up the reason of `CredentialReady`. The Secret is delivered once that condition is True.
+
+- title: References of KeystoneRoleAssignment and KeystoneApplicationCredential
+  kinds: [KeystoneRoleAssignment, KeystoneApplicationCredential]
+  note: >-
+    While an order has one of these reasons, its role or credential keeps working, but the credential is not rotated.
+  tables:
+    - conditions: [AssignmentReady, CredentialReady]
+      reasons:
+        UserNotFound:
+          meaning: >-
+            `spec.userRef` names a KeystoneUser that does not exist in this namespace.
+          who: tenant
+          help: >-
+            Create that KeystoneUser. The field is immutable, so delete this order and create it again to correct it.
+        ProjectNotFound:
+          meaning: >-
+            `spec.projectRef` names a KeystoneProject that does not exist in this namespace.
+          who: tenant
+          help: >-
+            Create that KeystoneProject. The field is immutable, so delete this order and create it again to correct it.
+        ControlPlaneMismatch: *control-plane-mismatch
+        WaitingForUser:
+          meaning: The KeystoneUser that this order refers to is not ready yet, or is getting a new password.
+          who: tenant
+          help: If this lasts, run `c5c3-orders list ksuser -n {namespace}`, and look up the user's reason.
+        WaitingForProject: *waiting-for-project
+
+- title: Delivery of KeystoneUser and KeystoneApplicationCredential
+  kinds: [KeystoneUser, KeystoneApplicationCredential]
+  tables:
+    - conditions: [DeliveryReady]
+      reasons:
+        Delivered: &delivered
+          meaning: >-
+            True: the Secret holds the current credential.
+        KeystoneNotPublished: *keystone-not-published
+        BackupNotSynced: &backup-not-synced
+          meaning: The credential is not in OpenBao yet, so the Secret keeps the previous one.
+          who: platform
+          help: >-
+            Run `c5c3-orders doctor`, which checks the SecretStore and OpenBao, and read the events of the PushSecret
+            that the message names. If they show a 403, run `c5c3-orders openbao setup-policies`.
+        DeliveryRefused: &delivery-refused
+          meaning: >-
+            A Secret with the name of the order's Secret exists, and is immutable, was not made by this order, or
+            belongs to another order of the same name.
+          who: tenant
+          help: >-
+            If it belongs to another order, delete this order and create it under another name. Otherwise delete the
+            Secret if nothing needs it, and the order writes its own.
+          in_message: true
+        SecretInUse: &secret-in-use
+          meaning: >-
+            The deletion waits, for at most ten minutes, because K-ORC objects still log in with the order's Secret.
+          who: tenant
+          help: >-
+            Delete the K-ORC objects whose `cloudCredentialsRef` names the Secret. Do it now, because they cannot remove
+            their resources once the credential is revoked.
+          in_message: true
+        DeliveryError: *error
+
+- title: KeystoneService
+  kinds: [KeystoneService]
+  tables:
+    - conditions: [CatalogReady, AccountReady]
+      reasons:
+        NamespaceNotAllowed:
+          meaning: The plane allows no KeystoneServices from this namespace. The order is frozen.
+          who: platform
+          help: >-
+            A namespace that may order KeystoneServices can get any role, also `admin`. If you trust it that far, run
+            `c5c3-orders plane assign {plane} --allow-services {namespace}`.
+          see: security.md#consent-for-services
+          frozen: true
+    - conditions: [CatalogReady]
+      reasons:
+        CatalogRegistered: &catalog-registered
+          meaning: >-
+            True: service and endpoints are in the catalog.
+        CatalogNotDeclared:
+          meaning: >-
+            True: the order has no `spec.catalog`.
+        ServiceCollision:
+          meaning: >-
+            The catalog has a service of this type and name that the order did not create, or an endpoint that collides
+            with an ordered one.
+          who: tenant
+          help: >-
+            To take the service over, set `spec.catalog.adopt` to true; it is then deleted with the order. Otherwise
+            create the order again with another `spec.catalog.serviceName`. For an endpoint, declare another URL, or ask
+            Keystone's administrator to delete the other one.
+          in_message: true
+        WaitingForCatalog: &waiting-for-catalog
+          meaning: K-ORC is creating or removing the service or an endpoint.
+          who: platform
+          help: >-
+            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows K-ORC's message beside
+            each child. If K-ORC has reported nothing, check that its Deployment runs.
+        CatalogFailed:
+          meaning: >-
+            K-ORC has given up, or the service or an endpoint was deleted, disabled or moved to another region in
+            Keystone.
+          who: platform
+          help: >-
+            If the message has an `openstack` command, run it as Keystone's administrator. If K-ORC has given up, remove
+            the cause that it quotes. Then run `c5c3-orders resync {order}`. If the reason stays, the tenant removes the
+            endpoint or all of `spec.catalog`, waits until the order is Ready, and puts it back.
+        CatalogError: *error
+    - conditions: [AccountReady]
+      reasons:
+        AccountProvisioned:
+          meaning: >-
+            True: the roles are bound, and the credential is delivered.
+        AccountNotDeclared:
+          meaning: >-
+            True: the order has no `spec.account`.
+        ServiceAccountCollision:
+          meaning: The name of the user or of the project is taken in Keystone, or the plane reserves it.
+          who: tenant
+          help: >-
+            Delete the order, and create it again with other names. To take over an existing user instead, set
+            `spec.account.adopt` to true. To work in an existing project, create the order with
+            `spec.account.project.create` set to false.
+          in_message: true
+        SecretStoreNotReady: *secret-store-not-ready
+        WaitingForServiceAccounts:
+          meaning: The project, the user, a role or the Secret is not ready yet.
+          who: platform
+          help: >-
+            If this lasts, `c5c3-orders explain {order}` shows which child is waiting, and why. If it is a role, check
+            with `openstack role list` that Keystone has it.
+        ServiceAccountsFailed:
+          meaning: K-ORC has given up, or the user or the project was deleted, disabled or renamed in Keystone.
+          who: platform
+          help: >-
+            Undo the change in Keystone that the message names, or remove the cause that K-ORC quotes, and run
+            `c5c3-orders rotate {order}`. If the reason stays, the tenant removes `spec.account`, waits for
+            `AccountNotDeclared`, and puts it back. That creates a new user.
+        SecretInUse: *secret-in-use
+        ServiceAccountError: *error
+
+- title: MariaDBDatabase
+  kinds: [MariaDBDatabase]
+  tables:
+    - conditions: [DatabaseReady, DeliveryReady]
+      reasons:
+        DynamicCredentialsUnavailable:
+          meaning: The plane issues no database credentials. The message names the field that decides that.
+          who: platform
+          help: >-
+            Have the tenant order from a plane that has a MariaDB of its own, or correct that field of the ControlPlane.
+        WaitingForDBCredentials:
+          meaning: OpenBao has not been set up for the plane's MariaDB yet.
+          who: platform
+          help: Run `c5c3-orders openbao setup-database-tenant` with the arguments that the message has.
+          in_message: true
+        TargetClusterUnavailable:
+          meaning: >-
+            The target cluster on which the plane has its Keystone and MariaDB is not registered, or cannot be used.
+          who: platform
+          help: >-
+            Run `c5c3-orders doctor`, which tries each cluster, and correct that cluster's Secret in the namespace
+            `c5c3-clusters`.
+        WaitingForCredentials:
+          meaning: External Secrets has not fetched a database login from OpenBao yet.
+          who: platform
+          help: >-
+            If this lasts, read the events of the ExternalSecret that the message names: `kubectl -n {plane_namespace}
+            describe externalsecret NAME`
+    - conditions: [DatabaseReady]
+      reasons:
+        DatabaseProvisioned:
+          meaning: >-
+            True: the schema exists, and OpenBao issues its credentials.
+        ClusterNotReady:
+          meaning: The plane's MariaDB is missing or not Ready.
+          who: platform
+          help: >-
+            Read its conditions and events: `kubectl -n {plane_namespace} describe mariadb`
+        DatabaseNameInvalid:
+          meaning: The schema's name has more than 64 characters, or others than letters, digits and `_`.
+          who: tenant
+          help: Delete the order, and create it again with a valid `spec.databaseName`.
+          in_message: true
+        DatabaseNameReserved:
+          meaning: The name is that of one of MariaDB's own schemas.
+          who: tenant
+          help: Delete the order, and create it again with another `spec.databaseName`.
+          in_message: true
+        DatabaseCollision:
+          meaning: The schema exists or is claimed, and is not this order's. The worker's log names its owner.
+          who: tenant
+          help: >-
+            Delete the order, and create it again with another `spec.databaseName`. If the schema is yours, give the
+            message to the platform team: it has the step that hands the schema over.
+          in_message: true
+        WaitingForClientCertificate:
+          meaning: cert-manager has not issued the certificate with which the plane logs in to OpenBao.
+          who: platform
+          help: >-
+            Read its conditions and events: `kubectl -n {plane_namespace} describe certificate order-db-openbao-client`
+        OpenBaoError:
+          meaning: OpenBao is sealed, does not answer, or has refused a request.
+          who: platform
+          help: >-
+            Check it with `bao status`, and unseal it if necessary. If the message has a 403, run `c5c3-orders openbao
+            setup-policies`. Then run `c5c3-orders resync {order}`.
+        CredentialRefreshOverdue:
+          meaning: >-
+            The database login is older than 26 hours, although it should be replaced daily. It expires at 48 hours.
+          who: platform
+          help: >-
+            Check that External Secrets runs, and read the events of the ExternalSecret that the message names. Then run
+            `c5c3-orders refresh {order}`.
+        WaitingForDatabase:
+          meaning: mariadb-operator has not reported the schema as Ready yet.
+          who: platform
+          help: >-
+            If this lasts, `c5c3-orders explain {order}` shows the operator's message beside the Database. If it has
+            reported nothing, check that its Deployment runs.
+    - conditions: [DeliveryReady]
+      reasons:
+        Delivered: *delivered
+        DatabaseNotPublished:
+          meaning: >-
+            The order is on another cluster than the MariaDB, and the plane has no valid address for such clusters.
+          who: platform
+          help: >-
+            Set `spec.infrastructure.publishedDatabaseEndpoint` of the ControlPlane to a `HOST:PORT` that the order's
+            cluster reaches.
+          in_message: true
+        WaitingForCABundle: *waiting-for-cabundle
+        DeliveryRefused: *delivery-refused
+        DeliveryError: *error
+
+- title: KeystoneCatalogEntry
+  kinds: [KeystoneCatalogEntry]
+  tables:
+    - conditions: [CatalogReady]
+      reasons:
+        CatalogRegistered: *catalog-registered
+        CatalogNotAllowed:
+          meaning: The plane does not let this namespace order catalog entries. The order is frozen.
+          who: platform
+          help: If it should, run `c5c3-orders plane assign {plane} {place} --catalog-entries`.
+          frozen: true
+        ServiceCollision:
+          meaning: >-
+            The service's name or type is taken or reserved, or the service has an endpoint with that interface and URL
+            that the order did not create.
+          who: tenant
+          help: >-
+            Delete the order, and create it again with another `spec.serviceName` or `spec.serviceType`. For an
+            endpoint, declare another URL.
+          in_message: true
+        WaitingForCatalog: *waiting-for-catalog
+        CatalogFailed:
+          meaning: >-
+            K-ORC has given up, or the service or an endpoint was deleted, disabled or moved to another region in
+            Keystone.
+          who: platform
+          help: >-
+            If the message has an `openstack` command, run it as Keystone's administrator. If K-ORC has given up, remove
+            the cause that it quotes. Then run `c5c3-orders resync {order}`. If the reason stays, the tenant removes the
+            endpoint and puts it back, or deletes the order and creates it again.
+        CatalogError: *error
+
+- title: RabbitMQVhost
+  kinds: [RabbitMQVhost]
+  tables:
+    - conditions: [VhostReady, DeliveryReady]
+      reasons:
+        MessagingNotDeclared:
+          meaning: The plane has no message bus.
+          who: platform
+          help: Name a RabbitmqCluster in `spec.infrastructure.messaging.clusterRef` of the ControlPlane.
+        MessagingNotManaged:
+          meaning: >-
+            The plane uses a broker that is not a RabbitmqCluster, so the worker has no administrator's login for it.
+          who: platform
+          help: Create the vhost and its user in that broker by hand, and have the tenant delete the order.
+        MessagingNotSupported:
+          meaning: The broker demands client certificates, takes no password, or has its default user in Vault.
+          who: platform
+          help: >-
+            Change the setting of the RabbitmqCluster that the message names, so that the broker accepts a password and
+            has its default user in a Secret.
+          see: kinds/rabbitmqvhost.md#the-rabbitmqcluster
+          in_message: true
+        WaitingForMessagingCredentials:
+          meaning: The RabbitmqCluster, the Secret of its default user, or the Secret of its certificate is missing.
+          who: platform
+          help: >-
+            Run `kubectl -n {plane_namespace} describe rabbitmqcluster`. Create the object that the message names, or
+            check that RabbitMQ's cluster operator runs.
+        WaitingForMessaging:
+          meaning: The broker does not answer, or its certificate cannot be verified.
+          who: platform
+          help: >-
+            Check that the broker's pods are ready, and that the chart's `networkPolicy.rabbitMQPorts` has its ports.
+            For a certificate, the message names the Secret that has to hold the CA.
+    - conditions: [VhostReady]
+      reasons:
+        VhostProvisioned:
+          meaning: >-
+            True: the user opens the vhost.
+        SecretStoreNotReady: *secret-store-not-ready
+        TopologyOperatorNotInstalled:
+          meaning: The management cluster lacks the CRDs of RabbitMQ's topology operator.
+          who: platform
+          help: Install the RabbitMQ Messaging Topology Operator, 1.20 or newer.
+          in_message: true
+        VhostCollision:
+          meaning: The broker has a vhost of this name that no order has made.
+          who: tenant
+          help: >-
+            Delete the order, and create it under another name. If the vhost is yours, give the message to the broker's
+            administrator: it has the `rabbitmqctl` command that hands the vhost over.
+          in_message: true
+        WaitingForVhost:
+          meaning: The topology operator is creating the vhost.
+          who: platform
+          help: >-
+            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows the topology operator's
+            message beside each child. If it has reported nothing, check that its Deployment runs.
+        WaitingForUser:
+          meaning: The topology operator is creating the user.
+          who: platform
+          help: >-
+            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows the topology operator's
+            message beside each child. If it has reported nothing, check that its Deployment runs.
+        LoginRefused:
+          meaning: >-
+            The broker refuses the user, or its permission was narrowed. The order has asked the topology operator to
+            restore both.
+          who: platform
+          help: >-
+            This normally ends within seconds. If it lasts, `c5c3-orders explain {order}` shows the topology operator's
+            message beside each child. If it has reported nothing, check that its Deployment runs.
+        VhostFailed:
+          meaning: The broker has refused a request of the topology operator.
+          who: platform
+          help: >-
+            The message quotes the broker's answer, and the broker's log has the details. Remove that cause, such as a
+            limit on the number of vhosts, and run `c5c3-orders resync {order}`.
+        VhostError: *error
+    - conditions: [DeliveryReady]
+      reasons:
+        Delivered: *delivered
+        WaitingForPassword:
+          meaning: There is no user to deliver yet.
+          who: platform
+          help: Look up the reason of `VhostReady`. The Secret is delivered once that condition is True.
+        MessagingCertificateMismatch:
+          meaning: >-
+            The broker's certificate is not valid for the host that would be delivered, so clients would refuse it.
+          who: platform
+          help: Issue the certificate again with the host that the message names among its DNS names.
+          in_message: true
+        MessagingNotPublished:
+          meaning: >-
+            The order is on another cluster than the broker, and the plane has no valid address for such clusters.
+          who: platform
+          help: >-
+            Set `spec.infrastructure.publishedMessagingEndpoint` of the ControlPlane to a `HOST:PORT` that the order's
+            cluster reaches.
+          in_message: true
+        BackupNotSynced: *backup-not-synced
+        DeliveryRefused: *delivery-refused
+        DeliveryError: *error
+
+- title: CredentialRotation
+  kinds: [CredentialRotation]
+  tables:
+    - conditions: [Ready]
+      reasons:
+        RotationTriggered:
+          meaning: >-
+            True: the credential has been replaced.
+        NoRotationNeeded:
+          meaning: >-
+            True: `reMint` is not set, or has been carried out.
+        BootstrapComplete:
+          meaning: >-
+            True: the credential exists.
+        WaitingForRotation:
+          meaning: The new credential is not in use yet.
+          who: platform
+          help: >-
+            If this lasts, run `c5c3-orders explain` for the KeystoneService. The admin's application credential is
+            replaced by CobaltCore, so for that target check that CobaltCore runs.
+        WaitingForBootstrap:
+          meaning: The credential does not exist yet.
+          who: platform
+          help: >-
+            If this lasts, run `c5c3-orders explain` for the KeystoneService or the ControlPlane whose credential is
+            meant.
+        UnsupportedTarget:
+          meaning: >-
+            `spec.target` has an unknown value.
+          who: tenant
+          help: Set it to one of the values that `kubectl explain credentialrotation.spec.target` lists.
+        NoControlPlane:
+          meaning: The rotation is for the admin's credential, and its namespace has no ControlPlane.
+          who: tenant
+          help: Delete the rotation, and create it in the plane's namespace.
+          in_message: true
+        AmbiguousControlPlane:
+          meaning: The namespace has several ControlPlanes, so it is unknown which one is meant.
+          who: platform
+          help: Move all planes but one to namespaces of their own, and create the rotation again.
+        ControlPlaneListError:
+          meaning: The worker could not list the ControlPlanes.
+          who: platform
+          help: >-
+            It probably lacks an RBAC rule, which `c5c3-orders doctor` names. Upgrade the chart with `rbac.create=true`.
+            Without Helm, run `kubectl apply --server-side -f {files}/deploy/rbac/management.yaml`.
+        WaitingForApplicationCredential:
+          meaning: The plane has no usable admin application credential.
+          who: platform
+          help: >-
+            Run `c5c3-orders explain` for the ControlPlane. If c5c3-orders serves the plane, it never has such a
+            credential: replace its login by changing its Secret, and delete the rotation.
+        MissingKeystoneService:
+          meaning: >-
+            `spec.keystoneService` is missing.
+          who: tenant
+          help: Delete the rotation, and create it again with the name of a KeystoneService in that field.
+          in_message: true
+        KeystoneServiceNotFound:
+          meaning: The KeystoneService does not exist in this namespace.
+          who: tenant
+          help: >-
+            Compare `spec.keystoneService` with the output of `c5c3-orders list kssvc -n {namespace}`, and correct it.
+        NoAccountDeclared:
+          meaning: The KeystoneService has no `spec.account`, so there is no password to rotate.
+          who: tenant
+          help: Delete the rotation, or add `spec.account` to the KeystoneService.
+        ControlPlaneNotFound:
+          meaning: The KeystoneService's ControlPlane does not exist.
+          who: tenant
+          help: >-
+            Compare the KeystoneService's `spec.controlPlaneRef` with the name and namespace that the platform team gave
+            you. To correct it, delete the KeystoneService and create it again.
+        NamespaceNotAllowed:
+          meaning: The plane allows no KeystoneServices from this namespace.
+          who: platform
+          help: >-
+            Look up the same reason on the KeystoneService. The rotation goes on once the plane allows the namespace.
+        ForeignServiceAccount:
+          meaning: The K-ORC User with the account's name was not made by this KeystoneService.
+          who: platform
+          help: Run `c5c3-orders explain` for the KeystoneService, and look up the reason of its `AccountReady`.
+        WaitingForServiceAccount:
+          meaning: The account has no credential yet.
+          who: platform
+          help: >-
+            If this lasts, run `c5c3-orders explain` for the KeystoneService, and look up the reason of its
+            `AccountReady`.
+        WaitingForAdminCredential: *waiting-for-admin-credential
+        RotationError:
+          meaning: A request to Kubernetes has failed.
+          who: platform
+          help: Run `c5c3-orders doctor`, which finds a missing RBAC rule or CRD. The request is retried by itself.
+
+- title: A served ControlPlane
+  kinds: [ControlPlane]
+  tables:
+    - conditions: [AdminCredentialReady]
+      reasons:
+        AdminCredentialReady:
+          meaning: >-
+            True: K-ORC logs in as an administrator.
+        WaitingForCloudsYaml:
+          meaning: The Secret with the admin's password or with the CA is missing, or lacks its key.
+          who: platform
+          help: Create the Secret and key that the message names. `c5c3-orders plane init` prints the Secret.
+        CloudsYamlError:
+          meaning: >-
+            A Secret with the admin's login was not made for this plane, is being deleted, or disagrees with the plane's
+            spec.
+          who: platform
+          help: >-
+            Correct the field that the message names, or run its `kubectl` command. `c5c3-orders plane init` prints a
+            Secret and a plane that agree.
+        WaitingForKORC:
+          meaning: K-ORC has not tried the login yet, or Keystone lacks the plane's domain.
+          who: platform
+          help: >-
+            If this lasts, check that K-ORC's Deployment runs, and compare `spec.korc.adminCredential.domainName` with
+            the output of `openstack domain list`.
+        AuthenticationFailed:
+          meaning: Keystone refuses the admin's login. It is not tried again, because that could lock the admin out.
+          who: platform
+          help: >-
+            Correct the Secret that `spec.korc.adminCredential.passwordSecretRef` names. If the Secret is right and
+            Keystone accepts it again, run `c5c3-orders resync {order}`.
+          in_message: true
+        CredentialDrift:
+          meaning: Keystone accepts the login, but it lacks the role `admin`.
+          who: platform
+          help: >-
+            Give the user the role `admin` on its project. An application credential keeps the roles that it was created
+            with, so create a new one, and put it into the Secret.
+        EndpointUnreachable:
+          meaning: K-ORC has had no usable answer from Keystone for a minute. It is tried again.
+          who: platform
+          help: >-
+            Check `spec.services.keystone.external.authURL`, and that K-ORC's pod can resolve and reach it. If the
+            message has a 404, check the gateway in front of Keystone, and whether the admin's application credential
+            was deleted.
+        TLSVerificationFailed:
+          meaning: K-ORC does not trust Keystone's certificate.
+          who: platform
+          help: >-
+            Put Keystone's CA into the Secret that `spec.services.keystone.external.caBundleSecretRef` names. If you
+            wrote the `clouds.yaml` yourself, put it into the key `cacert` beside that.
+        CatalogEndpointMismatch: &catalog-endpoint-mismatch
+          meaning: Keystone's catalog has no identity endpoint with the plane's interface in the plane's region.
+          who: platform
+          help: >-
+            Compare `spec.services.keystone.external.endpointType` and `spec.region` of the ControlPlane with the output
+            of `openstack endpoint list --service identity`.
+        DomainMismatch:
+          meaning: >-
+            `spec.korc.adminCredential.domainName` was changed, and the orders' resources are in the former domain.
+          who: platform
+          help: >-
+            Change the field back. To move to another domain, delete the plane's orders first, and then the object that
+            the message names.
+          in_message: true
+        KeystoneMismatch:
+          meaning: The login leads to another Keystone than the one that has the orders' resources.
+          who: platform
+          help: >-
+            Change the plane's `authURL` and Secret back. If the new Keystone has the former one's data, confirm that
+            with the command in the message.
+          in_message: true
+        DuplicateControlPlane:
+          meaning: The namespace has an older plane, and only one plane in a namespace is served.
+          who: platform
+          help: Create this plane in a namespace of its own, and delete it here.
+          in_message: true
+        ReferenceOperatorRunning:
+          meaning: CobaltCore is running, and it serves all planes.
+          who: platform
+          help: Scale CobaltCore's Deployment to zero, or empty the chart's `planes.serve` to leave the planes to it.
+          in_message: true
+    - conditions: [DBCredentialsReady]
+      note: >-
+        Only a plane without a Keystone has this condition. If you have set it by hand with another reason, it is kept.
+      reasons:
+        DatabaseOnboarded:
+          meaning: >-
+            True: OpenBao has reached the MariaDB. Later faults are reported by the orders.
+        NoDatabaseCredentials:
+          meaning: >-
+            True: the plane has no database for orders, so there is nothing to onboard.
+        MariaDBNotFound:
+          meaning: The plane's namespace has no MariaDB with the name that the plane has.
+          who: platform
+          help: Create the MariaDB, or correct `spec.infrastructure.database.clusterRef`.
+        WaitingForSecretStore:
+          meaning: The SecretStore that has OpenBao's address is missing.
+          who: platform
+          help: Set the chart's `planes.openBaoURL`, or run `c5c3-orders openbao setup-eso-tenant {namespace}`.
+        WaitingForClientCertificate:
+          meaning: cert-manager has not issued the certificate for OpenBao.
+          who: platform
+          help: Check that the ClusterIssuer `openbao-ca-issuer` exists and is Ready.
+        WaitingForOnboarding:
+          meaning: OpenBao does not answer, or has not been set up to reach the MariaDB.
+          who: platform
+          help: >-
+            Run `c5c3-orders openbao setup-database-tenant` with the arguments that the message has, and then
+            `c5c3-orders resync {order}`.
+        DatabaseCheckError:
+          meaning: The plane's name is too long for a label.
+          who: platform
+          help: Create the plane under a name of at most 63 characters.
+        DuplicateControlPlane:
+          meaning: An older plane of the namespace has a database.
+          who: platform
+          help: Move this plane and its MariaDB to a namespace of their own.
+        ReferenceOperatorRunning:
+          meaning: CobaltCore is running, and it serves all planes.
+          who: platform
+          help: Scale CobaltCore's Deployment to zero, or empty the chart's `planes.serve` to leave the planes to it.
+
+- title: On an External plane
+  note: If the plane's Keystone is External, an order has one of these reasons when K-ORC cannot use that Keystone.
+  tables:
+    - conditions: [ProjectReady, UserReady, AssignmentReady, CredentialReady, CatalogReady, AccountReady]
+      reasons:
+        AuthenticationFailed:
+          meaning: Keystone has refused the plane's admin login.
+          who: platform
+          help: >-
+            Put a working login into the plane's Secret. `c5c3-orders plane init` prints one from the admin's
+            `clouds.yaml`.
+        CredentialDrift:
+          meaning: The plane's application credential lacks a permission that the request needs.
+          who: platform
+          help: >-
+            Create a new application credential with the role `admin` and without access rules, and put it into the
+            plane's Secret.
+        EndpointUnreachable:
+          meaning: Nothing answers at Keystone's URL.
+          who: platform
+          help: >-
+            Check `spec.services.keystone.external.authURL` of the ControlPlane, and that K-ORC's pod can resolve and
+            reach it.
+        TLSVerificationFailed:
+          meaning: K-ORC does not trust Keystone's certificate.
+          who: platform
+          help: >-
+            Put Keystone's CA into the Secret that the ControlPlane names in
+            `spec.services.keystone.external.caBundleSecretRef`.
+        CatalogEndpointMismatch: *catalog-endpoint-mismatch
